@@ -33,7 +33,7 @@ use crate::monitoring::clients::Clients;
 use crate::monitoring::history::History;
 use crate::monitoring::lag::Lag;
 use crate::monitoring::telemetry::metrics::Metrics;
-use crate::net::{Admission, ListenerTls, Memory};
+use crate::net::{ConnectionQuotas, ListenerTls, Memory};
 use crate::replication::Replication;
 use crate::security::audit::AuditTrail;
 use crate::security::authorization::Authorization;
@@ -89,7 +89,7 @@ pub(crate) struct Broker {
     pub(crate) tokens: Arc<DelegationTokens>,
     pub(crate) authorization: Arc<Authorization>,
     pub(crate) audit: Arc<AuditTrail>,
-    pub(crate) admission: Arc<Admission>,
+    pub(crate) connection_quotas: Arc<ConnectionQuotas>,
     pub(crate) quotas: ClientQuotas,
     pub(crate) memory: Arc<Memory>,
 

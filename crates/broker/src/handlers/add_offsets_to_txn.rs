@@ -17,7 +17,7 @@ use super::transactional;
 use crate::broker::Broker;
 use crate::coordinators::internal_topics::InternalTopic;
 use crate::coordinators::shards::OFFSETS_TOPIC;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Adds a group's offsets to a transaction.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -67,7 +67,7 @@ fn submit(
     Pending::later(async move { respond(responder, reply.await.err().unwrap_or(ErrorCode::None)) })
 }
 
-fn respond(responder: Responder, error: ErrorCode) -> Answer {
+fn respond(responder: Responder, error: ErrorCode) -> ResponseAction {
     let error_code = transactional::code(error, responder.version >= 2);
     responder.respond(&AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }

@@ -21,7 +21,7 @@ use stream_wire::api_versions::{
 
 use super::request::{Request, Responder};
 use crate::broker::Broker;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 
 /// The node id of a client that means no certain node.
 const NO_NODE: i32 = -1;
@@ -64,7 +64,7 @@ fn check(cluster_id: &str, node_id: NodeId, version: i16, body: &ApiVersionsRequ
 }
 
 /// The answer to a version that nobody here knows.
-pub(crate) fn unsupported_version(broker: &Broker, session: &Session, correlation_id: i32) -> Answer {
+pub(crate) fn unsupported_version(broker: &Broker, session: &Session, correlation_id: i32) -> ResponseAction {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
         api_keys: versions(broker, session),

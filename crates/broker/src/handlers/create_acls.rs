@@ -17,7 +17,7 @@ use stream_wire::create_acls::{AclCreation, AclCreationResult, CreateAclsRequest
 use super::describe_acls::NO_AUTHORIZER;
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Keeps ACLs.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -27,7 +27,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     };
     let acls: Vec<NewAcl> = body.creations.into_iter().map(new_acl).collect();
     if !acls.iter().all(NewAcl::has_known_numbers) {
-        return Pending::Ready(Answer::Close("CreateAcls with a type or an operation that is unknown".into()));
+        return Pending::Ready(ResponseAction::Close("CreateAcls with a type or an operation that is unknown".into()));
     }
     let count = acls.len();
     if !broker.may_on_cluster(&request.session, Operation::Alter) {

@@ -19,7 +19,7 @@ use stream_wire::delete_acls::{
 use super::describe_acls::NO_AUTHORIZER;
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Forgets the ACLs that filters find.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -29,7 +29,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     };
     let filters: Vec<AclFilter> = body.filters.into_iter().map(filter).collect();
     if !filters.iter().all(AclFilter::has_known_numbers) {
-        return Pending::Ready(Answer::Close("DeleteAcls with a type or an operation that is unknown".into()));
+        return Pending::Ready(ResponseAction::Close("DeleteAcls with a type or an operation that is unknown".into()));
     }
     let count = filters.len();
     if !broker.may_on_cluster(&request.session, Operation::Alter) {

@@ -28,7 +28,7 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 use crate::storage::maintenance;
 use crate::storage::partitions::{Partition, error_map};
 
@@ -72,7 +72,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     Pending::later(async move {
         match deleting.await {
             Ok(Ok(deleted)) => outcomes.extend(deleted),
-            Ok(Err(error)) | Err(error) => return Answer::Close(format!("records were not deleted: {error}")),
+            Ok(Err(error)) | Err(error) => return ResponseAction::Close(format!("records were not deleted: {error}")),
         }
         for partition in awaited {
             let Some(Ok(start)) = outcomes.get(&partition.id).copied() else { continue };

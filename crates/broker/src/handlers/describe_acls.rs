@@ -17,7 +17,7 @@ use stream_wire::describe_acls::{AclDescription, DescribeAclsRequest, DescribeAc
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// What people are told; the other ACL requests say the same.
 pub(super) const NO_AUTHORIZER: &str = "No Authorizer is configured on the broker";
@@ -38,7 +38,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         permission_type: body.permission_type,
     };
     if !filter.has_known_numbers() {
-        return Pending::Ready(Answer::Close("DescribeAcls with a type or an operation that is unknown".into()));
+        return Pending::Ready(ResponseAction::Close(
+            "DescribeAcls with a type or an operation that is unknown".into(),
+        ));
     }
     if !broker.may_on_cluster(&request.session, Operation::Describe) {
         return request.ready(&refused(ErrorCode::ClusterAuthorizationFailed, None));

@@ -23,7 +23,7 @@ use stream_wire::describe_log_dirs::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::features::store::TieredSize;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 use crate::storage::partitions::Partition;
 
 /// Describes the log directories of this broker.
@@ -45,7 +45,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             tokio::task::spawn_blocking(isolated_fn(move || describe(&broker, body.topics.as_deref()))).await;
         match described {
             Ok(results) => responder.respond(&DescribeLogDirsResponse { results, ..Default::default() }),
-            Err(error) => Answer::Close(format!("the log directories were not described: {error}")),
+            Err(error) => ResponseAction::Close(format!("the log directories were not described: {error}")),
         }
     })
 }

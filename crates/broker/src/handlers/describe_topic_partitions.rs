@@ -22,7 +22,7 @@ use stream_wire::describe_topic_partitions::{
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Kafka's `max.request.partition.size.limit`.
 const PARTITIONS_PER_RESPONSE_MAX: usize = 2000;
@@ -35,7 +35,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     };
     if body.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0) {
         // The answer has no place for an error of the whole request; Kafka ends the connection too.
-        return Pending::Ready(Answer::Close("DescribeTopicPartitions with a cursor below partition 0".into()));
+        return Pending::Ready(ResponseAction::Close("DescribeTopicPartitions with a cursor below partition 0".into()));
     }
     let session = &request.session;
     let asker = Asker {

@@ -16,7 +16,7 @@ use stream_wire::end_txn::{EndTxnRequest, EndTxnResponse};
 use super::request::{Request, Responder};
 use super::transactional;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Commits or aborts a transaction.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -57,7 +57,7 @@ fn submit(broker: &Broker, responder: Responder, end: EndTxn) -> Pending {
     Pending::later(async move { respond(responder, reply.await) })
 }
 
-fn respond(responder: Responder, reply: Result<TxnReply, ErrorCode>) -> Answer {
+fn respond(responder: Responder, reply: Result<TxnReply, ErrorCode>) -> ResponseAction {
     let (error, next) = match reply {
         Ok(TxnReply::Ended(next)) => (ErrorCode::None, next),
         Ok(_) => (ErrorCode::UnknownServerError, TxnProducer::NONE),

@@ -23,7 +23,7 @@ use super::request::{Request, Responder};
 use super::transactional;
 use crate::broker::Broker;
 use crate::coordinators::internal_topics::InternalTopic;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -135,7 +135,7 @@ fn nobody(key: Str, error: ErrorCode, message: &'static str) -> Coordinator {
 }
 
 /// Says of each key what `find` finds.
-fn answer<K>(responder: Responder, keys: &[K], find: impl Fn(&K) -> Coordinator) -> Answer {
+fn answer<K>(responder: Responder, keys: &[K], find: impl Fn(&K) -> Coordinator) -> ResponseAction {
     if responder.version >= 4 {
         let mut answer = ListAnswer::new(responder, &FindCoordinatorResponse::default(), keys.len());
         keys.iter().for_each(|key| answer.push(&find(key)));

@@ -23,7 +23,7 @@ use super::{answer_and_charge, long};
 use crate::broker::Broker;
 use crate::monitoring::large_work::START_BYTES;
 use crate::monitoring::reports::{self, GroupScope, Query};
-use crate::net::{Answer, ListenerInfo, OutputSegment, Pending, Session};
+use crate::net::{ListenerInfo, OutputSegment, Pending, ResponseAction, Session};
 use crate::security::forwarding::{self, Envelope};
 
 /// What one side may have written before the other one reads it (bytes).
@@ -175,9 +175,9 @@ fn decode(broker: &Broker, mut session: Session, request: Bytes) -> io::Result<R
 /// The response frame; empty if the request has no response.
 async fn respond(broker: &Arc<Broker>, request: Request) -> io::Result<Bytes> {
     let segments = match execute(broker, request).await {
-        Answer::Respond(response) => response.segments,
-        Answer::Silence => return Ok(Bytes::new()),
-        Answer::Close(reason) => return Err(io::Error::other(reason)),
+        ResponseAction::Send(response) => response.segments,
+        ResponseAction::NoOp => return Ok(Bytes::new()),
+        ResponseAction::Close(reason) => return Err(io::Error::other(reason)),
     };
     if segments.iter().all(|segment| matches!(segment, OutputSegment::Bytes(_))) {
         return concatenate(&segments);
@@ -186,7 +186,7 @@ async fn respond(broker: &Arc<Broker>, request: Request) -> io::Result<Bytes> {
 }
 
 /// Runs a request as a connection does: with the same permissions, quotas and audit events.
-async fn execute(broker: &Arc<Broker>, request: Request) -> Answer {
+async fn execute(broker: &Arc<Broker>, request: Request) -> ResponseAction {
     broker.metrics.request(request.responder.api);
     let mut pending = if long::is_long(broker, &request) {
         long::begin(broker, request)

@@ -19,7 +19,7 @@ use stream_wire::join_group::{JoinGroupRequest, JoinGroupResponse, JoinGroupResp
 use super::request::{Request, Responder};
 use crate::broker::Broker;
 use crate::coordinators::shards::PendingReply;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Makes the client a member.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -59,7 +59,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     })
 }
 
-async fn answer(responder: Responder, reply: PendingReply, member_id: Str) -> Answer {
+async fn answer(responder: Responder, reply: PendingReply, member_id: Str) -> ResponseAction {
     let version = responder.version;
     responder.respond(&match reply.wait().await {
         Ok(GroupReply::Join(reply)) => response(version, reply),

@@ -9,7 +9,7 @@ use stream_types::limits;
 use stream_wire::{frame, header};
 
 use super::request::Responder;
-use crate::net::{Answer, Memory, OutputSegment, Response, Share};
+use crate::net::{Memory, MemoryAccount, OutputSegment, Response, ResponseAction};
 
 /// What is gathered before it becomes a part of the answer (bytes).
 const PIECE_BYTES: usize = 64 * 1024;
@@ -36,7 +36,7 @@ pub(super) struct ListAnswer {
     /// Bytes of them that no other element shares.
     own: usize,
     /// What `own` has of the broker's memory, where that counts before the answer is there.
-    memory: Option<Share>,
+    memory: Option<MemoryAccount>,
     failure: Option<EncodeError>,
 }
 
@@ -65,7 +65,7 @@ impl ListAnswer {
     /// Counts the answer while it is built: it may become much larger than its request.
     #[must_use]
     pub(super) fn counted_in(mut self, memory: &Arc<Memory>) -> ListAnswer {
-        self.memory = Some(Share::new(memory));
+        self.memory = Some(MemoryAccount::new(memory));
         self
     }
 
@@ -118,24 +118,24 @@ impl ListAnswer {
     }
 
     /// The answer, after as many elements as were announced.
-    pub(super) fn finish(mut self) -> Answer {
+    pub(super) fn finish(mut self) -> ResponseAction {
         end_struct(&mut self.piece, self.form);
         self.cut();
         let Responder { api, version, correlation_id } = self.responder;
         if let Some(error) = self.failure {
             // A field set that the version lacks: ours to mend, not the client's to suffer silently.
             tracing::error!(%api, version, correlation_id, "response cannot be encoded: {error}");
-            return Answer::Close(format!("{api} v{version} response cannot be encoded: {error}"));
+            return ResponseAction::Close(format!("{api} v{version} response cannot be encoded: {error}"));
         }
         let size = i32::try_from(self.head.len() - frame::SIZE_BYTES + self.len);
         let Some(size) = size.ok().filter(|_| !self.is_too_large()) else {
-            return Answer::Close(format!("the response to a {api} v{version} request would be too large"));
+            return ResponseAction::Close(format!("the response to a {api} v{version} request would be too large"));
         };
         self.head.patch_i32(0, size);
         let mut segments = Vec::with_capacity(self.segments.len() + 1);
         segments.extend(self.head.finish().into_iter().filter_map(in_memory));
         segments.append(&mut self.segments);
-        Answer::Respond(Response { segments, own_bytes: Some(self.own) })
+        ResponseAction::Send(Response { segments, own_bytes: Some(self.own) })
     }
 
     /// Further elements are ignored then, and the connection is closed.
@@ -154,7 +154,7 @@ impl ListAnswer {
         let piece = std::mem::take(&mut self.piece);
         self.len += piece.len();
         if let Some(memory) = &mut self.memory {
-            memory.set_answers(self.own);
+            memory.set_response_bytes(self.own);
         }
         self.segments.extend(piece.finish().into_iter().filter_map(in_memory));
     }
@@ -207,8 +207,8 @@ mod tests {
 
     use super::*;
 
-    fn bytes(answer: Answer) -> Vec<u8> {
-        let Answer::Respond(response) = answer else { panic!("{answer:?}") };
+    fn bytes(answer: ResponseAction) -> Vec<u8> {
+        let ResponseAction::Send(response) = answer else { panic!("{answer:?}") };
         let parts = response.segments.iter().map(|segment| match segment {
             OutputSegment::Bytes(bytes) => bytes.to_vec(),
             OutputSegment::File { .. } => panic!("lists have no files"),
@@ -246,6 +246,6 @@ mod tests {
         let count = limits::ANSWER_BYTES_MAX / 30_000 + 2;
         let mut list = ListAnswer::new(responder, &DescribeConfigsResponse::default(), count);
         (0..count).for_each(|_| list.push(&result));
-        assert!(matches!(list.finish(), Answer::Close(_)));
+        assert!(matches!(list.finish(), ResponseAction::Close(_)));
     }
 }

@@ -18,7 +18,7 @@ use tokio::task::{JoinError, JoinHandle};
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 /// Partitions of a fetch session that are read on the thread that polls its connection.
 const QUICK_FETCH_PARTITIONS_MAX: usize = 1500;
@@ -106,7 +106,7 @@ pub(super) fn begin(broker: &Arc<Broker>, request: Request) -> Pending {
     let broker = Arc::clone(broker);
     // A client that leaves does not take back what it sent.
     let beginning = threads.spawn(isolated(async move {
-        let must_wait = answers_much(request.responder.api) && broker.memory.is_short();
+        let must_wait = answers_much(request.responder.api) && broker.memory.is_exhausted();
         let turn = if must_wait { Some(broker.memory.reserve_for_response(0).await) } else { None };
         let pending = super::answer_and_charge(&broker, &request);
         drop(turn);
@@ -129,8 +129,8 @@ fn go_on(threads: Handle, pending: Pending) -> Pending {
     }
 }
 
-async fn answered(threads: Handle, answer: impl Future<Output = Answer> + Send + 'static) -> Answer {
-    run(&threads, answer).await.unwrap_or_else(|error| Answer::Close(reason(&error)))
+async fn answered(threads: Handle, answer: impl Future<Output = ResponseAction> + Send + 'static) -> ResponseAction {
+    run(&threads, answer).await.unwrap_or_else(|error| ResponseAction::Close(reason(&error)))
 }
 
 /// Runs the future there, as long as somebody waits for it.
@@ -151,7 +151,7 @@ impl<T> Drop for Running<T> {
 }
 
 fn ended(error: &JoinError) -> Pending {
-    Pending::Ready(Answer::Close(reason(error)))
+    Pending::Ready(ResponseAction::Close(reason(error)))
 }
 
 fn reason(error: &JoinError) -> String {

@@ -114,7 +114,7 @@ use crate::broker::Broker;
 use crate::clock::{self, Clock};
 use crate::monitoring::clients::Clients;
 use crate::monitoring::telemetry::metrics::Metrics;
-use crate::net::{Admission, Answer, Authentication, Frame, Memory, Pending, Service, Session};
+use crate::net::{Authentication, ConnectionQuotas, Frame, Memory, Pending, ResponseAction, Service, Session};
 use crate::stopping::Stopping;
 use request::{Request, Responder};
 
@@ -138,8 +138,8 @@ impl Service for Broker {
         &self.memory
     }
 
-    fn admission(&self) -> &Arc<Admission> {
-        &self.admission
+    fn connection_quotas(&self) -> &Arc<ConnectionQuotas> {
+        &self.connection_quotas
     }
 
     fn clients(&self) -> &Clients {
@@ -158,11 +158,11 @@ impl Service for Broker {
         self.config.network.connection_idle_max
     }
 
-    fn login_bytes_max(&self) -> usize {
+    fn sasl_frame_bytes_max(&self) -> usize {
         self.config.sasl.receive_bytes_max
     }
 
-    fn log_in(&self, sasl: &ListenerSasl, exchange: &mut Exchange, message: &[u8]) -> Step {
+    fn sasl_step(&self, sasl: &ListenerSasl, exchange: &mut Exchange, message: &[u8]) -> Step {
         let mut nonce = [0; NONCE_BYTES];
         clock::fill_random(&mut nonce);
         let image = self.image();
@@ -170,7 +170,7 @@ impl Service for Broker {
         exchange.step(message, &Context { users: &users, nonce, salt_key: self.credentials.salt_key(), now })
     }
 
-    fn login_failed(&self, listener: &str, peer: SocketAddr, mechanism: &str, reason: &str) {
+    fn authentication_failed(&self, listener: &str, peer: SocketAddr, mechanism: &str, reason: &str) {
         self.audit.authentication_failed(listener, peer, mechanism, reason);
     }
 
@@ -239,7 +239,7 @@ fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Au
     match key {
         ApiKey::SaslAuthenticate => sasl_authenticate::handle(broker, session, &request, authentication),
         ApiKey::SaslHandshake => sasl_handshake::handle(broker, &request, authentication),
-        _ if authentication.is_closed() => answer(broker, &request),
+        _ if authentication.is_pending() => answer(broker, &request),
         _ if long::is_long(broker, &request) => long::begin(broker, request),
         _ => answer_and_charge(broker, &request),
     }
@@ -358,5 +358,5 @@ pub(crate) fn is_answered(api: &Api, session: &Session) -> bool {
 }
 
 fn close(reason: String) -> Pending {
-    Pending::Ready(Answer::Close(reason))
+    Pending::Ready(ResponseAction::Close(reason))
 }

@@ -24,7 +24,7 @@ use stream_wire::offset_commit::{
 use super::by_topic::ByTopic;
 use super::request::{Request, Responder};
 use crate::broker::Broker;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 
 /// The first version that members of the consumer protocol may use.
 const MEMBER_EPOCH_VERSION: i16 = 9;
@@ -134,7 +134,7 @@ fn store(
         respond(results)
     }));
     Pending::beginning(async move {
-        let ended = |error| Answer::Close(format!("an OffsetCommit request ended without a response: {error}"));
+        let ended = |error| ResponseAction::Close(format!("an OffsetCommit request ended without a response: {error}"));
         Pending::Ready(stored.await.unwrap_or_else(ended))
     })
 }

@@ -10,7 +10,7 @@ use stream_wire::api::ApiKey;
 use stream_wire::{frame, header};
 
 use crate::broker::Broker;
-use crate::net::{Answer, OutputSegment, Pending, Response, Session};
+use crate::net::{OutputSegment, Pending, Response, ResponseAction, Session};
 
 /// Answers that take no more are built at once, however little memory is left (bytes).
 const SMALL_ANSWER_BYTES_MAX: usize = 256 * 1024;
@@ -64,7 +64,7 @@ impl Request {
         let mut decoder = Decoder::new(self.body.clone()).with_array_memory(limits::REQUEST_LISTS_BYTES_MAX);
         M::decode(&mut decoder, self.version()).map_err(|error| {
             let Responder { api, version, .. } = self.responder;
-            Pending::Ready(Answer::Close(format!("{api} v{version} request is malformed: {error}")))
+            Pending::Ready(ResponseAction::Close(format!("{api} v{version} request is malformed: {error}")))
         })
     }
 
@@ -80,12 +80,12 @@ impl Request {
             return build(broker, self);
         }
         if let Some(room) = broker.memory.try_reserve_for_response(bytes) {
-            return build(broker, self).keeping(room);
+            return build(broker, self).holding(room);
         }
         let (broker, request) = (Arc::clone(broker), self.clone());
         Pending::beginning(async move {
             let room = broker.memory.reserve_for_response(bytes).await;
-            build(&broker, &request).keeping(room)
+            build(&broker, &request).holding(room)
         })
     }
 
@@ -97,17 +97,22 @@ impl Request {
 
 impl Responder {
     /// Encodes an answer.
-    pub(crate) fn respond<M: Message>(self, message: &M) -> Answer {
+    pub(crate) fn respond<M: Message>(self, message: &M) -> ResponseAction {
         self.respond_with_files(message, &[])
     }
 
     /// Encodes an answer whose external record parts are `files`, by their ids.
-    pub(crate) fn respond_with_files<M: Message>(self, message: &M, files: &[FileRange]) -> Answer {
+    pub(crate) fn respond_with_files<M: Message>(self, message: &M, files: &[FileRange]) -> ResponseAction {
         self.respond_in_version(message, self.version, files)
     }
 
     /// Encodes an answer in another version than the request's (KIP-511).
-    pub(crate) fn respond_in_version<M: Message>(self, message: &M, version: i16, files: &[FileRange]) -> Answer {
+    pub(crate) fn respond_in_version<M: Message>(
+        self,
+        message: &M,
+        version: i16,
+        files: &[FileRange],
+    ) -> ResponseAction {
         let mut encoder = frame::begin();
         header::encode_response_header(&mut encoder, self.api, self.version, self.correlation_id);
         let encoded = message.encode(&mut encoder, version).and_then(|()| frame::finish(encoder));
@@ -117,7 +122,7 @@ impl Responder {
                 // A field set that the version lacks: ours to mend, not the client's to suffer silently.
                 tracing::error!(api = %self.api, version, correlation_id = self.correlation_id,
                     "response cannot be encoded: {error}");
-                return Answer::Close(format!("{} v{version} response cannot be encoded: {error}", self.api));
+                return ResponseAction::Close(format!("{} v{version} response cannot be encoded: {error}", self.api));
             }
         };
         let mut segments = Vec::with_capacity(encoded.len());
@@ -126,12 +131,12 @@ impl Responder {
                 Segment::Bytes(bytes) => OutputSegment::Bytes(bytes),
                 Segment::External { id, len } => {
                     let Some(range) = files.get(id as usize) else {
-                        return Answer::Close("a response refers to a file range that it does not have".into());
+                        return ResponseAction::Close("a response refers to a file range that it does not have".into());
                     };
                     OutputSegment::File { file: Arc::clone(&range.file), position: range.position, len }
                 }
             });
         }
-        Answer::Respond(Response { segments, own_bytes: None })
+        ResponseAction::Send(Response { segments, own_bytes: None })
     }
 }

@@ -18,7 +18,7 @@ use stream_wire::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateRe
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Authentication, Outcome, OutputSegment, Pending, Response, Service, Session};
+use crate::net::{Authentication, Outcome, OutputSegment, Pending, Response, ResponseAction, Service, Session};
 
 /// What Kafka says where there is no exchange.
 const AFTER_SUCCESS: &str = "SaslAuthenticate request received after successful authentication";
@@ -49,7 +49,7 @@ pub(crate) fn handle(
     let ready = move |response| Pending::Ready(responder.respond(&response));
     step(broker, session, authentication, body.auth_bytes, move |broker, outcome| match outcome {
         Outcome::Continue(message) => ready(succeeded(message, 0)),
-        Outcome::Open { message, lifetime_millis } => ready(succeeded(message, lifetime_millis)),
+        Outcome::Complete { message, lifetime_millis } => ready(succeeded(message, lifetime_millis)),
         Outcome::Failed(text) => {
             broker.metrics.error(responder.api, ErrorCode::SaslAuthenticationFailed);
             after_delay(broker, responder.respond(&failed(ErrorCode::SaslAuthenticationFailed, text)))
@@ -66,14 +66,14 @@ pub(crate) fn raw_token(
     token: &Bytes,
 ) -> Pending {
     step(broker, session, authentication, token.clone(), |broker, outcome| match outcome {
-        Outcome::Continue(message) | Outcome::Open { message, .. } => {
+        Outcome::Continue(message) | Outcome::Complete { message, .. } => {
             let mut frame = BytesMut::with_capacity(4 + message.len());
             frame.put_u32(message.len() as u32);
             frame.put_slice(&message);
             let segments = vec![OutputSegment::Bytes(frame.freeze())];
-            Pending::Ready(Answer::Respond(Response { segments, own_bytes: None }))
+            Pending::Ready(ResponseAction::Send(Response { segments, own_bytes: None }))
         }
-        Outcome::Failed(_) | Outcome::Unexpected => after_delay(broker, Answer::Silence),
+        Outcome::Failed(_) | Outcome::Unexpected => after_delay(broker, ResponseAction::NoOp),
     })
 }
 
@@ -95,8 +95,9 @@ fn step(
             let _permit = permit;
             respond(&broker, detached.step(&*broker, &message))
         }));
-        task.await
-            .unwrap_or_else(|error| Pending::Ready(Answer::Close(format!("verifying a password failed: {error}"))))
+        task.await.unwrap_or_else(|error| {
+            Pending::Ready(ResponseAction::Close(format!("verifying a password failed: {error}")))
+        })
     })
 }
 
@@ -113,12 +114,12 @@ fn scram_fallback(
     if scram.is_empty() || broker.image().security().scram.is_empty() {
         return None;
     }
-    let configured = broker.log_in(sasl, &mut Exchange::begin(Mechanism::Plain), message);
+    let configured = broker.sasl_step(sasl, &mut Exchange::begin(Mechanism::Plain), message);
     matches!(configured, Step::Refused(_)).then(|| Exchange::plain_with_scram(scram))
 }
 
 /// The last answer of a connection, after the time that makes guessing slow.
-pub(super) fn after_delay(broker: &Broker, answer: Answer) -> Pending {
+pub(super) fn after_delay(broker: &Broker, answer: ResponseAction) -> Pending {
     let deadline = broker.clock.deadline(broker.config.sasl.failure_delay);
     Pending::later(async move {
         tokio::time::sleep_until(deadline).await;

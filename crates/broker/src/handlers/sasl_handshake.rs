@@ -28,7 +28,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request, authentication: &m
         let mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
         mechanisms.map(|settings| Str::from(settings.mechanism.name())).collect()
     };
-    match authentication.choose(listener, &body.mechanism, request.version() == 0, broker.clock.monotonic()) {
+    match authentication.handshake(listener, &body.mechanism, request.version() == 0, broker.clock.monotonic()) {
         Ok(()) => request.ready(&answer(ErrorCode::None, enabled())),
         Err(HandshakeError::Illegal) => request.ready(&answer(ErrorCode::IllegalSaslState, Vec::new())),
         Err(HandshakeError::Unsupported) => {

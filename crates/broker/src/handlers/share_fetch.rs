@@ -29,7 +29,7 @@ use crate::broker::Broker;
 use crate::features::share::{
     Delivery, FINAL_EPOCH, FetchPlan, INITIAL_EPOCH, PartitionId, SessionUpdate, ShareSession,
 };
-use crate::net::{Answer, Pending};
+use crate::net::{Pending, ResponseAction};
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
@@ -203,7 +203,7 @@ impl Results {
         }));
     }
 
-    fn respond(self, member: &Member, client_id: Option<&str>) -> Answer {
+    fn respond(self, member: &Member, client_id: Option<&str>) -> ResponseAction {
         let Member { broker, client, .. } = member;
         let mut leaders = Leaders::new(broker);
         let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
@@ -221,7 +221,7 @@ impl Results {
         let usage = broker.quotas.record(QuotaType::Fetch, client, client_id, self.bytes as f64);
         let node = |LeaderEndpoint { node_id, host, port, rack }| NodeEndpoint { node_id, host, port, rack };
         let response = ShareFetchResponse {
-            throttle_time_ms: broker.quotas.pause(&client.muter, usage.throttle),
+            throttle_time_ms: broker.quotas.pause(&client.channel_throttle, usage.throttle),
             acquisition_lock_timeout_ms: member.lock_timeout_ms(),
             responses,
             node_endpoints: leaders.endpoints(&client.listener.name).into_iter().map(node).collect(),

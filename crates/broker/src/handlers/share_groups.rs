@@ -13,7 +13,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, limits}
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 
 /// Bounds what one request puts into a coordinator's mailbox.
 pub(super) const COMMANDS_AT_A_TIME: usize = 256;
@@ -67,9 +67,9 @@ pub(super) fn state_fields(result: StateResult) -> (i16, StoredState) {
 pub(super) fn check_partition_count(request: &Request, count: usize) -> Result<(), Pending> {
     let (api, limit) = (request.responder.api, limits::PARTITIONS_PER_REQUEST_MAX);
     match count > limit {
-        true => {
-            Err(Pending::Ready(Answer::Close(format!("{api} request names {count} partitions, more than {limit}"))))
-        }
+        true => Err(Pending::Ready(ResponseAction::Close(format!(
+            "{api} request names {count} partitions, more than {limit}"
+        )))),
         false => Ok(()),
     }
 }

@@ -24,7 +24,7 @@ use super::transactional::admit;
 use crate::broker::Broker;
 use crate::coordinators::shards::OFFSETS_TOPIC;
 use crate::coordinators::transactions::Verification;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 
 const LOADING_VERSION: i16 = 2;
 const ABORTABLE_VERSION: i16 = 4;
@@ -146,7 +146,7 @@ fn as_plain_topic(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopi
     OffsetCommitRequestTopic { name: topic.name, topic_id: topic.topic_id, partitions }
 }
 
-fn respond(responder: Responder, topics: Vec<OffsetCommitResponseTopic>) -> Answer {
+fn respond(responder: Responder, topics: Vec<OffsetCommitResponseTopic>) -> ResponseAction {
     let topic = |topic: OffsetCommitResponseTopic| {
         let partitions = topic.partitions.iter().map(|partition| TxnOffsetCommitResponsePartition {
             partition_index: partition.partition_index,

@@ -23,7 +23,7 @@ use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
 use crate::monitoring::clients::Visit;
-use crate::net::{Closer, ListenerInfo, ListenerTls, Muter, Session};
+use crate::net::{ChannelThrottle, Closer, ListenerInfo, ListenerTls, Session};
 
 /// Passwords that are checked at the same time, for metrics and for health each: a probe waits for no scrape.
 const CHECKS_MAX: usize = 1;
@@ -178,7 +178,7 @@ impl HttpAccess {
             principal,
             by_token: false,
             closer: Closer::default(),
-            muter: Muter::default(),
+            channel_throttle: ChannelThrottle::default(),
             visit: Visit::default(),
         }
     }

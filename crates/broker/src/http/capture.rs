@@ -12,7 +12,7 @@ use stream_security::Principal;
 use super::access::HttpAccess;
 use crate::broker::Broker;
 use crate::handlers;
-use crate::net::Share;
+use crate::net::MemoryAccount;
 
 /// A public listener gets this part of the file descriptors; logs and Kafka clients need the others.
 const DESCRIPTORS_PART: usize = 3;
@@ -57,15 +57,15 @@ pub(crate) async fn stop(broker: &Broker) {
 
 /// Memory for one listener. It counts as unfinished requests: caches yield to it, and it never stops Kafka requests from being read.
 pub(crate) fn memory(broker: &Broker) -> Arc<HttpMemory> {
-    let mut share = Share::new(&broker.memory);
+    let mut share = MemoryAccount::new(&broker.memory);
     let account = move |bytes: usize| {
-        let before = share.unfinished();
+        let before = share.partial_bytes();
         if bytes > before {
-            share.set_unfinished(bytes);
-            share.arrived(bytes - before);
+            share.set_partial_bytes(bytes);
+            share.add_request_bytes(bytes - before);
         } else if bytes < before {
-            share.answered(before - bytes);
-            share.set_unfinished(bytes);
+            share.release_request_bytes(before - bytes);
+            share.set_partial_bytes(bytes);
         }
     };
     HttpMemory::new(broker.memory.budget().bytes_max(), descriptors() / DESCRIPTORS_PART, account)

@@ -1,15 +1,15 @@
-//! Who a connection belongs to, and what it may ask before that is known.
+//! The SASL state of a connection, and the requests that each state allows.
 //!
 //! ```text
-//! fresh --SaslHandshake v1--> SaslAuthenticate ... --> open --SaslHandshake--> SaslAuthenticate ... --> open
-//!       --SaslHandshake v0--> raw tokens       ... --> open
+//! new --SaslHandshake v1--> SaslAuthenticate ... --> complete --SaslHandshake--> SaslAuthenticate ... --> complete
+//!     --SaslHandshake v0--> raw tokens       ... --> complete
 //! ```
 //!
-//! - Before it is open a connection is asked for ApiVersions, SaslHandshake and SaslAuthenticate only, in small frames and
-//!   for a limited time. Anything else ends it without an answer. How many of them there may be is for `admission.rs` to say.
-//! - A refusal is answered after `connection.failed.authentication.delay.ms`, and is the last answer.
-//! - KIP-368: a session whose time is over takes a SaslHandshake and nothing else; the same principal must log in again
-//!   with the same mechanism, at most once a second.
+//! - Until it is authenticated, a connection may send only ApiVersions, SaslHandshake and SaslAuthenticate, in small frames and for a
+//!   limited time. Any other request closes it without a response. `connection_quotas.rs` limits the number of such connections.
+//! - A failure is reported after `connection.failed.authentication.delay.ms`, in the connection's last response.
+//! - KIP-368: an expired session accepts only SaslHandshake. The same principal must re-authenticate with the same mechanism, at most once
+//!   a second.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,49 +25,49 @@ use tokio::sync::oneshot;
 use super::connection::{ListenerInfo, Session};
 use super::service::Service;
 
-/// Kafka's shortest time between two logins on one connection.
+/// Kafka's shortest time between two re-authentications of a connection.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// How far the client of one connection is with saying who it is.
+/// The authentication state of one connection.
 #[derive(Debug)]
 pub(crate) struct Authentication {
     stage: Stage,
     began: Monotonic,
-    known: Option<Known>,
-    /// Counts among the connections whose client is not known.
-    unknown: Option<Unknown>,
+    authenticated: Option<Authenticated>,
+    /// Set until the first authentication has succeeded.
+    unauthenticated: Option<UnauthenticatedCount>,
 }
 
 #[derive(Debug)]
 enum Stage {
     /// Requests are served.
-    Open,
-    /// A mechanism is to be chosen.
-    Fresh,
+    Complete,
+    /// The client has yet to choose a mechanism.
+    AwaitingHandshake,
     /// An exchange is under way; its messages come raw after SaslHandshake v0.
     Exchanging { exchange: Exchange, raw: bool },
     /// Another thread has the exchange, and returns it here.
     Detached(oneshot::Receiver<(Authentication, Session)>),
-    /// Another mechanism was chosen than the one that the client is known by.
-    OtherMechanism(String),
-    /// The last answer is on its way.
+    /// The client re-authenticates with another mechanism. As in Kafka, the next SaslAuthenticate gets this error.
+    MechanismChanged(String),
+    /// The error response is being sent.
     Failed,
 }
 
-/// What the client has shown.
+/// The result of the last successful authentication.
 #[derive(Debug)]
-struct Known {
+struct Authenticated {
     principal: Principal,
     mechanism: Mechanism,
     expires: Option<Monotonic>,
     reauthenticated: Option<Monotonic>,
 }
 
-/// One more connection whose client is not known.
+/// Counts one unauthenticated connection until it is dropped.
 #[derive(Debug)]
-struct Unknown(Arc<AtomicUsize>);
+struct UnauthenticatedCount(Arc<AtomicUsize>);
 
-impl Drop for Unknown {
+impl Drop for UnauthenticatedCount {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -85,51 +85,52 @@ impl DetachedExchange {
     /// Takes the step, and leaves its result for [`Authentication::reattach`].
     pub(crate) fn step(mut self, service: &impl Service, message: &[u8]) -> Outcome {
         let outcome = self.authentication.step(service, &mut self.session, message);
-        // The connection may have closed.
+        // Sent before the outcome is returned, so the connection has the new state by the time the client reads the response. It may have
+        // closed meanwhile.
         let _ = self.result.send((self.authentication, self.session));
         outcome
     }
 }
 
-/// Why no exchange begins.
+/// Why a SaslHandshake is refused.
 #[derive(Debug)]
 pub(crate) enum HandshakeError {
-    /// The client is known already, and need not or may not say again who it is.
+    /// ILLEGAL_SASL_STATE: the client need not, or may not yet, authenticate again.
     Illegal,
-    /// The listener does not take the mechanism; this is the last answer.
+    /// The listener does not have the mechanism. The connection closes after the response.
     Unsupported,
 }
 
-/// What follows from a message of an exchange.
+/// The result of one SASL message.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// This is to be sent, and another message is to come.
+    /// A challenge to send; another message follows.
     Continue(Vec<u8>),
-    /// The client is known; this is to be sent. The session lasts so many milliseconds, 0 for ever.
-    Open { message: Vec<u8>, lifetime_millis: i64 },
-    /// It is not who it says; this text is the last answer.
+    /// The client is authenticated. The session lasts `lifetime_millis`, or for ever if that is 0.
+    Complete { message: Vec<u8>, lifetime_millis: i64 },
+    /// The authentication has failed, with this error message.
     Failed(String),
     /// There is no exchange.
     Unexpected,
 }
 
 impl Authentication {
-    /// The beginning of a connection.
-    pub(crate) fn begin(listener: &ListenerInfo, unknown: &Arc<AtomicUsize>, now: Monotonic) -> Authentication {
+    /// The state of a new connection.
+    pub(crate) fn begin(listener: &ListenerInfo, unauthenticated: &Arc<AtomicUsize>, now: Monotonic) -> Authentication {
         if !listener.protocol.speaks_sasl() {
-            return Authentication { stage: Stage::Open, began: now, known: None, unknown: None };
+            return Authentication { stage: Stage::Complete, began: now, authenticated: None, unauthenticated: None };
         }
-        unknown.fetch_add(1, Ordering::Relaxed);
-        let unknown = Some(Unknown(Arc::clone(unknown)));
-        Authentication { stage: Stage::Fresh, began: now, known: None, unknown }
+        unauthenticated.fetch_add(1, Ordering::Relaxed);
+        let unauthenticated = Some(UnauthenticatedCount(Arc::clone(unauthenticated)));
+        Authentication { stage: Stage::AwaitingHandshake, began: now, authenticated: None, unauthenticated }
     }
 
-    /// Whether nothing is served yet.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.unknown.is_some()
+    /// Whether the first authentication has yet to succeed.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.unauthenticated.is_some()
     }
 
-    /// Whether the last answer is on its way.
+    /// Whether the authentication has failed.
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.stage, Stage::Failed)
     }
@@ -149,7 +150,12 @@ impl Authentication {
         let (result, receiver) = oneshot::channel();
         let stage = Stage::Exchanging { exchange, raw: self.takes_raw_tokens() };
         self.stage = Stage::Detached(receiver);
-        let authentication = Authentication { stage, began: self.began, known: self.known.take(), unknown: None };
+        let authentication = Authentication {
+            stage,
+            began: self.began,
+            authenticated: self.authenticated.take(),
+            unauthenticated: None,
+        };
         DetachedExchange { authentication, session: session.clone(), result }
     }
 
@@ -157,75 +163,80 @@ impl Authentication {
     pub(crate) fn reattach(&mut self, session: &mut Session) -> bool {
         let Stage::Detached(receiver) = &mut self.stage else { return false };
         let Ok((done, done_session)) = receiver.try_recv() else { return false };
-        (self.stage, self.known, *session) = (done.stage, done.known, done_session);
-        if matches!(self.stage, Stage::Open) {
-            self.unknown = None;
+        (self.stage, self.authenticated, *session) = (done.stage, done.authenticated, done_session);
+        if matches!(self.stage, Stage::Complete) {
+            self.unauthenticated = None;
         }
         true
     }
 
-    /// Whether the client has taken too long to say who it is.
+    /// Whether the first authentication has timed out.
     pub(crate) fn is_overdue(&self, now: Monotonic) -> bool {
-        self.is_closed() && now.since(self.began) >= Duration::from_millis(limits::AUTHENTICATION_MILLIS)
+        self.is_pending() && now.since(self.began) >= Duration::from_millis(limits::AUTHENTICATION_MILLIS)
     }
 
-    /// Whether a request of this kind may come now.
+    /// Checks that the state allows this request.
     ///
     /// # Errors
-    /// Why the connection ends.
+    /// Why the connection is closed.
     pub(crate) fn check_request(&self, api: ApiKey, now: Monotonic) -> Result<(), String> {
         let is_expected = match &self.stage {
-            Stage::Open => {
-                let is_over = self.known.as_ref().and_then(|known| known.expires).is_some_and(|end| now >= end);
+            Stage::Complete => {
+                let is_over = self
+                    .authenticated
+                    .as_ref()
+                    .and_then(|authenticated| authenticated.expires)
+                    .is_some_and(|end| now >= end);
                 if is_over && api != ApiKey::SaslHandshake {
                     return Err(format!("{api} request after the SASL session expired"));
                 }
                 true
             }
-            Stage::Fresh => matches!(api, ApiKey::ApiVersions | ApiKey::SaslHandshake),
-            Stage::Exchanging { .. } | Stage::OtherMechanism(_) => api == ApiKey::SaslAuthenticate,
+            Stage::AwaitingHandshake => matches!(api, ApiKey::ApiVersions | ApiKey::SaslHandshake),
+            Stage::Exchanging { .. } | Stage::MechanismChanged(_) => api == ApiKey::SaslAuthenticate,
             Stage::Detached(_) | Stage::Failed => false,
         };
         if is_expected { Ok(()) } else { Err(format!("unexpected {api} request before authentication")) }
     }
 
-    /// Takes the client's choice of a mechanism.
+    /// Handles SaslHandshake.
     ///
     /// # Errors
     /// When no exchange begins.
-    pub(crate) fn choose(
+    pub(crate) fn handshake(
         &mut self,
         listener: &ListenerInfo,
         name: &str,
         raw: bool,
         now: Monotonic,
     ) -> Result<(), HandshakeError> {
-        if let Some(known) = &mut self.known {
-            let too_soon = known.reauthenticated.is_some_and(|last| now.since(last) < REAUTHENTICATION_INTERVAL_MIN);
-            if known.expires.is_none() || too_soon {
+        if let Some(authenticated) = &mut self.authenticated {
+            let too_soon =
+                authenticated.reauthenticated.is_some_and(|last| now.since(last) < REAUTHENTICATION_INTERVAL_MIN);
+            if authenticated.expires.is_none() || too_soon {
                 return Err(HandshakeError::Illegal);
             }
-            known.reauthenticated = Some(now);
+            authenticated.reauthenticated = Some(now);
         }
         let Some(sasl) = &listener.sasl else { return Err(HandshakeError::Illegal) };
         let Some(mechanism) = Mechanism::from_name(name).filter(|chosen| sasl.mechanism(*chosen).is_some()) else {
             self.stage = Stage::Failed;
             return Err(HandshakeError::Unsupported);
         };
-        self.stage = match &self.known {
-            Some(known) if known.mechanism != mechanism => Stage::OtherMechanism(format!(
+        self.stage = match &self.authenticated {
+            Some(authenticated) if authenticated.mechanism != mechanism => Stage::MechanismChanged(format!(
                 "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism \
                  '{}'",
-                known.mechanism
+                authenticated.mechanism
             )),
             _ => Stage::Exchanging { exchange: Exchange::begin(mechanism), raw },
         };
         Ok(())
     }
 
-    /// Takes a message of the exchange. The session gets its principal when it is the last.
+    /// Handles a SASL message. The last one sets the session's principal.
     pub(crate) fn step(&mut self, service: &impl Service, session: &mut Session, message: &[u8]) -> Outcome {
-        if let Stage::OtherMechanism(text) = &self.stage {
+        if let Stage::MechanismChanged(text) = &self.stage {
             let refusal = Refusal { answer: Some(text.clone()), reason: text.clone(), user: None };
             return self.fail(service, session, None, refusal);
         }
@@ -234,17 +245,21 @@ impl Authentication {
         };
         let mechanism = exchange.mechanism();
         let now = service.clock().now();
-        match service.log_in(sasl, exchange, message) {
+        match service.sasl_step(sasl, exchange, message) {
             Step::Continue(message) => Outcome::Continue(message),
             Step::Refused(refusal) => self.fail(service, session, Some(mechanism), refusal),
             Step::Done(login, message) => {
                 let session_max = sasl.mechanism(mechanism).and_then(|settings| settings.session_max);
                 let lifetime = lifetime(&login, session_max, now.wall.0);
                 let principal = Principal::user(&login.user);
-                if let Some(known) = self.known.as_ref().filter(|known| known.principal != principal) {
+                // Checked before any state changes: the connection's quotas, fetch sessions and requests in flight belong to the first
+                // principal.
+                if let Some(authenticated) =
+                    self.authenticated.as_ref().filter(|authenticated| authenticated.principal != principal)
+                {
                     let text = format!(
                         "Cannot change principals during re-authentication from {} to {}",
-                        dotted(&known.principal),
+                        dotted(&authenticated.principal),
                         dotted(&principal)
                     );
                     let refusal = Refusal { answer: Some(text.clone()), reason: text, user: Some(login.user) };
@@ -252,18 +267,19 @@ impl Authentication {
                 }
                 service.metrics().authenticated(Some(mechanism), true);
                 let expires = lifetime.map(|lifetime| now.monotonic.plus(lifetime));
-                let reauthenticated = self.known.take().and_then(|known| known.reauthenticated);
-                self.known = Some(Known { principal: principal.clone(), mechanism, expires, reauthenticated });
-                self.unknown = None;
-                self.stage = Stage::Open;
+                let reauthenticated = self.authenticated.take().and_then(|authenticated| authenticated.reauthenticated);
+                self.authenticated =
+                    Some(Authenticated { principal: principal.clone(), mechanism, expires, reauthenticated });
+                self.unauthenticated = None;
+                self.stage = Stage::Complete;
                 session.principal = principal;
                 session.by_token = login.by_delegation_token;
-                Outcome::Open { message, lifetime_millis: lifetime.unwrap_or_default().as_millis() as i64 }
+                Outcome::Complete { message, lifetime_millis: lifetime.unwrap_or_default().as_millis() as i64 }
             }
         }
     }
 
-    /// Notes why the client is turned away. What it is told may be less.
+    /// Reports the failure with its real reason. The client may get a vaguer one, which does not reveal whether the user exists.
     fn fail(
         &mut self,
         service: &impl Service,
@@ -275,7 +291,7 @@ impl Authentication {
         let Refusal { answer, reason, user } = refusal;
         note_failure(service, session, mechanism.map_or("unknown", Mechanism::name), user.as_deref(), &reason);
         service.metrics().authenticated(mechanism, false);
-        let again = if self.known.is_some() { "re-authentication" } else { "authentication" };
+        let again = if self.authenticated.is_some() { "re-authentication" } else { "authentication" };
         let mechanism = mechanism.map_or("unknown", Mechanism::name);
         Outcome::Failed(answer.unwrap_or_else(|| {
             format!("Authentication failed during {again} due to invalid credentials with SASL mechanism {mechanism}")
@@ -283,7 +299,7 @@ impl Authentication {
     }
 }
 
-/// The one place that failed logins are told to.
+/// Reports a failed authentication to the log and the audit log.
 pub(crate) fn note_failure(
     service: &impl Service,
     session: &Session,
@@ -295,14 +311,15 @@ pub(crate) fn note_failure(
         Some(user) => format!("user {user}: {reason}"),
         None => reason.to_owned(),
     };
-    service.login_failed(&session.listener.name, session.peer, mechanism, &reason);
+    service.authentication_failed(&session.listener.name, session.peer, mechanism, &reason);
 }
 
-/// How long a session lasts: to the end of what was shown, and no longer than the listener allows; none for ever.
+/// A session ends with its credential, or at `connections.max.reauth.ms`; `None` if it never does.
 fn lifetime(login: &Login, session_max: Option<Duration>, now_millis: i64) -> Option<Duration> {
-    let shown = login.expires.map(|expires| Duration::from_millis(expires.0.saturating_sub(now_millis).max(0) as u64));
-    match (shown, session_max) {
-        (Some(shown), Some(max)) => Some(shown.min(max)),
+    let credential =
+        login.expires.map(|expires| Duration::from_millis(expires.0.saturating_sub(now_millis).max(0) as u64));
+    match (credential, session_max) {
+        (Some(credential), Some(max)) => Some(credential.min(max)),
         (one, other) => one.or(other),
     }
 }
@@ -318,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_ends_with_what_was_shown_or_with_the_listeners_patience() {
+    fn a_session_ends_with_its_credential_or_at_the_listeners_limit() {
         let login = |expires: Option<i64>| Login {
             user: "u".to_owned(),
             expires: expires.map(WallMillis),

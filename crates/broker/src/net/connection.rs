@@ -1,8 +1,8 @@
-//! One client's connection: frames in, answers out, in one task and one loop.
+//! One client's connection: it reads requests and writes responses, in one task and one loop.
 //!
-//! Stage 1 of a request runs when its frame is whole and `request_order` allows it; its answer
-//! may come later and leaves in the order of arrival. The loop stops reading while too many requests
-//! or bytes are unanswered, so that a client feels back pressure instead of the broker memory.
+//! A request begins when its frame is complete and `request_order` allows it. Its response may be ready later, and is sent in request
+//! order. The loop stops reading while too many requests or bytes are in flight, so a fast client meets TCP backpressure and cannot fill
+//! the broker's memory.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -21,46 +21,46 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Sleep;
 
-use super::admission::Admitted;
 use super::authentication::Authentication;
+use super::connection_quotas::ConnectionSlot;
 use super::frame_reader::FrameReader;
-use super::memory::Share;
-use super::muter::Muter;
+use super::memory::MemoryAccount;
 use super::output::Output;
 use super::request_log::RequestLog;
-use super::response_queue::{Answer, Received, ResponseQueue};
+use super::response_queue::{Received, ResponseAction, ResponseQueue};
 use super::service::Service;
+use super::throttle::ChannelThrottle;
 use super::tls::{self, ListenerTls};
 use super::transport::{self, Layer, Transport};
 use crate::monitoring::clients::{Identity, Presence, Visit};
 
-/// How often a connection looks whether it has been idle or stuck.
+/// How often a connection checks whether it is idle or stalled.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How often it looks whether its client has taken too long to say who it is.
+/// How often it checks the authentication timeout.
 const AUTHENTICATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Answers that may wait in memory for a slow reader before no further one is taken (bytes).
+/// Above this many unsent bytes, no further response is taken from the queue.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
-/// The same while there is no memory left.
+/// The same while memory is exhausted.
 const OUTPUT_BYTES_SHORT_MAX: usize = 64 * 1024;
-/// How long a reader may take nothing of an answer whose memory others wait for.
-const HOARDING_READER_MAX: Duration = Duration::from_secs(5);
-/// While unfinished large frames crowd the memory, each must receive this much between two checks.
+/// How long a client may read nothing of a response while other requests wait for its memory.
+const STALLED_READER_MAX: Duration = Duration::from_secs(5);
+/// While partial frames are limited, each must receive this much between two checks.
 const LARGE_FRAME_PROGRESS_BYTES_MIN: usize = 64 * 1024;
 
-/// The listener that a connection came in by.
+/// The listener that accepted a connection.
 #[derive(Debug, Clone)]
 pub(crate) struct ListenerInfo {
     /// Its name in the configuration, in capitals.
     pub(crate) name: String,
-    /// What is spoken on it.
+    /// Its security protocol.
     pub(crate) protocol: SecurityProtocol,
-    /// How clients log in, where they have to.
+    /// Its SASL settings, if it has SASL.
     pub(crate) sasl: Option<ListenerSasl>,
-    /// Its certificates, where TLS is spoken.
+    /// Its certificates, if it has TLS.
     pub(crate) tls: Option<Arc<ListenerTls>>,
     /// Largest request frame (bytes).
     pub(crate) frame_bytes_max: usize,
-    /// Whether this is a controller listener (9094): it answers the controller's APIs.
+    /// Whether this is a controller listener (9094), which serves the controller's APIs.
     pub(crate) is_controller: bool,
     /// Whether this is the inter-broker listener and clients have another one: broker-wide connection limits do not apply.
     pub(crate) is_inter_broker: bool,
@@ -69,7 +69,7 @@ pub(crate) struct ListenerInfo {
 /// The number of the next connection. Sessions of HTTP clients have 0.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
 
-/// What handlers may know of the connection that a request came by.
+/// What handlers know of a request's connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
     /// The listener.
@@ -80,15 +80,15 @@ pub(crate) struct Session {
     pub(crate) number: u64,
     /// When the connection was accepted.
     pub(crate) opened: Monotonic,
-    /// Who the client is.
+    /// The authenticated principal.
     pub(crate) principal: Principal,
-    /// Whether the client logged in with a delegation token.
+    /// Whether the client authenticated with a delegation token.
     pub(crate) by_token: bool,
-    /// Ends the connection from elsewhere.
+    /// Closes the connection from another task.
     pub(crate) closer: Closer,
-    /// Lets the connection pause when its client is above a quota.
-    pub(crate) muter: Muter,
-    /// What the client is, and what it has done.
+    /// Mutes the connection when its client exceeds a quota.
+    pub(crate) channel_throttle: ChannelThrottle,
+    /// The client's software and statistics.
     pub(crate) visit: Visit,
 }
 
@@ -99,7 +99,7 @@ impl Session {
     }
 }
 
-/// Ends one connection from wherever an answer can no longer be given (acks=0).
+/// Closes a connection from another task: after an error with acks=0, or for an eviction.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Closer(Arc<CloserState>);
 
@@ -114,16 +114,17 @@ impl Closer {
     pub(crate) fn close(&self, reason: String) {
         // The first reason is the one worth a log line.
         let _ = self.0.reason.set(reason);
+        // After the reason, so that the woken task finds it. `notify_one` keeps a permit if the task is not waiting yet.
         self.0.notify.notify_one();
     }
 
-    /// Whether somebody did.
+    /// Whether a close was requested.
     #[cfg(test)]
     pub(crate) fn is_closed(&self) -> bool {
         self.0.reason.get().is_some()
     }
 
-    /// Waits for that; gives the reason.
+    /// Waits for a request to close, and returns its reason.
     pub(super) async fn closed(&self) -> String {
         loop {
             if let Some(reason) = self.0.reason.get() {
@@ -139,14 +140,14 @@ impl Closer {
 enum Event {
     Read(std::io::Result<usize>),
     Writable,
-    Answered(Answer, Received),
+    Completed(ResponseAction, Received),
     Begun,
     Check,
     LargeFrameSlot(OwnedSemaphorePermit),
     MemoryFreed,
-    FrameWaits,
+    FrameReady,
     Unmuted,
-    Asked(String),
+    CloseRequested(String),
     ShuttingDown,
 }
 
@@ -157,33 +158,33 @@ struct Connection<S> {
     output: Output,
     session: Session,
     authentication: Authentication,
-    admitted: Admitted,
-    /// Among the clients, once it is one.
+    slot: ConnectionSlot,
+    /// Its entry in the list of clients, once it is established.
     presence: Option<Presence>,
     log: RequestLog,
     service: Arc<S>,
-    /// What `input`, `queue` and `output` have of the broker's memory.
-    memory: Share,
+    /// The memory that `input`, `queue` and `output` hold.
+    memory: MemoryAccount,
     large_slot: Option<OwnedSemaphorePermit>,
     bytes_since_check: usize,
-    /// The broker has not read all the time since the last check, although the client may have sent something.
-    made_to_wait: bool,
+    /// Reading was paused at some time since the last check, so a lack of progress may not be the client's fault.
+    was_paused: bool,
     last_activity: Monotonic,
     last_write: Monotonic,
     draining: bool,
 }
 
-/// Serves one client until it leaves, misbehaves, has to make room, or the broker stops.
-pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut admitted: Admitted, service: Arc<S>) {
-    // Answers are written whole: waiting to fill packets would only add latency.
+/// Serves one client until it disconnects, violates the protocol or is evicted, or until the broker stops.
+pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut slot: ConnectionSlot, service: Arc<S>) {
+    // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = stream.set_nodelay(true);
-    let listener = Arc::clone(admitted.listener());
+    let listener = Arc::clone(slot.listener());
     let (layer, principal) = match &listener.tls {
         None => (Layer::Plain, Principal::anonymous()),
         // Boxed, so that the tasks of plain connections are no larger for it.
-        Some(tls) => match Box::pin(tls::accept(&stream, peer, tls, &*service, admitted.closer())).await {
+        Some(tls) => match Box::pin(tls::accept(&stream, peer, tls, &*service, slot.closer())).await {
             Some(session) => {
-                admitted.has_spoken();
+                slot.begin_handshake();
                 let principal = session.principal.clone();
                 (Layer::Tls(session), principal)
             }
@@ -192,7 +193,7 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut a
     };
     let now = service.clock().monotonic();
     let authentication = Authentication::begin(&listener, &service.metrics().unauthenticated, now);
-    let closer = admitted.closer().clone();
+    let closer = slot.closer().clone();
     let session = Session {
         listener,
         peer,
@@ -201,10 +202,10 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut a
         principal,
         by_token: false,
         closer,
-        muter: Muter::default(),
+        channel_throttle: ChannelThrottle::default(),
         visit: Visit::default(),
     };
-    let memory = Share::new(service.memory());
+    let memory = MemoryAccount::new(service.memory());
     let mut connection = Connection {
         transport: Transport::new(stream, layer),
         input: FrameReader::default(),
@@ -212,14 +213,14 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut a
         output: Output::default(),
         session,
         authentication,
-        admitted,
+        slot,
         presence: None,
         log: RequestLog::new(),
         service,
         memory,
         large_slot: None,
         bytes_since_check: 0,
-        made_to_wait: false,
+        was_paused: false,
         last_activity: now,
         last_write: now,
         draining: false,
@@ -232,17 +233,17 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut a
 }
 
 impl<S: Service> Connection<S> {
-    /// Runs to the end; the reason, where it is worth a line in the log.
+    /// Runs until the connection closes. Returns the reason, if it should be logged.
     async fn run(&mut self) -> Option<String> {
         let check = tokio::time::sleep(self.check_interval());
         let closer = self.session.closer.clone();
         let stopping = self.service.stopping().clone();
         let (service, is_controller) = (Arc::clone(&self.service), self.session.listener.is_controller);
-        // Made once: making them anew for every event would cost a registration each time.
+        // Created once: a new future for each event would register its wakers again.
         let end = async move {
             tokio::select! {
-                reason = closer.closed() => Event::Asked(reason),
-                () = service.disconnect().notified(), if !is_controller => Event::Asked("the broker is unavailable".into()),
+                reason = closer.closed() => Event::CloseRequested(reason),
+                () = service.disconnect().notified(), if !is_controller => Event::CloseRequested("the broker is unavailable".into()),
                 () = stopping.requested() => Event::ShuttingDown,
             }
         };
@@ -251,17 +252,18 @@ impl<S: Service> Connection<S> {
             if let Err(reason) = self.advance() {
                 return Some(reason);
             }
+            // A draining connection begins no request, but sends the responses of those in flight: their effects may be committed.
             if self.draining && self.queue.is_empty() && !self.has_unsent() {
                 return None;
             }
             match self.next_event(check.as_mut(), end.as_mut()).await {
                 Event::Read(Ok(0)) => return None,
                 Event::Read(Ok(bytes)) => self.note_read(bytes),
-                // A reset by the peer is how many clients leave.
+                // Many clients disconnect with a reset.
                 Event::Read(Err(_)) => return None,
                 Event::Writable => {}
-                Event::Answered(answer, received) => {
-                    if let Err(reason) = self.take_answer(answer, received) {
+                Event::Completed(action, received) => {
+                    if let Err(reason) = self.complete(action, received) {
                         return Some(reason);
                     }
                 }
@@ -271,12 +273,12 @@ impl<S: Service> Connection<S> {
                     }
                     check.as_mut().reset(self.service.clock().deadline(self.check_interval()));
                 }
-                Event::LargeFrameSlot(slot) => {
-                    self.large_slot = Some(slot);
+                Event::LargeFrameSlot(permit) => {
+                    self.large_slot = Some(permit);
                     self.bytes_since_check = LARGE_FRAME_PROGRESS_BYTES_MIN;
                 }
-                Event::Begun | Event::MemoryFreed | Event::FrameWaits | Event::Unmuted => {}
-                Event::Asked(reason) => return Some(reason),
+                Event::Begun | Event::MemoryFreed | Event::FrameReady | Event::Unmuted => {}
+                Event::CloseRequested(reason) => return Some(reason),
                 Event::ShuttingDown => self.draining = true,
             }
         }
@@ -284,13 +286,15 @@ impl<S: Service> Connection<S> {
 
     /// Does all that can be done without waiting.
     fn advance(&mut self) -> Result<(), String> {
+        // Before any dispatch: the next request must run as the principal that a detached SASL step has established.
         if self.authentication.reattach(&mut self.session) {
             self.note_authentication();
         }
         self.dispatch_frames()?;
-        self.note_unfinished();
-        self.note_parked();
-        self.take_ready_answers()?;
+        self.account_partial_frame();
+        // Before responses are completed, which releases what their requests still hold. Each byte is released once.
+        self.release_parked();
+        self.complete_ready()?;
         if self.has_unsent() {
             let written = match self.transport.write_some(&mut self.output) {
                 Ok(written) => written,
@@ -301,16 +305,18 @@ impl<S: Service> Connection<S> {
                 self.last_write = self.service.clock().monotonic();
             }
         }
-        self.memory.set_answers(self.output.memory_bytes() + self.queue.ready_memory_bytes());
+        // After the write, so that a response that leaves at once is never charged.
+        self.memory.set_response_bytes(self.output.memory_bytes() + self.queue.ready_memory_bytes());
         Ok(())
     }
 
     fn dispatch_frames(&mut self) -> Result<(), String> {
         let mut pipeline = None;
         while self.may_dispatch() {
+            // Decided for each frame, because the previous one may have completed the authentication.
             let mut frame_bytes_max = self.session.listener.frame_bytes_max;
-            if self.authentication.is_closed() {
-                frame_bytes_max = frame_bytes_max.min(self.service.login_bytes_max());
+            if self.authentication.is_pending() {
+                frame_bytes_max = frame_bytes_max.min(self.service.sasl_frame_bytes_max());
             }
             let frame = match self.input.next_frame(frame_bytes_max) {
                 Ok(Some(frame)) => frame,
@@ -322,10 +328,11 @@ impl<S: Service> Connection<S> {
             }
             self.large_slot = None;
             let now = self.service.clock().monotonic();
+            // Before `begin`, which may end the exchange. A raw SASL token has no header, and its bytes must never reach the log.
             let received = if self.authentication.takes_raw_tokens() {
                 Received::without_header(&frame.bytes, now)
             } else {
-                self.log.note(&frame.bytes);
+                self.log.record_client_id(&frame.bytes);
                 Received::of(&frame.bytes, now)
             };
             let pending = self.service.begin(&mut self.session, &mut self.authentication, frame);
@@ -336,18 +343,18 @@ impl<S: Service> Connection<S> {
     }
 
     fn note_authentication(&mut self) {
-        if self.authentication.is_closed() {
-            self.admitted.has_spoken();
+        if self.authentication.is_pending() {
+            self.slot.begin_handshake();
         } else {
-            self.admitted.is_client();
-            self.enter();
+            self.slot.establish();
+            self.register_client();
         }
-        // The refusal is the last answer.
+        // Draining, not closing, so that the client gets the error response first.
         self.draining |= self.authentication.has_failed();
     }
 
-    /// Puts the connection among the clients, once it is known whose it is. Other nodes of the quorum are none.
-    fn enter(&mut self) {
+    /// Adds the connection to the list of clients, once its principal is known. Connections to a controller listener are left out.
+    fn register_client(&mut self) {
         let Session { listener, peer, principal, visit, .. } = &self.session;
         if self.presence.is_some() || listener.is_controller {
             return;
@@ -363,45 +370,45 @@ impl<S: Service> Connection<S> {
         self.presence = Some(presence);
     }
 
-    /// Keeps the broker's account of large frames that are half received.
-    fn note_unfinished(&mut self) {
-        let unfinished = if self.input.is_large() && !self.input.has_frame() { self.input.buffered() } else { 0 };
-        self.memory.set_unfinished(unfinished);
+    /// Counts a large frame that has partly arrived.
+    fn account_partial_frame(&mut self) {
+        let partial_bytes = if self.input.is_large() && !self.input.has_frame() { self.input.buffered() } else { 0 };
+        self.memory.set_partial_bytes(partial_bytes);
     }
 
-    /// Gives back what requests had that wait for long.
-    fn note_parked(&mut self) {
+    /// Releases the memory of parked requests, which may wait for a long time.
+    fn release_parked(&mut self) {
         let bytes = self.queue.take_parked_bytes();
         if bytes > 0 {
-            self.memory.answered(bytes);
+            self.memory.release_request_bytes(bytes);
             self.input.shrink_when_empty();
         }
     }
 
-    fn take_ready_answers(&mut self) -> Result<(), String> {
+    fn complete_ready(&mut self) -> Result<(), String> {
         let waker = std::task::Waker::noop();
         let mut context = std::task::Context::from_waker(waker);
         while self.output.len() < OUTPUT_BYTES_MAX {
             match self.queue.poll_front(&mut context) {
-                Poll::Ready((answer, received)) => self.take_answer(answer, received)?,
+                Poll::Ready((action, received)) => self.complete(action, received)?,
                 Poll::Pending => return Ok(()),
             }
         }
         Ok(())
     }
 
-    fn take_answer(&mut self, answer: Answer, received: Received) -> Result<(), String> {
-        self.memory.answered(received.held_bytes);
+    fn complete(&mut self, action: ResponseAction, received: Received) -> Result<(), String> {
+        self.memory.release_request_bytes(received.held_bytes);
         let elapsed = self.service.clock().monotonic().since(received.at);
         if let Some(api) = received.api {
             self.service.metrics().answered(api, elapsed);
-            self.note_answer(api, &answer);
+            self.count_completed(api, &action);
         }
         let produce_latency = (received.api == Some(ApiKey::Produce)).then_some(elapsed);
-        self.transport.ack.completed(!matches!(answer, Answer::Silence), produce_latency);
-        self.log.answered(&self.session, received, &answer, elapsed.as_micros());
-        match answer {
-            Answer::Respond(response) => {
+        self.transport.ack.completed(!matches!(action, ResponseAction::NoOp), produce_latency);
+        self.log.completed(&self.session, received, &action, elapsed.as_micros());
+        match action {
+            ResponseAction::Send(response) => {
                 if !self.has_unsent() {
                     self.last_write = self.service.clock().monotonic();
                 }
@@ -409,19 +416,19 @@ impl<S: Service> Connection<S> {
                 self.output.push(response);
                 Ok(())
             }
-            Answer::Silence => Ok(()),
-            Answer::Close(reason) => Err(reason),
+            ResponseAction::NoOp => Ok(()),
+            ResponseAction::Close(reason) => Err(reason),
         }
     }
 
-    /// Counts it for the client: errors in answers are counted where they are made.
-    fn note_answer(&self, api: ApiKey, answer: &Answer) {
+    /// Counts the request in the client's statistics. Handlers count the error codes in their responses.
+    fn count_completed(&self, api: ApiKey, action: &ResponseAction) {
         let Some(client) = self.session.visit.client() else { return };
         client.answered(api);
-        if matches!(answer, Answer::Close(_)) {
+        if matches!(action, ResponseAction::Close(_)) {
             client.failed(api);
         }
-        if let Some(pause) = self.session.muter.take_paused() {
+        if let Some(pause) = self.session.channel_throttle.take_throttle_time() {
             client.paused(pause);
         }
     }
@@ -430,12 +437,12 @@ impl<S: Service> Connection<S> {
         self.input.note_read(bytes);
         self.bytes_since_check += bytes;
         self.last_activity = self.service.clock().monotonic();
-        self.memory.arrived(bytes);
+        self.memory.add_request_bytes(bytes);
         self.service.metrics().bytes_received(bytes);
     }
 
     fn check_interval(&self) -> Duration {
-        if self.authentication.is_closed() { AUTHENTICATION_CHECK_INTERVAL } else { CHECK_INTERVAL }
+        if self.authentication.is_pending() { AUTHENTICATION_CHECK_INTERVAL } else { CHECK_INTERVAL }
     }
 
     fn check(&mut self) -> Result<(), Option<String>> {
@@ -443,7 +450,8 @@ impl<S: Service> Connection<S> {
         if self.authentication.is_overdue(now) {
             return Err(Some("the client did not authenticate in time".into()));
         }
-        // Nothing is read while a request waits for its turn, and a Fetch before it can wait for days.
+        // The socket is not read while a request is blocked, so a disconnect would go unnoticed, and the Fetch before it can wait for
+        // days.
         let waits_long = |earlier: &Received| {
             matches!(earlier.api, Some(ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup))
         };
@@ -465,15 +473,16 @@ impl<S: Service> Connection<S> {
                 self.output.len()
             )));
         }
-        let is_hoarding = self.output.memory_bytes() > OUTPUT_BYTES_SHORT_MAX && self.service.memory().is_awaited();
-        if is_hoarding && now.since(self.last_write) >= HOARDING_READER_MAX {
+        let holds_scarce_memory =
+            self.output.memory_bytes() > OUTPUT_BYTES_SHORT_MAX && self.service.memory().has_waiters();
+        if holds_scarce_memory && now.since(self.last_write) >= STALLED_READER_MAX {
             return Err(Some("the client did not read a response in time while memory was scarce".into()));
         }
         let progress = std::mem::take(&mut self.bytes_since_check);
-        // Who is made to wait is late only if there is nothing to read.
-        let waits = std::mem::take(&mut self.made_to_wait) && self.transport.has_unread();
-        let crowded = self.service.memory().is_crowded();
-        if self.memory.unfinished() > 0 && crowded && progress < LARGE_FRAME_PROGRESS_BYTES_MIN && !waits {
+        // If the broker paused reading, the client is late only if the socket is empty.
+        let waits = std::mem::take(&mut self.was_paused) && self.transport.has_unread();
+        let is_limited = self.service.memory().limits_partial_frames();
+        if self.memory.partial_bytes() > 0 && is_limited && progress < LARGE_FRAME_PROGRESS_BYTES_MIN && !waits {
             return Err(Some("a large request did not arrive in time while memory was scarce".into()));
         }
         Ok(())
@@ -484,7 +493,7 @@ impl<S: Service> Connection<S> {
         !self.output.is_empty() || self.transport.has_unsent()
     }
 
-    /// Whether another request may be started: one after another.
+    /// Whether the next request may begin.
     fn may_dispatch(&self) -> bool {
         self.may_receive() && !self.queue.is_beginning() && self.blocker().is_none()
     }
@@ -494,29 +503,29 @@ impl<S: Service> Connection<S> {
         self.queue.blocker_of(self.input.peek_frame()?)
     }
 
-    /// Whether another request may come: not while answers wait for a slow reader, because each may keep a piece of a log in
-    /// memory.
+    /// Whether another request may be read. Not while responses wait for a slow reader, because each may hold a piece of a log in memory.
     fn may_receive(&self) -> bool {
-        let output_bytes_max = if self.service.memory().is_short() { OUTPUT_BYTES_SHORT_MAX } else { OUTPUT_BYTES_MAX };
+        let output_bytes_max =
+            if self.service.memory().is_exhausted() { OUTPUT_BYTES_SHORT_MAX } else { OUTPUT_BYTES_MAX };
         !self.draining
             && self.muted_for().is_none()
             && self.queue.len() < limits::IN_FLIGHT_REQUESTS_PER_CONNECTION_MAX
             && self.output.len() + self.queue.ready_bytes() < output_bytes_max
     }
 
-    /// How long this connection has to pause because of a quota.
+    /// The remaining throttle time.
     fn muted_for(&self) -> Option<Duration> {
-        self.session.muter.remaining(|| self.service.clock().monotonic())
+        self.session.channel_throttle.remaining(|| self.service.clock().monotonic())
     }
 
     async fn next_event(&mut self, check: Pin<&mut Sleep>, end: Pin<&mut impl Future<Output = Event>>) -> Event {
         let draining = self.draining;
         let may_dispatch = self.may_dispatch();
-        // What has arrived comes first: reading on would gather a flood of small requests in memory.
-        let frame_waits = self.input.has_frame();
-        let may_read = self.may_receive() && !frame_waits;
-        let wants_slot = may_read && self.memory.unfinished() > 0 && self.large_slot.is_none();
-        let wants_slot = wants_slot && self.service.memory().is_crowded();
+        // A complete frame is dispatched before more is read. Otherwise a flood of small requests would pile up in memory.
+        let has_frame = self.input.has_frame();
+        let may_read = self.may_receive() && !has_frame;
+        let wants_slot = may_read && self.memory.partial_bytes() > 0 && self.large_slot.is_none();
+        let wants_slot = wants_slot && self.service.memory().limits_partial_frames();
         if wants_slot {
             self.large_slot = self.service.memory().try_large_frame_slot();
         }
@@ -525,23 +534,25 @@ impl<S: Service> Connection<S> {
         let needs_memory = may_read && (!self.queue.is_empty() || self.input.announces_large());
         let memory_full = needs_memory && self.service.memory().is_full();
         let muted_for = self.muted_for().unwrap_or_default();
-        self.made_to_wait |= needs_slot || memory_full || !may_read;
-        let take_answers = !self.queue.is_empty() && self.output.len() < OUTPUT_BYTES_MAX;
-        let waits_for_queue = take_answers || self.queue.is_beginning();
+        self.was_paused |= needs_slot || memory_full || !may_read;
+        let takes_responses = !self.queue.is_empty() && self.output.len() < OUTPUT_BYTES_MAX;
+        let waits_for_queue = takes_responses || self.queue.is_beginning();
         let has_unsent = self.has_unsent();
         let memory = self.service.memory();
         let Transport { read, write, layer, ack } = &mut self.transport;
         tokio::select! {
+            // Responses and writes come first, because they free memory. Every branch is cancel-safe: partial reads stay in `input`, and
+            // the futures of requests stay in `queue`.
             biased;
-            next = self.queue.next(take_answers), if waits_for_queue => match next {
-                Some((answer, received)) => Event::Answered(answer, received),
+            next = self.queue.next(takes_responses), if waits_for_queue => match next {
+                Some((action, received)) => Event::Completed(action, received),
                 None => Event::Begun,
             },
             _ = write.writable(), if has_unsent => Event::Writable,
             read = transport::read(read, layer, ack, self.input.buffer_for_read()), if may_read && !needs_slot && !memory_full => Event::Read(read),
             slot = memory.large_frame_slot(), if needs_slot => Event::LargeFrameSlot(slot),
             () = memory.freed(), if memory_full => Event::MemoryFreed,
-            () = tokio::task::yield_now(), if frame_waits && may_dispatch => Event::FrameWaits,
+            () = tokio::task::yield_now(), if has_frame && may_dispatch => Event::FrameReady,
             () = async { tokio::time::sleep(muted_for).await }, if !muted_for.is_zero() => Event::Unmuted,
             event = end, if !draining => event,
             () = check => Event::Check,

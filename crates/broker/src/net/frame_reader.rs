@@ -1,4 +1,4 @@
-//! Bytes of a socket to frames, without trusting what a frame announces.
+//! Splits a socket's bytes into frames, without trusting their announced size.
 //!
 //! `buffer` holds at most one unfinished frame and what arrived behind it. Its capacity follows
 //! the bytes that have arrived and the sizes of frames this connection has completed before,
@@ -17,7 +17,7 @@ const TRUSTED_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Up to here a frame's buffer is made to fit, because batches may be kept in it; larger ones grow in place.
 const FITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// A request as it came, without its size prefix.
+/// A request as it was received, without its size prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
@@ -118,7 +118,7 @@ impl FrameReader {
         }
     }
 
-    /// Whether a frame has begun that says that it is no small one.
+    /// Whether the next frame announces more than a small frame's size.
     pub(crate) fn announces_large(&self) -> bool {
         let prefix = self.buffer.first_chunk::<SIZE_PREFIX_BYTES>();
         prefix.is_some_and(|prefix| i32::from_be_bytes(*prefix) > limits::SMALL_FRAME_BYTES_MAX as i32)

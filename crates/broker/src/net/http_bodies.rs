@@ -12,7 +12,7 @@ use stream_http::BodyCharge;
 use stream_types::limits::SMALL_FRAME_BYTES_MAX;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::memory::{Memory, Share};
+use super::memory::{Memory, MemoryAccount};
 
 const BUDGET_PART: usize = 8;
 
@@ -27,7 +27,7 @@ pub(crate) struct HttpBodies {
 
 struct Charge {
     bodies: HttpBodies,
-    share: Share,
+    account: MemoryAccount,
     pooled: Vec<OwnedSemaphorePermit>,
     overflow: Option<OwnedSemaphorePermit>,
 }
@@ -41,7 +41,12 @@ impl HttpBodies {
 
     /// An empty charge for one body.
     pub(crate) fn charge(&self) -> Box<dyn BodyCharge> {
-        Box::new(Charge { bodies: self.clone(), share: Share::new(&self.memory), pooled: Vec::new(), overflow: None })
+        Box::new(Charge {
+            bodies: self.clone(),
+            account: MemoryAccount::new(&self.memory),
+            pooled: Vec::new(),
+            overflow: None,
+        })
     }
 }
 
@@ -63,12 +68,12 @@ impl Charge {
 impl BodyCharge for Charge {
     fn grow_to(&mut self, bytes: usize) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
-            let added = bytes.saturating_sub(self.share.unfinished());
+            let added = bytes.saturating_sub(self.account.partial_bytes());
             if bytes > SMALL_FRAME_BYTES_MAX && self.overflow.is_none() {
                 self.reserve(added).await;
             }
-            self.share.set_unfinished(self.share.unfinished() + added);
-            self.share.arrived(added);
+            self.account.set_partial_bytes(self.account.partial_bytes() + added);
+            self.account.add_request_bytes(added);
         })
     }
 }

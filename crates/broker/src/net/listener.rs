@@ -12,16 +12,16 @@ use stream_config::BindAddress;
 use stream_types::panics::isolated;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::admission::Admission;
 use super::connection::{self, ListenerInfo};
+use super::connection_quotas::ConnectionQuotas;
 use super::service::Service;
 use crate::tasks;
 
 const BACKLOG_MAX: u32 = 4096;
-/// Before the next connection is accepted.
-const PAUSE_WITHOUT_DESCRIPTORS: Duration = Duration::from_millis(100);
-/// For connections that make room to give their descriptors back.
-const PAUSE_FOR_ROOM: Duration = Duration::from_millis(5);
+/// The wait after a failed `accept`.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// The time for evicted connections to close their descriptors.
+const EVICTION_BACKOFF: Duration = Duration::from_millis(5);
 
 /// A listener whose addresses are bound, not yet accepting.
 #[derive(Debug)]
@@ -64,17 +64,17 @@ fn bind_address(host: &str, port: u16, backlog: i32) -> io::Result<TcpListener> 
 }
 
 impl BoundListener {
-    /// What the configuration calls it.
+    /// Its name in the configuration.
     pub(crate) fn name(&self) -> &str {
         &self.info.name
     }
 
-    /// Whether it is for controllers.
+    /// Whether it is a controller listener.
     pub(crate) fn is_controller(&self) -> bool {
         self.info.is_controller
     }
 
-    /// The port that it has.
+    /// The bound port.
     pub(crate) fn port(&self) -> io::Result<u16> {
         self.sockets[0].local_addr().map(|address| address.port())
     }
@@ -93,31 +93,31 @@ impl BoundListener {
 }
 
 async fn accept<S: Service>(socket: TcpListener, info: Arc<ListenerInfo>, service: Arc<S>) {
-    let mut shortage = Shortage::default();
+    let mut failure = AcceptFailure::default();
     loop {
         let accepted = tokio::select! {
             accepted = socket.accept() => accepted,
             () = service.stopping().requested() => return,
         };
         match accepted {
-            Ok((stream, peer)) => match leave_some_for_logs(stream, service.admission()).await {
+            Ok((stream, peer)) => match move_off_reserved_descriptor(stream, service.connection_quotas()).await {
                 Some(stream) => {
-                    shortage.is_said = false;
-                    welcome(stream, peer, &info, &service);
+                    failure.is_logged = false;
+                    admit(stream, peer, &info, &service);
                 }
                 None => {
-                    shortage.say(&info.name, "too many files are open");
-                    tokio::time::sleep(PAUSE_WITHOUT_DESCRIPTORS).await;
+                    failure.log_once(&info.name, "too many files are open");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
-            // The client waits meanwhile.
-            Err(error) if is_out_of_descriptors(&error) && service.admission().free_descriptors() => {
-                tokio::time::sleep(PAUSE_FOR_ROOM).await;
+            // The new connection stays in the backlog meanwhile.
+            Err(error) if is_out_of_descriptors(&error) && service.connection_quotas().evict_for_descriptors() => {
+                tokio::time::sleep(EVICTION_BACKOFF).await;
             }
             Err(error) => {
-                // Out of file descriptors, most likely: the pause lets some connection end.
-                shortage.say(&info.name, &error.to_string());
-                tokio::time::sleep(PAUSE_WITHOUT_DESCRIPTORS).await;
+                // Most likely the descriptors have run out. Without a backoff this loop would spin until a connection closes.
+                failure.log_once(&info.name, &error.to_string());
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -127,14 +127,13 @@ fn is_out_of_descriptors(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
-/// The same connection under a descriptor that clients may have. None if all of those belong to clients; dropping the stream closes the
-/// connection.
-async fn leave_some_for_logs(stream: TcpStream, admission: &Admission) -> Option<TcpStream> {
+/// Moves a connection off a descriptor that is reserved for logs. `None`, which closes it, if established connections have all the others.
+async fn move_off_reserved_descriptor(stream: TcpStream, connection_quotas: &ConnectionQuotas) -> Option<TcpStream> {
     if !stream_log::is_for_logs(stream.as_fd()) {
         return Some(stream);
     }
-    while admission.free_descriptors() {
-        tokio::time::sleep(PAUSE_FOR_ROOM).await;
+    while connection_quotas.evict_for_descriptors() {
+        tokio::time::sleep(EVICTION_BACKOFF).await;
         let lower = stream.as_fd().try_clone_to_owned().ok()?;
         if !stream_log::is_for_logs(lower.as_fd()) {
             drop(stream);
@@ -144,10 +143,10 @@ async fn leave_some_for_logs(stream: TcpStream, admission: &Admission) -> Option
     None
 }
 
-/// Serves a connection, if it is to be taken.
-fn welcome<S: Service>(stream: TcpStream, peer: SocketAddr, info: &Arc<ListenerInfo>, service: &Arc<S>) {
-    let admitted = match service.admission().admit(info, peer.ip()) {
-        Ok(admitted) => admitted,
+/// Serves a connection in a task of its own, unless a quota refuses it.
+fn admit<S: Service>(stream: TcpStream, peer: SocketAddr, info: &Arc<ListenerInfo>, service: &Arc<S>) {
+    let slot = match service.connection_quotas().admit(info, peer.ip()) {
+        Ok(slot) => slot,
         // Dropping the stream closes the connection.
         Err(refusal) => return service.connection_refused(&info.name, peer.ip(), refusal.reason()),
     };
@@ -155,20 +154,20 @@ fn welcome<S: Service>(stream: TcpStream, peer: SocketAddr, info: &Arc<ListenerI
     tokio::spawn(isolated(async move {
         service.metrics().connection_opened();
         service.metrics().connections.fetch_add(1, Ordering::Relaxed);
-        connection::serve(stream, peer, admitted, Arc::clone(&service)).await;
+        connection::serve(stream, peer, slot, Arc::clone(&service)).await;
         service.metrics().connections.fetch_sub(1, Ordering::Relaxed);
     }));
 }
 
-/// That connections cannot be accepted is said once, until one is again.
+/// A failure to accept is logged once, until a connection is accepted again.
 #[derive(Default)]
-struct Shortage {
-    is_said: bool,
+struct AcceptFailure {
+    is_logged: bool,
 }
 
-impl Shortage {
-    fn say(&mut self, listener: &str, reason: &str) {
-        if !std::mem::replace(&mut self.is_said, true) {
+impl AcceptFailure {
+    fn log_once(&mut self, listener: &str, reason: &str) {
+        if !std::mem::replace(&mut self.is_logged, true) {
             let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX);
             tracing::warn!(
                 listener,

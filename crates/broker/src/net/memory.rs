@@ -1,17 +1,17 @@
-//! Who has how much of the broker's memory, `hanzo.memory.bytes`.
+//! Accounts for the broker's memory, `hanzo.memory.bytes`.
 //!
 //! ```text
-//! requests + answers + rooms + deduplication indexes + tail caches <= bytes_max
+//! requests + responses + reservations + deduplication indexes + tail caches <= bytes_max
 //! ```
-//! - Tail caches give way to all others ([`MemoryBudget`]).
-//! - A request counts from its bytes that have arrived, never from those announced, until it is answered. While all is taken
-//!   no new one is read; answers and rooms cannot keep the last quarter from requests.
-//! - An answer counts until its client has taken it.
-//! - Who is about to build a large answer, or to open large records, asks for room first, and waits for his turn. Nobody waits
-//!   for him but his own client.
+//! - Tail caches shrink for everything else ([`MemoryBudget`]).
+//! - A request is charged for the bytes that have arrived, never for its announced size, until its response is ready. While the budget is
+//!   used up no new request is read. Responses and reservations cannot take the last quarter from requests.
+//! - A response is charged until it is written to the socket.
+//! - A handler reserves memory before it builds a large response or decompresses a large batch, and waits in FIFO order. That delays only
+//!   its own connection.
 //!
-//! Nobody waits for himself: what is larger than all there is gets its room when the others of its kind have none, and who has
-//! room asks for no more. Who holds up others by not reading his answer loses his connection.
+//! There is no deadlock: a reservation above the whole budget is granted once no other of its kind exists, and the holder of a reservation
+//! never waits for a second one. A client that blocks others by not reading its response is disconnected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,41 +22,41 @@ use stream_log::{Loan, MemoryBudget};
 use stream_types::limits;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// Bounds the harm of a wake-up that is lost between a look and the wait.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// A large answer need not wait for others that have no more than this part of the memory.
+/// Bounds the delay if a wake-up is lost between a check and the wait.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// A large response does not wait while responses and reservations hold at most this part of the budget.
 pub(crate) const OTHERS_PART: usize = 8;
-/// What opening one batch takes at most, whatever its codec and its size (bytes).
-const OPENING_BYTES: usize = 24 * 1024 * 1024;
+/// The most that the decompression of one batch takes, whatever its codec and size (bytes).
+const DECOMPRESSION_BYTES: usize = 24 * 1024 * 1024;
 
-/// The broker's account of its memory, and the turns of those who need much of it.
+/// The broker's memory accounting, and the queues of those who wait for a reservation.
 #[derive(Debug)]
 pub(crate) struct Memory {
     budget: Arc<MemoryBudget>,
-    /// What requests alone may have: `queued.max.request.bytes`.
+    /// The limit for requests: `queued.max.request.bytes`.
     requests_max: usize,
-    /// What the budget has lent for something else than requests.
+    /// The bytes of responses and reservations.
     others: AtomicUsize,
-    /// Bytes of large frames of which the rest has not arrived. Above a bound only a few of them may go on; they never keep
-    /// anybody from sending a small request.
-    unfinished: AtomicUsize,
+    /// The bytes of large frames that have partly arrived. Above a limit only a few of these frames are read further. They never block a
+    /// small request.
+    partial_bytes: AtomicUsize,
     large_frame_slots: Arc<Semaphore>,
     freed: Notify,
-    /// How many have room to open records.
-    opening: Mutex<usize>,
-    /// How many wait for room.
+    /// The number of reservations for decompression.
+    decompressions: Mutex<usize>,
+    /// The number of tasks that wait for a reservation.
     waiting: AtomicUsize,
-    answer_turn: tokio::sync::Mutex<()>,
-    opening_turn: tokio::sync::Mutex<()>,
+    response_queue: tokio::sync::Mutex<()>,
+    decompression_queue: tokio::sync::Mutex<()>,
 }
 
-/// What room is wanted for.
+/// What a reservation is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    /// A large answer. What becomes of it is its client's business.
-    Answer,
-    /// Records that are decompressed: that ends soon, whatever clients do.
-    Opening,
+    /// A large response. The client decides how long it is held.
+    Response,
+    /// The decompression of a batch, which ends soon whatever clients do.
+    Decompression,
     /// The keys of a log that is compacted.
     Keys,
     /// Tiered records and indexes. Their cache bounds them, and shrinks while others wait.
@@ -64,73 +64,75 @@ enum Purpose {
 }
 
 impl Memory {
-    /// The account of `budget`, of which requests alone may have `requests_max` bytes.
+    /// Accounts for `budget`, of which requests may have `requests_max` bytes.
     pub(crate) fn new(budget: Arc<MemoryBudget>, requests_max: usize) -> Arc<Memory> {
         let slots = (budget.bytes_max() / 2 / limits::REQUEST_BYTES_MAX).clamp(1, limits::LARGE_FRAME_SLOTS);
         Arc::new(Memory {
             budget,
             requests_max,
             others: AtomicUsize::new(0),
-            unfinished: AtomicUsize::new(0),
+            partial_bytes: AtomicUsize::new(0),
             large_frame_slots: Arc::new(Semaphore::new(slots)),
             freed: Notify::new(),
-            opening: Mutex::new(0),
+            decompressions: Mutex::new(0),
             waiting: AtomicUsize::new(0),
-            answer_turn: Default::default(),
-            opening_turn: Default::default(),
+            response_queue: Default::default(),
+            decompression_queue: Default::default(),
         })
     }
 
-    /// What tail caches share with everybody else.
+    /// The budget, which tail caches share.
     pub(crate) fn budget(&self) -> &Arc<MemoryBudget> {
         &self.budget
     }
 
-    /// Bytes of requests that are not answered.
+    /// The bytes of requests in flight.
     pub(crate) fn requests(&self) -> usize {
         self.budget.lent().saturating_sub(self.others() + self.budget.indexed())
     }
 
-    /// Bytes of answers that are not taken, and of rooms.
+    /// The bytes of unsent responses, and of reservations.
     pub(crate) fn others(&self) -> usize {
         self.others.load(Ordering::Relaxed)
     }
 
-    /// Whether connections must stop reading until answers have left.
+    /// Whether connections must stop reading until responses have been sent.
     pub(crate) fn is_full(&self) -> bool {
-        let whole = self.requests().saturating_sub(self.unfinished.load(Ordering::Relaxed));
+        // Partial frames are left out: they release their memory only after more has been read.
+        let complete = self.requests().saturating_sub(self.partial_bytes.load(Ordering::Relaxed));
         let bytes_max = self.budget.bytes_max();
-        whole >= self.requests_max
-            || whole + (self.others() + self.budget.indexed()).min(bytes_max / 4 * 3) >= bytes_max
+        complete >= self.requests_max
+            || complete + (self.others() + self.budget.indexed()).min(bytes_max / 4 * 3) >= bytes_max
     }
 
-    /// Whether half-received large frames have to take turns, and stalled ones lose their connection: when they hold half of the
-    /// budget, or much of a budget that is exhausted.
-    pub(crate) fn is_crowded(&self) -> bool {
-        let unfinished = self.unfinished.load(Ordering::Relaxed);
-        unfinished >= self.budget.bytes_max() / 2
-            || (unfinished >= limits::UNFINISHED_FRAME_BYTES_MAX && self.is_short())
+    /// Whether partial large frames need a slot to continue, and stalled ones lose their connection: when they hold half of the budget, or
+    /// much of an exhausted budget.
+    pub(crate) fn limits_partial_frames(&self) -> bool {
+        let partial_bytes = self.partial_bytes.load(Ordering::Relaxed);
+        partial_bytes >= self.budget.bytes_max() / 2
+            || (partial_bytes >= limits::UNFINISHED_FRAME_BYTES_MAX && self.is_exhausted())
     }
 
-    /// Whether more is lent than there is: who does not take his answers gets no others.
-    pub(crate) fn is_short(&self) -> bool {
+    /// Whether the whole budget is in use. A client with unread responses then gets no further ones.
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.budget.lent() >= self.budget.bytes_max()
     }
 
-    /// Whether somebody waits for room.
-    pub(crate) fn is_awaited(&self) -> bool {
+    /// Whether a task waits for a reservation.
+    pub(crate) fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
     /// Waits until [`Memory::is_full`] is no longer true, or for a short while.
     pub(crate) async fn freed(&self) {
+        // Created before the check, so that a release between the two still wakes this task.
         let freed = self.freed.notified();
         if self.is_full() {
-            let _ = tokio::time::timeout(LOOK_AGAIN, freed).await;
+            let _ = tokio::time::timeout(RECHECK_INTERVAL, freed).await;
         }
     }
 
-    /// Waits for the right to receive the rest of a large frame.
+    /// Waits for a slot to receive the rest of a large frame.
     pub(crate) async fn large_frame_slot(&self) -> OwnedSemaphorePermit {
         Arc::clone(&self.large_frame_slots)
             .acquire_owned()
@@ -138,96 +140,98 @@ impl Memory {
             .expect("the semaphore of large frames is never closed")
     }
 
-    /// Takes the right to receive the rest of a large frame if one is free.
+    /// Takes such a slot if one is free.
     pub(crate) fn try_large_frame_slot(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.large_frame_slots).try_acquire_owned().ok()
     }
 
-    /// Room to build an answer of `bytes`, if it is there and nobody waits for it.
-    pub(crate) fn try_reserve_for_response(self: &Arc<Self>, bytes: usize) -> Option<Room> {
-        self.try_room(Purpose::Answer, bytes)
+    /// Reserves `bytes` for a response, if they are free and no task is waiting.
+    pub(crate) fn try_reserve_for_response(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+        self.try_reserve(Purpose::Response, bytes)
     }
 
-    /// Waits for room to build an answer of `bytes`.
-    pub(crate) async fn reserve_for_response(self: &Arc<Self>, bytes: usize) -> Room {
-        self.room(Purpose::Answer, bytes).await
+    /// Reserves `bytes` for a response.
+    pub(crate) async fn reserve_for_response(self: &Arc<Self>, bytes: usize) -> Reservation {
+        self.reserve(Purpose::Response, bytes).await
     }
 
-    /// Waits for room to decompress a batch.
-    pub(crate) async fn reserve_for_decompression(self: &Arc<Self>) -> Room {
-        self.room(Purpose::Opening, OPENING_BYTES).await
+    /// Reserves the memory to decompress a batch.
+    pub(crate) async fn reserve_for_decompression(self: &Arc<Self>) -> Reservation {
+        self.reserve(Purpose::Decompression, DECOMPRESSION_BYTES).await
     }
 
-    /// Room for the keys of a compaction or the state of share partitions, which grows with them and waits for nobody.
-    pub(crate) fn room_for_keys(self: &Arc<Self>) -> Room {
-        self.take_room(Purpose::Keys, 0).expect("keys wait for nobody")
+    /// An empty reservation for the keys of a compaction or the state of share partitions. It grows without waiting.
+    pub(crate) fn reserve_for_keys(self: &Arc<Self>) -> Reservation {
+        self.reserve_now(Purpose::Keys, 0).expect("keys never wait")
     }
 
-    /// Room for a download from the object store, which waits for nobody.
-    pub(crate) fn room_for_download(self: &Arc<Self>, bytes: usize) -> Room {
-        self.take_room(Purpose::Download, bytes).expect("downloads wait for nobody")
+    /// Reserves `bytes` for a download from the object store, without waiting.
+    pub(crate) fn reserve_for_download(self: &Arc<Self>, bytes: usize) -> Reservation {
+        self.reserve_now(Purpose::Download, bytes).expect("downloads never wait")
     }
 
-    fn try_room(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Option<Room> {
-        if self.is_awaited() { None } else { self.take_room(purpose, bytes) }
+    fn try_reserve(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Option<Reservation> {
+        if self.has_waiters() { None } else { self.reserve_now(purpose, bytes) }
     }
 
-    /// Each purpose has a line of its own.
-    async fn room(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Room {
-        if let Some(room) = self.try_room(purpose, bytes) {
-            return room;
+    /// Each purpose has its own queue, so that a slow consumer cannot delay the validation of a producer's batch.
+    async fn reserve(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Reservation {
+        if let Some(reservation) = self.try_reserve(purpose, bytes) {
+            return reservation;
         }
         let _waiting = Waiting::new(&self.waiting);
-        let line = if purpose == Purpose::Answer { &self.answer_turn } else { &self.opening_turn };
-        let _turn = line.lock().await;
+        let queue = if purpose == Purpose::Response { &self.response_queue } else { &self.decompression_queue };
+        let _head = queue.lock().await;
         loop {
             let freed = self.freed.notified();
-            if let Some(room) = self.take_room(purpose, bytes) {
-                return room;
+            if let Some(reservation) = self.reserve_now(purpose, bytes) {
+                return reservation;
             }
-            let _ = tokio::time::timeout(LOOK_AGAIN, freed).await;
+            let _ = tokio::time::timeout(RECHECK_INTERVAL, freed).await;
         }
     }
 
-    fn take_room(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Option<Room> {
-        let mut opening = self.opening.lock();
+    fn reserve_now(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Option<Reservation> {
+        // Held until the bytes are lent, so that two callers cannot both take the same free memory.
+        let mut decompressions = self.decompressions.lock();
         let bytes_max = self.budget.bytes_max();
         let is_alone = match purpose {
-            Purpose::Answer => self.others() <= bytes_max / OTHERS_PART,
-            Purpose::Opening => *opening == 0,
+            Purpose::Response => self.others() <= bytes_max / OTHERS_PART,
+            Purpose::Decompression => *decompressions == 0,
             Purpose::Keys | Purpose::Download => true,
         };
         if !is_alone && self.budget.lent() + bytes > bytes_max {
             return None;
         }
-        *opening += usize::from(purpose == Purpose::Opening);
-        let mut room = Room { memory: Arc::clone(self), purpose, loan: self.budget.lend(0) };
-        self.resize_other(&mut room.loan, bytes);
-        Some(room)
+        *decompressions += usize::from(purpose == Purpose::Decompression);
+        let mut reservation = Reservation { memory: Arc::clone(self), purpose, loan: self.budget.lend(0) };
+        self.resize_other(&mut reservation.loan, bytes);
+        Some(reservation)
     }
 
-    /// Changes what is lent for something else than requests.
+    /// Resizes the loan of a response or a reservation.
     fn resize_other(&self, loan: &mut Loan, bytes: usize) {
         let before = loan.bytes();
         if bytes > before {
+            // `others` grows before the loan and shrinks after it. `requests` is their difference, so it never counts these bytes.
             self.others.fetch_add(bytes - before, Ordering::Relaxed);
             loan.resize(bytes);
         } else if bytes < before {
             let was_full = self.is_full();
             loan.resize(bytes);
             self.others.fetch_sub(before - bytes, Ordering::Relaxed);
-            self.tell_freed(was_full);
+            self.notify_freed(was_full);
         }
     }
 
-    fn tell_freed(&self, was_full: bool) {
-        if (was_full && !self.is_full()) || self.is_awaited() {
+    fn notify_freed(&self, was_full: bool) {
+        if (was_full && !self.is_full()) || self.has_waiters() {
             self.freed.notify_waiters();
         }
     }
 }
 
-/// Counts somebody who waits for room, for as long as he does.
+/// Counts a waiting task, also if its future is dropped.
 struct Waiting<'a>(&'a AtomicUsize);
 
 impl<'a> Waiting<'a> {
@@ -243,87 +247,88 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// Memory for something large, given back when it is dropped.
+/// Reserved memory, released on drop.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub(crate) struct Reservation {
     memory: Arc<Memory>,
     purpose: Purpose,
     loan: Loan,
 }
 
-impl Room {
-    /// Makes it `bytes`, whatever is left.
+impl Reservation {
+    /// Resizes it, also beyond the budget.
     pub(crate) fn resize(&mut self, bytes: usize) {
         self.memory.resize_other(&mut self.loan, bytes);
     }
 }
 
-impl Drop for Room {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        if self.purpose == Purpose::Opening {
-            *self.memory.opening.lock() -= 1;
+        // Before the release, which wakes the next waiter: it must find itself alone.
+        if self.purpose == Purpose::Decompression {
+            *self.memory.decompressions.lock() -= 1;
         }
         self.memory.resize_other(&mut self.loan, 0);
     }
 }
 
-/// What one connection has of the broker's memory, given back with it.
+/// The memory of one connection, released on drop.
 #[derive(Debug)]
-pub(crate) struct Share {
+pub(crate) struct MemoryAccount {
     memory: Arc<Memory>,
     requests: Loan,
-    answers: Loan,
-    unfinished: usize,
+    responses: Loan,
+    partial_bytes: usize,
 }
 
-impl Share {
-    /// Nothing yet.
-    pub(crate) fn new(memory: &Arc<Memory>) -> Share {
-        let (requests, answers) = (memory.budget.lend(0), memory.budget.lend(0));
-        Share { memory: Arc::clone(memory), requests, answers, unfinished: 0 }
+impl MemoryAccount {
+    /// An empty account.
+    pub(crate) fn new(memory: &Arc<Memory>) -> MemoryAccount {
+        let (requests, responses) = (memory.budget.lend(0), memory.budget.lend(0));
+        MemoryAccount { memory: Arc::clone(memory), requests, responses, partial_bytes: 0 }
     }
 
-    /// Bytes of requests have arrived.
-    pub(crate) fn arrived(&mut self, bytes: usize) {
+    /// Charges request bytes that have arrived.
+    pub(crate) fn add_request_bytes(&mut self, bytes: usize) {
         self.requests.resize(self.requests.bytes() + bytes);
     }
 
-    /// So many of them are answered.
-    pub(crate) fn answered(&mut self, bytes: usize) {
+    /// Releases the bytes of a request that is complete or parked.
+    pub(crate) fn release_request_bytes(&mut self, bytes: usize) {
         let was_full = self.memory.is_full();
         self.requests.resize(self.requests.bytes().saturating_sub(bytes));
-        self.memory.tell_freed(was_full);
+        self.memory.notify_freed(was_full);
     }
 
-    /// So many bytes of answers are in memory now.
-    pub(crate) fn set_answers(&mut self, bytes: usize) {
-        if bytes != self.answers.bytes() {
-            self.memory.resize_other(&mut self.answers, bytes);
+    /// Sets the bytes of responses that are in memory.
+    pub(crate) fn set_response_bytes(&mut self, bytes: usize) {
+        if bytes != self.responses.bytes() {
+            self.memory.resize_other(&mut self.responses, bytes);
         }
     }
 
-    /// Bytes of the connection's large frame that is half received; 0: there is none.
-    pub(crate) fn unfinished(&self) -> usize {
-        self.unfinished
+    /// The bytes of the connection's partial large frame; 0 if there is none.
+    pub(crate) fn partial_bytes(&self) -> usize {
+        self.partial_bytes
     }
 
-    /// That frame has so many bytes now.
-    pub(crate) fn set_unfinished(&mut self, bytes: usize) {
-        let before = std::mem::replace(&mut self.unfinished, bytes);
+    /// Sets the size of that frame.
+    pub(crate) fn set_partial_bytes(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.partial_bytes, bytes);
         if bytes > before {
-            self.memory.unfinished.fetch_add(bytes - before, Ordering::Relaxed);
+            self.memory.partial_bytes.fetch_add(bytes - before, Ordering::Relaxed);
         } else if bytes < before {
-            let held = self.memory.unfinished.fetch_sub(before - bytes, Ordering::Relaxed);
+            let held = self.memory.partial_bytes.fetch_sub(before - bytes, Ordering::Relaxed);
             assert!(held >= before - bytes, "more bytes of unfinished frames given back than taken");
         }
     }
 }
 
-impl Drop for Share {
+impl Drop for MemoryAccount {
     fn drop(&mut self) {
-        self.set_unfinished(0);
-        self.set_answers(0);
-        self.answered(self.requests.bytes());
+        self.set_partial_bytes(0);
+        self.set_response_bytes(0);
+        self.release_request_bytes(self.requests.bytes());
     }
 }
 
@@ -346,80 +351,81 @@ mod tests {
     }
 
     #[test]
-    fn unfinished_frames_crowd_each_other_and_nobody_else() {
+    fn partial_frames_limit_only_each_other() {
         let memory = memory();
-        let mut share = Share::new(&memory);
-        share.arrived(BYTES_MAX);
-        share.set_unfinished(BYTES_MAX);
-        assert!(memory.is_crowded() && !memory.is_full());
-        share.set_unfinished(0);
-        assert!(memory.is_full(), "a frame that is whole counts until it is answered");
-        share.answered(BYTES_MAX / 2);
-        assert!(!memory.is_full() && !memory.is_crowded());
+        let mut account = MemoryAccount::new(&memory);
+        account.add_request_bytes(BYTES_MAX);
+        account.set_partial_bytes(BYTES_MAX);
+        assert!(memory.limits_partial_frames() && !memory.is_full());
+        account.set_partial_bytes(0);
+        assert!(memory.is_full(), "a frame that is whole counts until its response");
+        account.release_request_bytes(BYTES_MAX / 2);
+        assert!(!memory.is_full() && !memory.limits_partial_frames());
         assert_eq!(memory.requests(), BYTES_MAX / 2);
-        drop(share);
+        drop(account);
         assert_eq!(memory.budget().lent(), 0);
     }
 
     #[test]
-    fn unfinished_frames_take_no_turns_while_the_budget_has_room() {
+    fn partial_frames_are_not_limited_while_memory_is_free() {
         let memory = Memory::new(MemoryBudget::new(16 * BYTES_MAX), limits::IN_FLIGHT_REQUEST_BYTES_MAX);
-        let mut share = Share::new(&memory);
-        share.arrived(4 * BYTES_MAX);
-        share.set_unfinished(4 * BYTES_MAX);
-        assert!(!memory.is_crowded());
-        share.set_answers(12 * BYTES_MAX);
-        assert!(memory.is_crowded());
+        let mut account = MemoryAccount::new(&memory);
+        account.add_request_bytes(4 * BYTES_MAX);
+        account.set_partial_bytes(4 * BYTES_MAX);
+        assert!(!memory.limits_partial_frames());
+        account.set_response_bytes(12 * BYTES_MAX);
+        assert!(memory.limits_partial_frames());
     }
 
     #[test]
-    fn answers_that_nobody_takes_keep_no_request_out() {
+    fn unread_responses_do_not_block_requests() {
         let memory = memory();
-        let (mut reader, mut other) = (Share::new(&memory), Share::new(&memory));
-        reader.set_answers(2 * BYTES_MAX);
-        other.arrived(BYTES_MAX / 5);
+        let (mut reader, mut other) = (MemoryAccount::new(&memory), MemoryAccount::new(&memory));
+        reader.set_response_bytes(2 * BYTES_MAX);
+        other.add_request_bytes(BYTES_MAX / 5);
         assert!(!memory.is_full());
-        other.arrived(BYTES_MAX / 5);
+        other.add_request_bytes(BYTES_MAX / 5);
         assert!(memory.is_full(), "{} + {}", memory.requests(), memory.others());
     }
 
     #[tokio::test]
-    async fn large_answers_wait_for_their_turn_and_small_requests_for_nobody() {
+    async fn large_responses_wait_in_order_and_small_requests_never() {
         let memory = memory();
-        let first = memory.try_room(Purpose::Answer, 2 * BYTES_MAX).expect("alone it may be larger than all there is");
-        assert!(memory.try_room(Purpose::Answer, 1).is_none());
+        let first =
+            memory.try_reserve(Purpose::Response, 2 * BYTES_MAX).expect("alone it may be larger than all there is");
+        assert!(memory.try_reserve(Purpose::Response, 1).is_none());
         let (mut second, mut third) =
-            (pin!(memory.room(Purpose::Answer, BYTES_MAX)), pin!(memory.room(Purpose::Answer, 1)));
+            (pin!(memory.reserve(Purpose::Response, BYTES_MAX)), pin!(memory.reserve(Purpose::Response, 1)));
         assert!(poll(second.as_mut()).is_pending() && poll(third.as_mut()).is_pending());
-        assert!(memory.is_awaited() && !memory.is_full());
-        assert!(memory.take_room(Purpose::Opening, BYTES_MAX).is_some(), "no reader can hold up a producer");
+        assert!(memory.has_waiters() && !memory.is_full());
+        assert!(memory.reserve_now(Purpose::Decompression, BYTES_MAX).is_some(), "no reader can hold up a producer");
         drop(first);
         let second = second.await;
         assert!(poll(third.as_mut()).is_pending(), "in the order in which they came");
         drop(second);
         drop(third.await);
-        assert_eq!((memory.budget().lent(), memory.is_awaited()), (0, false));
+        assert_eq!((memory.budget().lent(), memory.has_waiters()), (0, false));
     }
 
     #[test]
-    fn the_keys_of_a_compaction_are_counted_and_hold_up_no_answer() {
+    fn compaction_keys_are_counted_and_delay_no_response() {
         let memory = memory();
-        let mut keys = memory.room_for_keys();
+        let mut keys = memory.reserve_for_keys();
         keys.resize(BYTES_MAX / OTHERS_PART);
         assert_eq!((memory.others(), memory.requests()), (BYTES_MAX / OTHERS_PART, 0));
-        assert!(memory.try_room(Purpose::Answer, 2 * BYTES_MAX).is_some());
+        assert!(memory.try_reserve(Purpose::Response, 2 * BYTES_MAX).is_some());
         drop(keys);
         assert_eq!(memory.budget().lent(), 0);
     }
 
     #[test]
-    fn requests_that_fill_the_memory_can_be_answered() {
+    fn requests_that_fill_the_memory_can_get_responses() {
         let memory = memory();
-        let mut share = Share::new(&memory);
-        share.arrived(2 * BYTES_MAX);
+        let mut account = MemoryAccount::new(&memory);
+        account.add_request_bytes(2 * BYTES_MAX);
         assert!(memory.is_full());
-        let answer = memory.try_room(Purpose::Answer, BYTES_MAX);
-        assert!(answer.is_some() && memory.try_room(Purpose::Answer, 1).is_none());
-        assert!(memory.try_room(Purpose::Opening, BYTES_MAX).is_some());
+        let response = memory.try_reserve(Purpose::Response, BYTES_MAX);
+        assert!(response.is_some() && memory.try_reserve(Purpose::Response, 1).is_none());
+        assert!(memory.try_reserve(Purpose::Decompression, BYTES_MAX).is_some());
     }
 }

@@ -1,36 +1,36 @@
-//! Sockets to frames to handlers, and answers back in request order.
+//! The socket server: it accepts connections, passes their request frames to a [`Service`], and sends the responses in request order.
 
-mod admission;
-mod allowance;
 mod authentication;
 mod connection;
+mod connection_quotas;
 mod frame_buffers;
 mod frame_reader;
 mod http_bodies;
 mod listener;
 mod memory;
-mod muter;
-mod newcomers;
+mod memory_pool;
 mod output;
+mod pending_connections;
 mod quick_ack;
 mod request_log;
 mod request_order;
 mod response_queue;
 mod service;
+mod throttle;
 mod tls;
 mod transport;
 
-pub(crate) use admission::Admission;
-pub(crate) use allowance::{Allowance, Charge};
 pub(crate) use authentication::{Authentication, HandshakeError, Outcome, note_failure};
 pub(crate) use connection::{Closer, ListenerInfo, Session};
+pub(crate) use connection_quotas::ConnectionQuotas;
 pub(crate) use frame_reader::Frame;
 pub(crate) use http_bodies::HttpBodies;
 pub(crate) use listener::{BoundListener, bind};
-pub(crate) use memory::{Memory, OTHERS_PART, Room, Share};
-pub(crate) use muter::Muter;
+pub(crate) use memory::{Memory, MemoryAccount, OTHERS_PART, Reservation};
+pub(crate) use memory_pool::{Charge, MemoryPool};
 pub(crate) use output::{OutputSegment, Response};
-pub(crate) use response_queue::{Answer, Pending};
+pub(crate) use response_queue::{Pending, ResponseAction};
 pub(crate) use service::Service;
+pub(crate) use throttle::ChannelThrottle;
 pub use tls::client_warnings;
 pub(crate) use tls::{ListenerTls, check as check_tls, watch as watch_certificates};

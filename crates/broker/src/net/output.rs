@@ -17,7 +17,7 @@ const SLICES_PER_WRITE: usize = 64;
 /// Most bytes one sendfile call moves before the connection looks at its other events.
 const SENDFILE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// A part of an answer.
+/// A part of a response.
 #[derive(Debug, Clone)]
 pub(crate) enum OutputSegment {
     /// Bytes in memory.
@@ -49,12 +49,12 @@ impl OutputSegment {
     }
 }
 
-/// One encoded answer, size prefix included.
+/// One encoded response, with its size prefix.
 #[derive(Debug, Default)]
 pub(crate) struct Response {
     /// Its parts in order.
     pub(crate) segments: Vec<OutputSegment>,
-    /// What it takes in memory, where parts repeat each other (bytes).
+    /// Its size in memory, if segments share their bytes.
     pub(crate) own_bytes: Option<usize>,
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct Output {
     bytes: usize,
     /// Those of `bytes` that are in memory.
     memory_bytes: usize,
-    /// What the answers took in memory that came since there was none (bytes): less, where their parts repeat each other.
+    /// The memory of the responses since the queue was last empty (bytes). It is below their size if segments share their bytes.
     own_bytes: usize,
 }
 
@@ -97,7 +97,7 @@ impl Output {
         self.segments.is_empty()
     }
 
-    /// Appends an answer.
+    /// Appends a response.
     pub(crate) fn push(&mut self, response: Response) {
         let before = if self.is_empty() { 0 } else { self.own_bytes };
         self.own_bytes = before + response.memory_bytes();
@@ -233,7 +233,7 @@ impl Output {
     }
 }
 
-/// The frame's size is already promised: only closing keeps the peer from misreading.
+/// The frame's size has been sent. Only closing the connection keeps the peer from reading the next response as the rest of this one.
 fn short_segment() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "a log segment ends before the range being sent")
 }

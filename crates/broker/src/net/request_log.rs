@@ -1,7 +1,7 @@
-//! What the log says of requests: by which connection and client they came, and under which number the client will look for them.
+//! Logs requests with their connection, client id and correlation id.
 //!
-//! - At `debug` each answered request is one line of the target `request`.
-//! - A connection that is closed for a request names it. Bytes of a login that stand without a header are never looked at.
+//! - At `debug`, each completed request is one line of the target `request`.
+//! - If a request closes its connection, the line names it. Raw SASL tokens are never parsed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,15 +10,15 @@ use stream_codec::Decoder;
 use stream_wire::header;
 
 use super::connection::Session;
-use super::response_queue::{Answer, Received};
+use super::response_queue::{Received, ResponseAction};
 
 /// Longest part of a client id that is kept (bytes).
 const CLIENT_ID_BYTES_MAX: usize = 128;
 
-/// What a connection remembers for its lines.
+/// What a connection keeps for its log lines.
 #[derive(Debug)]
 pub(super) struct RequestLog {
-    /// The number of the connection, in order of their coming.
+    /// The connection's number, in the order of acceptance.
     pub(super) connection: u64,
     client_id: Option<String>,
     closed_for: Option<Received>,
@@ -31,8 +31,8 @@ impl RequestLog {
         RequestLog { connection: CONNECTIONS.fetch_add(1, Ordering::Relaxed), client_id: None, closed_for: None }
     }
 
-    /// Looks who the client says it is, until it has said so.
-    pub(super) fn note(&mut self, frame: &Bytes) {
+    /// Keeps the client id of the first request that has one.
+    pub(super) fn record_client_id(&mut self, frame: &Bytes) {
         if self.client_id.is_some() {
             return;
         }
@@ -42,17 +42,17 @@ impl RequestLog {
         }
     }
 
-    /// What the client calls itself; empty if it has not.
+    /// The client id; empty if there is none yet.
     pub(super) fn client_id(&self) -> &str {
         self.client_id.as_deref().unwrap_or_default()
     }
 
-    /// A request is answered.
-    pub(super) fn answered(&mut self, session: &Session, received: Received, answer: &Answer, micros: u128) {
-        let response_bytes = match answer {
-            Answer::Respond(response) => response.len(),
-            Answer::Silence => 0,
-            Answer::Close(_) => {
+    /// Logs a completed request.
+    pub(super) fn completed(&mut self, session: &Session, received: Received, action: &ResponseAction, micros: u128) {
+        let response_bytes = match action {
+            ResponseAction::Send(response) => response.len(),
+            ResponseAction::NoOp => 0,
+            ResponseAction::Close(_) => {
                 self.closed_for = Some(received);
                 return;
             }
@@ -79,7 +79,7 @@ impl RequestLog {
         );
     }
 
-    /// The connection ends for a reason that is worth a line.
+    /// Logs why the connection was closed.
     pub(super) fn closed(&self, session: &Session, reason: &str) {
         let Session { listener, peer, principal, .. } = session;
         tracing::info!(

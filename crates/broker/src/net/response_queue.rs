@@ -1,4 +1,4 @@
-//! Answers leave in the order in which their requests came.
+//! Responses are sent in the order of their requests.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -11,43 +11,43 @@ use stream_types::Monotonic;
 use stream_wire::api::ApiKey;
 use stream_wire::frame;
 
-use super::memory::Room;
+use super::memory::Reservation;
 use super::output::Response;
 use super::request_order::Pipeline;
 
-/// How one request ends.
+/// What the connection does when a request is complete.
 #[derive(Debug)]
-pub(crate) enum Answer {
-    /// With this response.
-    Respond(Response),
-    /// With nothing: acks=0.
-    Silence,
-    /// With the end of the connection, for the reason given.
+pub(crate) enum ResponseAction {
+    /// Sends this response.
+    Send(Response),
+    /// Sends nothing: acks=0.
+    NoOp,
+    /// Closes the connection, for this reason.
     Close(String),
 }
 
-/// An answer that is here, or that will come.
+/// The result of a request, now or later.
 pub(crate) enum Pending {
-    /// It is here.
-    Ready(Answer),
-    /// It will come. The future is polled once it is at the front of its connection's queue, so
-    /// what must happen in request order happens before it is made.
-    Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
-    /// As `Later`, and nothing of the request is in memory any more: whoever waits for long holds up nobody who needs room.
-    Parked(Pin<Box<dyn Future<Output = Answer> + Send>>),
-    /// What must happen in request order takes a while: the connection begins no other request before this future has ended,
-    /// and gives one of the others. It is dropped when the client leaves; what is to be done all the same needs a task.
+    /// It is ready.
+    Ready(ResponseAction),
+    /// The future is polled only at the front of its connection's queue. So a handler does whatever must happen in request order before it
+    /// returns the future.
+    Later(Pin<Box<dyn Future<Output = ResponseAction> + Send>>),
+    /// As `Later`, but the request's frame is dropped and its memory released, so that a long wait blocks no other request.
+    Parked(Pin<Box<dyn Future<Output = ResponseAction> + Send>>),
+    /// The part that must happen in request order has to wait. The connection begins no other request until this future has returned one
+    /// of the other variants. A disconnect drops it, so work that must not be cancelled needs a task.
     Beginning(Pin<Box<dyn Future<Output = Pending> + Send>>),
 }
 
 impl Pending {
     /// Boxes a future.
-    pub(crate) fn later(future: impl Future<Output = Answer> + Send + 'static) -> Pending {
+    pub(crate) fn later(future: impl Future<Output = ResponseAction> + Send + 'static) -> Pending {
         Pending::Later(Box::pin(future))
     }
 
-    /// Boxes a future that has nothing of its request.
-    pub(crate) fn parked(future: impl Future<Output = Answer> + Send + 'static) -> Pending {
+    /// Boxes a future that does not refer to its request's frame.
+    pub(crate) fn parked(future: impl Future<Output = ResponseAction> + Send + 'static) -> Pending {
         Pending::Parked(Box::pin(future))
     }
 
@@ -56,27 +56,27 @@ impl Pending {
         Pending::Beginning(Box::pin(future))
     }
 
-    /// Has `change` done to the answer once it is there.
-    pub(crate) fn map(self, change: impl FnOnce(Answer) -> Answer + Send + 'static) -> Pending {
+    /// Applies `change` to the result once it is ready.
+    pub(crate) fn map(self, change: impl FnOnce(ResponseAction) -> ResponseAction + Send + 'static) -> Pending {
         match self {
-            Pending::Ready(answer) => Pending::Ready(change(answer)),
-            Pending::Later(answer) => Pending::later(async move { change(answer.await) }),
-            Pending::Parked(answer) => Pending::parked(async move { change(answer.await) }),
+            Pending::Ready(action) => Pending::Ready(change(action)),
+            Pending::Later(action) => Pending::later(async move { change(action.await) }),
+            Pending::Parked(action) => Pending::parked(async move { change(action.await) }),
             Pending::Beginning(stage) => Pending::beginning(async move { stage.await.map(change) }),
         }
     }
 
-    /// Gives `room` back once the answer is there: from then on its own size counts.
-    pub(crate) fn keeping(self, room: Room) -> Pending {
-        self.map(move |answer| {
-            drop(room);
-            answer
+    /// Holds `reservation` until the response is ready. From then on the connection is charged for its real size.
+    pub(crate) fn holding(self, reservation: Reservation) -> Pending {
+        self.map(move |action| {
+            drop(reservation);
+            action
         })
     }
 
     fn ready_bytes(&self) -> ReadyBytes {
         match self {
-            Pending::Ready(Answer::Respond(response)) => {
+            Pending::Ready(ResponseAction::Send(response)) => {
                 ReadyBytes { all: response.len(), in_memory: response.memory_bytes() }
             }
             Pending::Ready(_) | Pending::Later(_) | Pending::Parked(_) | Pending::Beginning(_) => ReadyBytes::default(),
@@ -84,7 +84,7 @@ impl Pending {
     }
 }
 
-/// Size of answers that are there.
+/// The size of ready responses.
 #[derive(Debug, Clone, Copy, Default)]
 struct ReadyBytes {
     all: usize,
@@ -107,7 +107,7 @@ impl ReadyBytes {
 impl fmt::Debug for Pending {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Pending::Ready(answer) => f.debug_tuple("Ready").field(answer).finish(),
+            Pending::Ready(action) => f.debug_tuple("Ready").field(action).finish(),
             Pending::Later(_) => f.write_str("Later"),
             Pending::Parked(_) => f.write_str("Parked"),
             Pending::Beginning(_) => f.write_str("Beginning"),
@@ -115,25 +115,25 @@ impl fmt::Debug for Pending {
     }
 }
 
-/// What is remembered of a request until its answer leaves.
+/// What is kept of a request until it is complete.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Received {
     /// Size of its frame without the prefix (bytes).
     pub(crate) bytes: usize,
-    /// What it still has of the broker's memory (bytes).
+    /// The memory that it is still charged for (bytes).
     pub(crate) held_bytes: usize,
-    /// When the frame was whole.
+    /// When the frame was complete.
     pub(crate) at: Monotonic,
     /// Its API, if it is known.
     pub(crate) api: Option<ApiKey>,
     /// The version of its body.
     pub(crate) version: Option<i16>,
-    /// The client's number for it.
+    /// From its header.
     pub(crate) correlation_id: Option<i32>,
 }
 
 impl Received {
-    /// A frame that is whole now.
+    /// Describes a frame that has just been completed.
     pub(crate) fn of(bytes: &Bytes, at: Monotonic) -> Received {
         let header = bytes.first_chunk::<8>();
         let [api, version] = [0, 2].map(|place| header.map(|h| i16::from_be_bytes([h[place], h[place + 1]])));
@@ -147,7 +147,7 @@ impl Received {
         }
     }
 
-    /// The same of a frame without a header: a step of a login, of which nothing may be told.
+    /// Describes a raw SASL token, whose bytes must not be logged as a header.
     pub(crate) fn without_header(frame: &Bytes, at: Monotonic) -> Received {
         Received { api: None, version: None, correlation_id: None, ..Received::of(frame, at) }
     }
@@ -159,28 +159,28 @@ struct Entry {
     received: Received,
 }
 
-/// The unanswered requests of one connection, oldest first.
+/// The in-flight requests of one connection, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct ResponseQueue {
     entries: VecDeque<Entry>,
-    /// Of the answers that were ready when they were pushed and are still here.
+    /// Of the queued responses that were ready when their request began.
     ready_bytes: ReadyBytes,
-    /// Of requests that are parked since somebody took this.
+    /// Of the requests that were parked since the last `take_parked_bytes`.
     parked_bytes: usize,
 }
 
 impl ResponseQueue {
-    /// How many requests are unanswered.
+    /// The number of requests in flight.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether every request is answered.
+    /// Whether no request is in flight.
     pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Bytes of answers that only wait for those before them, as far as that is known without asking them.
+    /// The bytes of responses that only wait for earlier ones, as far as that is known without polling.
     pub(crate) fn ready_bytes(&self) -> usize {
         self.ready_bytes.all
     }
@@ -196,7 +196,7 @@ impl ResponseQueue {
         self.has_begun();
     }
 
-    /// The newest request may have: its answer is there, or will come.
+    /// Accounts for the newest request, unless it is still beginning.
     fn has_begun(&mut self) {
         let Some(Entry { pending, received }) = self.entries.back_mut() else { return };
         self.ready_bytes.add(pending.ready_bytes());
@@ -205,7 +205,7 @@ impl ResponseQueue {
         }
     }
 
-    /// What requests had that wait without being in memory any more, each once (bytes).
+    /// The bytes that parked requests have released since the last call.
     pub(crate) fn take_parked_bytes(&mut self) -> usize {
         std::mem::take(&mut self.parked_bytes)
     }
@@ -217,13 +217,13 @@ impl ResponseQueue {
 
     /// The request in progress that the one in `frame` has to wait for.
     pub(crate) fn blocker_of(&self, frame: &[u8]) -> Option<&Received> {
-        // All requests in progress are of one pipeline.
+        // A request begins only beside others of its pipeline, so the newest one in progress stands for all.
         let earlier = &self.entries.iter().rfind(|entry| !matches!(entry.pending, Pending::Ready(_)))?.received;
         let pipeline = Pipeline::of(earlier.api, earlier.version);
         (pipeline.is_none() || pipeline != Pipeline::of_frame(frame)).then_some(earlier)
     }
 
-    /// Lets the newest request begin; ready once it has.
+    /// Polls the newest request until it has begun.
     fn poll_beginning(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(entry) = self.entries.back_mut() else { return Poll::Ready(()) };
         while let Pending::Beginning(stage) = &mut entry.pending {
@@ -236,14 +236,14 @@ impl ResponseQueue {
         Poll::Ready(())
     }
 
-    /// Takes the oldest answer and what is known of its request, when it is there.
-    pub(crate) fn poll_front(&mut self, context: &mut Context<'_>) -> Poll<(Answer, Received)> {
+    /// Removes the oldest request once it is complete.
+    pub(crate) fn poll_front(&mut self, context: &mut Context<'_>) -> Poll<(ResponseAction, Received)> {
         let Some(entry) = self.entries.front_mut() else { return Poll::Pending };
         let ready_bytes = entry.pending.ready_bytes();
-        let answer = match &mut entry.pending {
-            Pending::Ready(answer) => std::mem::replace(answer, Answer::Silence),
+        let action = match &mut entry.pending {
+            Pending::Ready(action) => std::mem::replace(action, ResponseAction::NoOp),
             Pending::Later(future) | Pending::Parked(future) => match future.as_mut().poll(context) {
-                Poll::Ready(answer) => answer,
+                Poll::Ready(action) => action,
                 Poll::Pending => return Poll::Pending,
             },
             Pending::Beginning(_) => return Poll::Pending,
@@ -251,17 +251,17 @@ impl ResponseQueue {
         let received = entry.received;
         self.ready_bytes.subtract(ready_bytes);
         self.entries.pop_front();
-        Poll::Ready((answer, received))
+        Poll::Ready((action, received))
     }
 
-    /// Waits until the newest request has begun (`None`) or, if answers are wanted, for the oldest one; for ever while there is
-    /// nothing to wait for.
-    pub(crate) async fn next(&mut self, wants_answer: bool) -> Option<(Answer, Received)> {
+    /// Waits until the newest request has begun (`None`) or, with `takes_responses`, until the oldest is complete. Never ends if there is
+    /// nothing to wait for. Cancel-safe, because the futures stay in the queue.
+    pub(crate) async fn next(&mut self, takes_responses: bool) -> Option<(ResponseAction, Received)> {
         std::future::poll_fn(|context| {
             if self.is_beginning() && self.poll_beginning(context).is_ready() {
                 return Poll::Ready(None);
             }
-            if wants_answer { self.poll_front(context).map(Some) } else { Poll::Pending }
+            if takes_responses { self.poll_front(context).map(Some) } else { Poll::Pending }
         })
         .await
     }
@@ -277,35 +277,39 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_holds_back_those_behind_it() {
+    fn a_late_response_delays_those_behind_it() {
         let (sender, receiver) = tokio::sync::oneshot::channel::<()>();
         let mut queue = ResponseQueue::default();
         queue.push(
             Pending::later(async {
                 let _ = receiver.await;
-                Answer::Close("first".into())
+                ResponseAction::Close("first".into())
             }),
             received(10),
         );
-        queue.push(Pending::Ready(Answer::Close("second".into())), received(20));
+        queue.push(Pending::Ready(ResponseAction::Close("second".into())), received(20));
         let mut context = Context::from_waker(Waker::noop());
         assert!(queue.poll_front(&mut context).is_pending());
         sender.send(()).unwrap();
-        let Poll::Ready((Answer::Close(reason), Received { bytes: 10, .. })) = queue.poll_front(&mut context) else {
-            panic!("the first answer must come first");
+        let Poll::Ready((ResponseAction::Close(reason), Received { bytes: 10, .. })) = queue.poll_front(&mut context)
+        else {
+            panic!("the first response must come first");
         };
         assert_eq!(reason, "first");
-        assert!(matches!(queue.poll_front(&mut context), Poll::Ready((Answer::Close(_), Received { bytes: 20, .. }))));
+        assert!(matches!(
+            queue.poll_front(&mut context),
+            Poll::Ready((ResponseAction::Close(_), Received { bytes: 20, .. }))
+        ));
         assert!(queue.is_empty());
     }
 
     #[test]
-    fn who_is_parked_gives_his_memory_back_once() {
+    fn a_parked_request_releases_its_memory_once() {
         let mut queue = ResponseQueue::default();
         let request = Received { held_bytes: 10, ..received(6) };
         queue.push(Pending::later(std::future::pending()), request);
         assert_eq!(queue.take_parked_bytes(), 0);
-        queue.push(Pending::parked(std::future::pending()).map(|answer| answer), request);
+        queue.push(Pending::parked(std::future::pending()).map(|action| action), request);
         queue.push(Pending::beginning(async { Pending::parked(std::future::pending()) }), request);
         assert_eq!(queue.take_parked_bytes(), 10);
         assert!(queue.poll_beginning(&mut Context::from_waker(Waker::noop())).is_ready());
@@ -313,21 +317,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_that_is_beginning_holds_back_the_next_and_no_answer() {
+    async fn a_request_that_is_beginning_delays_the_next_request_and_no_response() {
         let (begin, may_begin) = tokio::sync::oneshot::channel::<()>();
         let mut queue = ResponseQueue::default();
-        queue.push(Pending::Ready(Answer::Close("first".into())), received(10));
+        queue.push(Pending::Ready(ResponseAction::Close("first".into())), received(10));
         let stage = async move {
             let _ = may_begin.await;
-            Pending::later(async { Answer::Close("second".into()) })
+            Pending::later(async { ResponseAction::Close("second".into()) })
         };
-        queue.push(Pending::beginning(stage).map(|answer| answer), received(20));
+        queue.push(Pending::beginning(stage).map(|action| action), received(20));
         assert!(queue.is_beginning());
-        assert!(matches!(queue.next(true).await, Some((Answer::Close(_), Received { bytes: 10, .. }))));
+        assert!(matches!(queue.next(true).await, Some((ResponseAction::Close(_), Received { bytes: 10, .. }))));
         assert!(queue.poll_front(&mut Context::from_waker(Waker::noop())).is_pending());
         begin.send(()).unwrap();
         assert!(queue.next(false).await.is_none());
         assert!(!queue.is_beginning());
-        assert!(matches!(queue.next(true).await, Some((Answer::Close(_), Received { bytes: 20, .. }))));
+        assert!(matches!(queue.next(true).await, Some((ResponseAction::Close(_), Received { bytes: 20, .. }))));
     }
 }

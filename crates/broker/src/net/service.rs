@@ -1,4 +1,4 @@
-//! What connections ask of whoever serves their requests: `net` knows no request.
+//! What connections need from the broker. `net` does not decode request bodies.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use stream_config::ListenerSasl;
 use stream_security::sasl::server::{Exchange, Step};
 use tokio::sync::Notify;
 
-use super::admission::Admission;
 use super::authentication::Authentication;
 use super::connection::Session;
+use super::connection_quotas::ConnectionQuotas;
 use super::frame_reader::Frame;
 use super::memory::Memory;
 use super::response_queue::Pending;
@@ -19,12 +19,12 @@ use crate::monitoring::clients::Clients;
 use crate::monitoring::telemetry::metrics::Metrics;
 use crate::stopping::Stopping;
 
-/// Whoever serves the requests of all connections.
+/// Handles the requests of all connections.
 pub(crate) trait Service: Send + Sync + 'static {
     fn clock(&self) -> Clock;
     fn metrics(&self) -> &Metrics;
     fn memory(&self) -> &Arc<Memory>;
-    fn admission(&self) -> &Arc<Admission>;
+    fn connection_quotas(&self) -> &Arc<ConnectionQuotas>;
     fn clients(&self) -> &Clients;
     fn stopping(&self) -> &Stopping;
 
@@ -34,19 +34,19 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// How long a connection may be idle (`connections.max.idle.ms`).
     fn idle_max(&self) -> Option<Duration>;
 
-    /// Largest frame of a client that has not logged in (`sasl.server.max.receive.size`, bytes).
-    fn login_bytes_max(&self) -> usize;
+    /// The largest frame before authentication (`sasl.server.max.receive.size`, bytes).
+    fn sasl_frame_bytes_max(&self) -> usize;
 
-    /// Takes the next message of a login.
-    fn log_in(&self, sasl: &ListenerSasl, exchange: &mut Exchange, message: &[u8]) -> Step;
+    /// Evaluates the next message of a SASL exchange.
+    fn sasl_step(&self, sasl: &ListenerSasl, exchange: &mut Exchange, message: &[u8]) -> Step;
 
-    /// Somebody did not prove who they are. `reason` does not hold what they sent as a proof.
-    fn login_failed(&self, listener: &str, peer: SocketAddr, mechanism: &str, reason: &str);
+    /// Reports a failed authentication. `reason` contains no credentials.
+    fn authentication_failed(&self, listener: &str, peer: SocketAddr, mechanism: &str, reason: &str);
 
-    /// Somebody did not get in, and had not come so far as to say who it is.
+    /// Reports a connection that was refused before authentication began.
     fn connection_refused(&self, listener: &str, from: IpAddr, reason: &str);
 
-    /// Several requests of one connection are begun while the result lives: one fsync can cover them all.
+    /// While the result lives, the requests that a connection begins are appended together, so that one fsync covers them.
     fn pipeline(&self) -> impl Sized + use<Self>;
 
     /// Begins the request in `frame`.

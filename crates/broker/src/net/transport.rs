@@ -1,5 +1,4 @@
-//! The two halves of one client's socket, plain or through TLS. What a client sent through either is the same to the
-//! connection; the plain one reads and writes the socket itself.
+//! A client's socket, in plaintext or with TLS. The connection reads the same frames from either.
 
 use std::future::poll_fn;
 use std::io;
@@ -71,7 +70,7 @@ impl Transport {
         Ok(written)
     }
 
-    /// Says good-bye where the layer has a word for it.
+    /// Sends TLS close_notify, if there is TLS.
     pub(crate) fn close(&mut self) {
         match &mut self.layer {
             Layer::Plain => {}

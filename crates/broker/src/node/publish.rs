@@ -101,14 +101,14 @@ impl Publisher {
             self.broker.replication.throttle(&self.broker.static_config, image);
             self.broker.store.remote_reads.configure(&self.broker.static_config, image);
             let (config, listeners) = (&self.broker.static_config, &self.broker.config.listeners);
-            self.broker.admission.limit(ConnectionLimits::effective(config, image, listeners));
+            self.broker.connection_quotas.set_limits(ConnectionLimits::effective(config, image, listeners));
         }
         self.log_fencing(&before, image);
         // Before handlers see the image, or a new topic would be served for a moment under the old ACLs.
         self.broker.authorization.follow(image);
         if !before.shares_quotas_with(image) {
             self.broker.quotas.follow(&before, image);
-            self.broker.admission.follow(&before, image);
+            self.broker.connection_quotas.apply_quotas(&before, image);
         }
         self.broker.metadata.publish(image);
         // What follows reads the published image, or starts work that does.

@@ -47,7 +47,7 @@ use crate::monitoring::history::History;
 use crate::monitoring::lag::Lag;
 use crate::monitoring::large_work::LargeWork;
 use crate::monitoring::telemetry::metrics::Metrics;
-use crate::net::{self, Admission, BoundListener, ListenerInfo, ListenerTls, Memory};
+use crate::net::{self, BoundListener, ConnectionQuotas, ListenerInfo, ListenerTls, Memory};
 use crate::security::audit::AuditTrail;
 use crate::security::authorization::Authorization;
 use crate::security::bearer_keys::BearerKeys;
@@ -193,7 +193,11 @@ fn assemble(
         tokens,
         authorization: Arc::new(Authorization::new(config.authorizer.clone(), Arc::clone(&audit))),
         audit,
-        admission: Arc::new(Admission::new(clock, config.network.connections.clone(), config.quotas.window)),
+        connection_quotas: Arc::new(ConnectionQuotas::new(
+            clock,
+            config.network.connections.clone(),
+            config.quotas.window,
+        )),
         quotas: ClientQuotas::new(clock, &config.quotas),
         client_metrics: ClientMetrics::new(&context.static_config, &memory),
         memory,

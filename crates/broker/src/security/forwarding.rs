@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use crate::context::Context;
 use crate::monitoring::clients::Visit;
-use crate::net::{Closer, ListenerInfo, Muter, Session};
+use crate::net::{ChannelThrottle, Closer, ListenerInfo, Session};
 
 /// How long a request waits for metadata that its sender already has.
 const CATCH_UP_MAX: Duration = Duration::from_millis(500);
@@ -148,7 +148,7 @@ impl Envelope {
             by_token: false,
             // The caller's quota and errors must not pause or close the peer's connection.
             closer: Closer::default(),
-            muter: Muter::default(),
+            channel_throttle: ChannelThrottle::default(),
             visit: Visit::default(),
         };
         Ok(Envelope { session, request: content.slice(end + 1..), metadata_offset: caller.metadata_offset })

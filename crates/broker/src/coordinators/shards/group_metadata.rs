@@ -15,7 +15,7 @@ use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImag
 use stream_types::{Uuid, WallMillis};
 
 use super::streams_settings::AllStreamsSettings;
-use crate::net::{Allowance, Memory};
+use crate::net::{Memory, MemoryPool};
 
 /// Streams groups may take `hanzo.memory.bytes` divided by this.
 const STREAMS_MEMORY_DIVISOR: usize = 16;
@@ -26,7 +26,7 @@ const ASSIGNORS: &str = "group.consumer.assignors";
 pub(crate) struct GroupMetadata {
     snapshot: ArcSwap<Snapshot>,
     may_expire: AtomicBool,
-    streams_memory: Arc<Allowance>,
+    streams_memory: Arc<MemoryPool>,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl GroupMetadata {
         GroupMetadata {
             snapshot: ArcSwap::from_pointee(Snapshot { image, version: 0, settings }),
             may_expire: AtomicBool::new(false),
-            streams_memory: Allowance::new(memory, STREAMS_MEMORY_DIVISOR),
+            streams_memory: MemoryPool::new(memory, STREAMS_MEMORY_DIVISOR),
         }
     }
 

@@ -110,7 +110,7 @@ impl Queues {
         });
         let (batch, count, due) = built.await.map_err(Failure::Rejected)?;
         if let Some(batch) = batch {
-            let _room = self.memory.room_for_download(batch.len());
+            let _room = self.memory.reserve_for_download(batch.len());
             append_checked(&self.context, target.clone(), ROUTE, batch)
                 .await
                 .map_err(|error| Failure::of(&target, &error))?;

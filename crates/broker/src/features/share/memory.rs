@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::net::{Memory, Room};
+use crate::net::{Memory, Reservation};
 
 /// Charges change in steps, so that most requests touch no shared counter.
 const STEP_BYTES: usize = 1024;
@@ -19,7 +19,7 @@ pub(super) struct Allowance {
 #[derive(Debug)]
 pub(super) struct Charge {
     allowance: Arc<Allowance>,
-    room: Room,
+    room: Reservation,
     bytes: usize,
 }
 
@@ -34,7 +34,7 @@ impl Allowance {
     }
 
     pub(super) fn charge(self: &Arc<Self>) -> Charge {
-        Charge { allowance: Arc::clone(self), room: self.memory.room_for_keys(), bytes: 0 }
+        Charge { allowance: Arc::clone(self), room: self.memory.reserve_for_keys(), bytes: 0 }
     }
 }
 

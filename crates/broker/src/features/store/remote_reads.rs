@@ -104,11 +104,11 @@ impl ReadMemory for Budget {
     }
 
     fn charge(&self, bytes: usize) -> Charge {
-        Box::new(self.0.room_for_download(bytes))
+        Box::new(self.0.reserve_for_download(bytes))
     }
 
     fn is_short(&self) -> bool {
-        self.0.is_short() || self.0.is_awaited()
+        self.0.is_exhausted() || self.0.has_waiters()
     }
 
     fn room_to_decompress(&self) -> Pin<Box<dyn Future<Output = Charge> + Send>> {

@@ -55,7 +55,7 @@ use crate::clock;
 use crate::features::store::read_partition::ReadRecords;
 use crate::fetch_sessions::{RequestedPartition, SessionContext};
 use crate::monitoring::clients::Visit;
-use crate::net::{Answer, ListenerInfo, Pending, Session};
+use crate::net::{ListenerInfo, Pending, ResponseAction, Session};
 use crate::storage::partitions::{ChangedPartitions, Partition, error_map};
 
 /// The first version with leader hints.
@@ -179,7 +179,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let named: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
     if named > limits::FETCH_PARTITIONS_MAX {
         let most = limits::FETCH_PARTITIONS_MAX;
-        return Pending::Ready(Answer::Close(format!(
+        return Pending::Ready(ResponseAction::Close(format!(
             "a Fetch names {named} partitions; at most {most} are read at once"
         )));
     }
@@ -404,11 +404,11 @@ impl FetchPlan {
     }
 
     /// Counts the bytes of an answer. `Err`: they are not given now, and the client is told how long to pause (KIP-219).
-    fn charge(&self, broker: &Broker, bytes: usize) -> Result<i32, Answer> {
+    fn charge(&self, broker: &Broker, bytes: usize) -> Result<i32, ResponseAction> {
         let Some((session, client_id)) = &self.quota else { return Ok(0) };
         let (client_id, bytes) = (client_id.as_deref(), bytes as f64);
         let usage = broker.quotas.record(QuotaType::Fetch, session, client_id, bytes);
-        let throttle_time_ms = broker.quotas.pause(&session.muter, usage.throttle);
+        let throttle_time_ms = broker.quotas.pause(&session.channel_throttle, usage.throttle);
         if throttle_time_ms == 0 || usage.alone {
             return Ok(throttle_time_ms);
         }
@@ -422,7 +422,7 @@ impl FetchPlan {
         Err(self.responder.respond(&response))
     }
 
-    fn answer(&self, broker: &Broker, mut pass: ReadPass) -> Answer {
+    fn answer(&self, broker: &Broker, mut pass: ReadPass) -> ResponseAction {
         self.withhold_from_offline(broker, &mut pass);
         self.add_append_times(broker, &mut pass);
         let throttle_time_ms = match self.charge(broker, pass.bytes) {

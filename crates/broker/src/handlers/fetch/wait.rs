@@ -9,7 +9,7 @@ use stream_types::Offset;
 use super::remote::RemoteWait;
 use super::{FetchPlan, PartitionFetch};
 use crate::broker::Broker;
-use crate::net::Answer;
+use crate::net::ResponseAction;
 use crate::storage::partitions::{FetchWaiter, FetchWaiters, Partition, SYNC_WAIT_MAX};
 
 /// How often a Fetch that waits for bytes, and is large itself, looks whether others need its memory.
@@ -21,7 +21,7 @@ impl FetchPlan {
         mut self: Arc<FetchPlan>,
         broker: &Arc<Broker>,
         deadline: tokio::time::Instant,
-    ) -> Answer {
+    ) -> ResponseAction {
         let began = deadline - self.wait;
         loop {
             self.activate_changed(broker);

@@ -34,7 +34,7 @@ use self::remote::Tiered;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::clock::Clock;
-use crate::net::{Answer, Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 use crate::storage::partitions::{Partition, error_map};
 
 const LATEST: i64 = -1;
@@ -82,7 +82,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             }));
             match found.await {
                 Ok(found) => *lookup = found,
-                Err(error) => return Answer::Close(format!("the offset lookup ended without a response: {error}")),
+                Err(error) => {
+                    return ResponseAction::Close(format!("the offset lookup ended without a response: {error}"));
+                }
             }
         }
         let requested = u64::try_from(body.timeout_ms).ok().filter(|millis| *millis > 0).map(Duration::from_millis);

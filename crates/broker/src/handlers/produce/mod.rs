@@ -50,7 +50,7 @@ use crate::coordinators::internal_topics::{InternalTopic, Writers};
 use crate::features::registry::Freshness;
 use crate::features::validation::{Sender, Validated, Verdict};
 use crate::monitoring::clients::Visit;
-use crate::net::{Answer, ListenerInfo, Muter, Pending};
+use crate::net::{ChannelThrottle, ListenerInfo, Pending, ResponseAction};
 use crate::storage::partitions::{
     Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob, error_map,
 };
@@ -72,20 +72,20 @@ struct TopicSlots {
 #[derive(Debug)]
 struct ProducerClient {
     visit: Visit,
-    pause: Option<(Muter, Duration)>,
+    pause: Option<(ChannelThrottle, Duration)>,
 }
 
 impl ProducerClient {
     fn of(broker: &Broker, request: &Request) -> ProducerClient {
         let (session, client_id) = (&request.session, request.client_id.as_deref());
         let usage = broker.quotas.record(QuotaType::Produce, session, client_id, request.body.len() as f64);
-        let pause = (!usage.throttle.is_zero()).then(|| (session.muter.clone(), usage.throttle));
+        let pause = (!usage.throttle.is_zero()).then(|| (session.channel_throttle.clone(), usage.throttle));
         ProducerClient { visit: session.visit.clone(), pause }
     }
 
     /// Starts the throttle, and returns `throttle_time_ms`.
     fn pause(&self, broker: &Broker) -> i32 {
-        self.pause.as_ref().map_or(0, |(muter, throttle)| broker.quotas.pause(muter, *throttle))
+        self.pause.as_ref().map_or(0, |(channel_throttle, throttle)| broker.quotas.pause(channel_throttle, *throttle))
     }
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let checking = tokio::spawn(isolated(submission.complete(sender)));
     Pending::beginning(async move {
         let Ok(Ok((is_acks_zero, others, spent))) = checking.await else {
-            return Pending::Ready(Answer::Close("the check of a batch ended early".to_owned()));
+            return Pending::Ready(ResponseAction::Close("the check of a batch ended early".to_owned()));
         };
         let PendingResponse { broker, responder, .. } = &pending_response;
         let (broker, api) = (Arc::clone(broker), (responder.api, responder.version));
@@ -198,7 +198,7 @@ impl PendingResponse {
                 Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
             }
             if is_acks_zero {
-                Answer::Silence
+                ResponseAction::NoOp
             } else {
                 respond(&broker, responder, &listener, &producer_client, topics, outcomes)
             }
@@ -527,7 +527,7 @@ fn respond(
     producer_client: &ProducerClient,
     topics: Vec<TopicSlots>,
     outcomes: Vec<AppendOutcome>,
-) -> Answer {
+) -> ResponseAction {
     for outcome in outcomes.iter().filter(|outcome| !outcome.error.is_none()) {
         broker.metrics.error(ApiKey::Produce, outcome.error);
         producer_client.visit.client().inspect(|client| client.failed(ApiKey::Produce));

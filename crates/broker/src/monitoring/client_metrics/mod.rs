@@ -21,7 +21,7 @@ use stream_metadata::config_def::StaticConfig;
 use stream_types::{ErrorCode, Monotonic, Now, Uuid, WallMillis};
 use stream_wire::push_telemetry::PushTelemetryRequest;
 
-use crate::net::{Allowance, Memory, Session};
+use crate::net::{Memory, MemoryPool, Session};
 use instance::Instance;
 use subscription::Subscriptions;
 
@@ -42,7 +42,7 @@ pub(crate) struct ClientMetrics {
     subscriptions: ArcSwap<Subscriptions>,
     /// By instance id and principal.
     instances: Mutex<BTreeMap<(Uuid, String), Instance>>,
-    allowance: Arc<Allowance>,
+    pool: Arc<MemoryPool>,
     dropped_points: AtomicU64,
 }
 
@@ -77,7 +77,7 @@ impl ClientMetrics {
             payload_bytes_max: bytes_max.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0),
             subscriptions: ArcSwap::default(),
             instances: Mutex::default(),
-            allowance: Allowance::new(memory, MEMORY_DIVISOR),
+            pool: MemoryPool::new(memory, MEMORY_DIVISOR),
             dropped_points: AtomicU64::new(0),
         }
     }
@@ -112,7 +112,7 @@ impl ClientMetrics {
         otlp::read(&payload, &mut |point| update.add(&requested, point)).ok_or(ErrorCode::InvalidRecord)?;
         self.with_instance(now.monotonic, sender, &requested, |instance| {
             let before = instance.pushed.take().map(|(pushed, _charge)| pushed);
-            let applied = update.apply(before.as_ref().map(|pushed| &pushed.series), self.allowance.available());
+            let applied = update.apply(before.as_ref().map(|pushed| &pushed.series), self.pool.available());
             self.dropped_points.fetch_add(applied.dropped_points, Ordering::Relaxed);
             let pushed = Pushed {
                 instance_id: sender.instance_id.to_string(),
@@ -121,8 +121,7 @@ impl ClientMetrics {
                 at: now.wall,
                 series: applied.series,
             };
-            instance.pushed =
-                (!pushed.series.is_empty()).then(|| (Arc::new(pushed), self.allowance.charge(applied.bytes)));
+            instance.pushed = (!pushed.series.is_empty()).then(|| (Arc::new(pushed), self.pool.charge(applied.bytes)));
         });
         Ok(())
     }
@@ -164,7 +163,7 @@ impl ClientMetrics {
         if instances.len() >= INSTANCES_MAX && !instances.contains_key(&key) {
             evict(&mut instances, now);
         }
-        if self.allowance.available() < series::INSTANCE_BYTES_MAX {
+        if self.pool.available() < series::INSTANCE_BYTES_MAX {
             instances.retain(|_, instance| now < instance.expires);
         }
         let instance = instances.entry(key).or_default();

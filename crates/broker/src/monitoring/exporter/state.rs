@@ -45,7 +45,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         holds: HoldMetrics(broker.retention_groups.status()),
         schemas: broker.schemas.registry().schema_count(),
         topics: image.topics().iter().map(|topic| ((&*topic.name).into(), topic.partitions.len())).collect(),
-        refused_connections: broker.admission.refused().collect(),
+        refused_connections: broker.connection_quotas.refused().collect(),
         misfits: broker.validation.invalid_records.counts(),
         mirrors: super::mirror::take(broker, &image),
         archives: super::archive::take(broker, &image),

@@ -1,4 +1,4 @@
-//! From settings to what rustls serves with: stores are opened, and what does not fit together is said in one line.
+//! Builds a listener's rustls configuration from its stores. Each inconsistency is an error of one line.
 
 use std::fs;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::display;
 /// Largest store that is read (bytes).
 const STORE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// What a listener serves with, and its certificate's name and validity.
+/// A listener's configuration, and the name and validity of its certificate.
 pub(super) struct Built {
     pub(super) config: Arc<ServerConfig>,
     pub(super) facts: CertificateFacts,
@@ -53,7 +53,8 @@ pub(super) fn build(settings: &TlsSettings) -> Result<Built, ConfigError> {
     Ok(Built { config: Arc::new(config), facts })
 }
 
-/// Joins what fits. rustls would do so too, but not for certificates of X.509's first version, which many guides make.
+/// Checks that the key matches the certificate. rustls does that too, but rejects the X.509 version 1 certificates that many guides
+/// create.
 fn certified(
     store: &Store,
     chain: Vec<CertificateDer<'static>>,

@@ -1,5 +1,5 @@
-//! Handshakes: ten seconds, and one line for those that fail. Those that are not done make room for others as all connections do
-//! whose client has shown nothing (`newcomers.rs`), so that half handshakes held open keep nobody out.
+//! TLS handshakes, with a timeout and one log line for each failure. A connection can be evicted during its handshake
+//! (`pending_connections.rs`), so stalled handshakes cannot lock clients out.
 
 use std::fmt;
 use std::io;
@@ -12,8 +12,8 @@ use stream_types::limits;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::handshake_permits::HandshakePermits;
 use super::session::Socket;
-use super::turns::Turns;
 use super::{ListenerTls, TlsSession, principal};
 use crate::net::{Closer, Service, quick_ack};
 
@@ -23,34 +23,34 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(limits::TLS_HANDSHAKE_SECOND
 /// Why there is no session.
 #[derive(Debug)]
 enum Failure {
-    /// The client went away, as those do that only look whether the port is open.
-    Left,
+    /// The client disconnected, as port probes do.
+    Disconnected,
     /// Its first bytes are no TLS.
     OtherProtocol,
     /// It did not finish in time.
-    Late,
-    /// It was asked to end, for this reason.
-    Asked(String),
-    /// The two do not agree, or its certificate is not good enough.
+    TimedOut,
+    /// It was evicted, for this reason.
+    CloseRequested(String),
+    /// The negotiation failed, or a certificate was rejected.
     Refused(rustls::Error),
-    /// Its certificate's name has no user.
+    /// No mapping rule matches its certificate's subject.
     NoPrincipal(String),
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Left => f.write_str("the client disconnected"),
+            Failure::Disconnected => f.write_str("the client disconnected"),
             Failure::OtherProtocol => f.write_str("the client does not speak TLS"),
-            Failure::Late => write!(f, "not done within {} s", HANDSHAKE_MAX.as_secs()),
-            Failure::Asked(reason) => f.write_str(reason),
+            Failure::TimedOut => write!(f, "not done within {} s", HANDSHAKE_MAX.as_secs()),
+            Failure::CloseRequested(reason) => f.write_str(reason),
             Failure::Refused(error) => explain(error, f),
             Failure::NoPrincipal(problem) => f.write_str(problem),
         }
     }
 }
 
-/// Makes a session with the client; none if that fails or `closer` asks for its end, which is logged, or the broker stops.
+/// Performs the handshake. `None` if it fails or the connection is evicted, which is logged, or if the broker stops.
 pub(crate) async fn accept(
     stream: &TcpStream,
     peer: SocketAddr,
@@ -59,17 +59,17 @@ pub(crate) async fn accept(
     closer: &Closer,
 ) -> Option<Box<TlsSession>> {
     let accepted = tokio::select! {
-        // First, so that a hello that came too late is not worked on.
+        // First, so that no CPU is spent on the ClientHello of an evicted connection.
         biased;
-        reason = closer.closed() => Err(Failure::Asked(reason)),
-        accepted = timeout(HANDSHAKE_MAX, begin(stream, tls)) => accepted.unwrap_or(Err(Failure::Late)),
+        reason = closer.closed() => Err(Failure::CloseRequested(reason)),
+        accepted = timeout(HANDSHAKE_MAX, begin(stream, tls)) => accepted.unwrap_or(Err(Failure::TimedOut)),
         () = service.stopping().requested() => return None,
     };
     match accepted {
         Ok(session) => Some(session),
-        Err(Failure::Left) => None,
+        Err(Failure::Disconnected) => None,
         Err(failure @ (Failure::Refused(_) | Failure::NoPrincipal(_))) => {
-            service.login_failed(tls.listener(), peer, "TLS", &failure.to_string());
+            service.authentication_failed(tls.listener(), peer, "TLS", &failure.to_string());
             None
         }
         Err(failure) => {
@@ -80,7 +80,7 @@ pub(crate) async fn accept(
     }
 }
 
-/// What the client should hear of, in words.
+/// Describes a failed handshake for the operator.
 fn explain(error: &rustls::Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     use rustls::{CertificateError as Bad, Error};
     f.write_str(match error {
@@ -108,40 +108,45 @@ fn explain(error: &rustls::Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 
 async fn begin(stream: &TcpStream, tls: &ListenerTls) -> Result<Box<TlsSession>, Failure> {
     let mut first = [0; 2];
-    let count = stream.peek(&mut first).await.map_err(|_| Failure::Left)?;
+    let count = stream.peek(&mut first).await.map_err(|_| Failure::Disconnected)?;
     match first[..count] {
-        [] => return Err(Failure::Left),
+        [] => return Err(Failure::Disconnected),
         [0x16] | [0x16, 0x03] => {}
         _ => return Err(Failure::OtherProtocol),
     }
     let config = tls.current.load_full();
     let mut connection = ServerConnection::new(config).map_err(Failure::Refused)?;
-    finish(stream, &mut connection, &tls.turns).await?;
+    finish(stream, &mut connection, &tls.permits).await?;
     let principal = principal(&connection, tls.mapping()).map_err(Failure::NoPrincipal)?;
     Ok(Box::new(TlsSession::new(connection, principal)))
 }
 
-async fn finish(stream: &TcpStream, connection: &mut ServerConnection, turns: &Arc<Turns>) -> Result<(), Failure> {
+async fn finish(
+    stream: &TcpStream,
+    connection: &mut ServerConnection,
+    permits: &Arc<HandshakePermits>,
+) -> Result<(), Failure> {
     loop {
         while connection.wants_write() {
             match connection.write_tls(&mut Socket(stream)) {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    stream.writable().await.map_err(|_| Failure::Left)?;
+                    stream.writable().await.map_err(|_| Failure::Disconnected)?;
                 }
-                Err(_) => return Err(Failure::Left),
+                Err(_) => return Err(Failure::Disconnected),
             }
         }
         if !connection.is_handshaking() {
             return Ok(());
         }
-        stream.readable().await.map_err(|_| Failure::Left)?;
+        stream.readable().await.map_err(|_| Failure::Disconnected)?;
         match connection.read_tls(&mut Socket(stream)) {
-            Ok(0) => return Err(Failure::Left),
+            Ok(0) => return Err(Failure::Disconnected),
             Ok(_) => {
-                let turn = turns.take().await;
+                // Only around the computation, so that a client that stalls between two messages holds no permit.
+                let permit = permits.acquire().await;
                 let processed = connection.process_new_packets();
-                drop(turn);
+                drop(permit);
                 if let Err(error) = processed {
                     // The alert tells the client why.
                     let _ = connection.write_tls(&mut Socket(stream));
@@ -152,7 +157,7 @@ async fn finish(stream: &TcpStream, connection: &mut ServerConnection, turns: &A
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(_) => return Err(Failure::Left),
+            Err(_) => return Err(Failure::Disconnected),
         }
     }
 }

@@ -1,18 +1,18 @@
-//! TLS on listeners: what a listener shows and trusts, handshakes within limits, and the bytes of a connection.
+//! TLS on listeners: key stores and trust stores, handshakes, and the encryption of a connection.
 //!
-//! - TLS 1.3, and 1.2 where it is asked for; no 0-RTT, no renegotiation (neither exists in the library), and no resumption:
-//!   every connection shows its certificate again, and an idle one keeps nothing for a next one.
+//! - TLS 1.3, and 1.2 if it is enabled. There is no 0-RTT, renegotiation or resumption: every connection presents its certificate, and no
+//!   state is kept for a later one.
 //! - A client that has sent nothing costs a socket. One whose first bytes are no TLS is closed before a session exists.
-//! - Certificates are swapped as a whole; connections keep what they began with.
+//! - Certificates are replaced atomically. Open connections keep those of their handshake.
 
 mod build;
-mod doubts;
 mod handshake;
+mod handshake_permits;
 mod reload;
 mod session;
 #[cfg(test)]
 mod tests;
-mod turns;
+mod warnings;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,21 +23,21 @@ use stream_config::{ConfigError, StoreContent, TlsSettings};
 use stream_security::mapping::PrincipalMapping;
 use stream_security::{CertificateFacts, Principal};
 
-pub use doubts::client_warnings;
 pub(crate) use handshake::accept;
 pub(crate) use reload::watch;
 pub(crate) use session::TlsSession;
 pub(in crate::net) use session::with_scratch;
+pub use warnings::client_warnings;
 
-/// TLS of one listener, with the certificates of now.
+/// The TLS configuration of one listener, with its current certificates.
 pub(crate) struct ListenerTls {
     settings: TlsSettings,
     current: ArcSwap<rustls::ServerConfig>,
-    /// Of the certificate that is shown.
+    /// Of the listener's certificate.
     facts: ArcSwap<CertificateFacts>,
-    /// How the files looked before they were opened first.
-    opened: reload::Print,
-    turns: Arc<turns::Turns>,
+    /// Of the files, before they were first read.
+    opened: reload::Fingerprint,
+    permits: Arc<handshake_permits::HandshakePermits>,
 }
 
 impl std::fmt::Debug for ListenerTls {
@@ -52,14 +52,17 @@ impl ListenerTls {
     /// # Errors
     /// When one cannot be used; the text names its key and file.
     pub(crate) fn open(settings: TlsSettings) -> Result<ListenerTls, ConfigError> {
-        let opened = reload::print(&files(&settings));
+        // Before the files are read, so that a change in between is reloaded and not missed.
+        let opened = reload::fingerprint(&files(&settings));
         let built = build::build(&settings)?;
         Ok(ListenerTls {
             current: ArcSwap::new(built.config),
             facts: ArcSwap::from_pointee(built.facts),
             opened,
             settings,
-            turns: turns::Turns::new(std::thread::available_parallelism().map_or(2, usize::from)),
+            permits: handshake_permits::HandshakePermits::new(
+                std::thread::available_parallelism().map_or(2, usize::from),
+            ),
         })
     }
 
@@ -68,20 +71,20 @@ impl ListenerTls {
         &self.settings.listener
     }
 
-    /// When the certificate that is shown ends (seconds since 1970).
+    /// When the listener's certificate expires (seconds since 1970).
     pub(crate) fn not_after_seconds(&self) -> i64 {
         self.facts.load().not_after_seconds
     }
 
-    /// What the next handshake is made with.
+    /// The configuration for the next handshake.
     pub(crate) fn config(&self) -> Arc<rustls::ServerConfig> {
         self.current.load_full()
     }
 
-    /// Who shows this certificate, which was checked.
+    /// The principal of a verified client certificate.
     ///
     /// # Errors
-    /// Why its name is nobody's.
+    /// When no mapping rule matches its subject.
     pub(crate) fn principal_of(&self, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
         match self.mapping() {
             None => Ok(Principal::anonymous()),
@@ -89,13 +92,13 @@ impl ListenerTls {
         }
     }
 
-    /// How a client is named by the certificate it showed, where it is.
+    /// `ssl.principal.mapping.rules`, if certificates identify this listener's clients.
     fn mapping(&self) -> Option<&PrincipalMapping> {
         self.settings.names_clients.then_some(&*self.settings.mapping)
     }
 }
 
-/// The files that certificates are in, to look for changes.
+/// The store files, which are watched for changes.
 fn files(settings: &TlsSettings) -> Vec<PathBuf> {
     let stores = std::iter::once(&settings.key_store).chain(&settings.trust_store);
     let files = stores.filter_map(|store| match &store.content {
@@ -105,8 +108,7 @@ fn files(settings: &TlsSettings) -> Vec<PathBuf> {
     files.collect()
 }
 
-/// Opens the stores of a listener and forgets them: `--check`, and before anything is written. Returns what is to be known of the
-/// certificate that it shows.
+/// Validates the stores of a listener, for `--check` and before a start writes anything. Returns the facts of its certificate.
 ///
 /// # Errors
 /// As [`ListenerTls::open`].
@@ -114,7 +116,7 @@ pub(crate) fn check(settings: &TlsSettings) -> Result<CertificateFacts, ConfigEr
     build::build(settings).map(|built| built.facts)
 }
 
-/// Who the client is, by the certificate it showed; anonymous without one, or without a mapping.
+/// The principal of the client's certificate; anonymous without a certificate or a mapping.
 fn principal(connection: &rustls::ServerConnection, mapping: Option<&PrincipalMapping>) -> Result<Principal, String> {
     let certificate = connection.peer_certificates().and_then(<[_]>::first);
     let (Some(certificate), Some(mapping)) = (certificate, mapping) else { return Ok(Principal::anonymous()) };

@@ -1,8 +1,7 @@
-//! Takes over new certificates while the broker runs. Every few seconds one task looks at the files of all listeners; a
-//! file that has changed and then stays as it is for one interval is opened, checked, and swapped in as a whole. One
-//! that cannot be used changes nothing, and is one line; so is one for somebody else: unless `ssl.allow.dn.changes` and
-//! `ssl.allow.san.changes` say otherwise, a new certificate has the name of the one before and at least its alternative names
-//! (KIP-978). The same holds for the stores with which this node connects to the others.
+//! Reloads certificates while the broker runs. One task polls the files of all listeners. A file is loaded once it has changed and then
+//! stayed the same for one interval, so a half-written file or half of a renewed pair is not. An unusable file is logged and changes
+//! nothing. Unless `ssl.allow.dn.changes` and `ssl.allow.san.changes` are set, a new certificate must keep the subject and the alternative
+//! names of the old one (KIP-978). The same applies to the stores for connections to other nodes.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -20,28 +19,28 @@ use crate::tasks;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// What tells one state of a file from another; none if it cannot be looked at.
-pub(super) type Print = Vec<Option<(u64, u64, i64, i64)>>;
+/// The inode, size and modification time of each file; `None` if it cannot be read.
+pub(super) type Fingerprint = Vec<Option<(u64, u64, i64, i64)>>;
 
 struct Files {
     paths: Vec<PathBuf>,
-    /// What was last opened, well or not.
-    taken: Print,
-    /// What was seen at the last look.
-    seen: Print,
+    /// At the last attempt to load them, successful or not.
+    loaded: Fingerprint,
+    /// At the last poll.
+    seen: Fingerprint,
 }
 
 impl Files {
-    fn new(paths: Vec<PathBuf>, taken: Print) -> Files {
-        Files { paths, seen: taken.clone(), taken }
+    fn new(paths: Vec<PathBuf>, loaded: Fingerprint) -> Files {
+        Files { paths, seen: loaded.clone(), loaded }
     }
 
     /// True once for each change, when the files have stayed the same since the last call.
     fn take_change(&mut self) -> bool {
-        let before = std::mem::replace(&mut self.seen, print(&self.paths));
-        let is_due = self.seen == before && self.seen != self.taken;
+        let before = std::mem::replace(&mut self.seen, fingerprint(&self.paths));
+        let is_due = self.seen == before && self.seen != self.loaded;
         if is_due {
-            self.taken = before;
+            self.loaded = before;
         }
         is_due
     }
@@ -50,37 +49,38 @@ impl Files {
 struct Watched {
     tls: Arc<ListenerTls>,
     files: Files,
-    /// Whether the end of the certificate's validity has been said.
-    said_expired: bool,
+    /// Whether the certificate's expiry has been logged.
+    has_logged_expiry: bool,
 }
 
 impl Watched {
     fn new(tls: Arc<ListenerTls>) -> Watched {
         let files = Files::new(files(&tls.settings), tls.opened.clone());
-        Watched { tls, files, said_expired: false }
+        Watched { tls, files, has_logged_expiry: false }
     }
 
-    /// One look at the files, at `now_seconds` since 1970.
-    fn look(&mut self, now_seconds: i64) {
+    /// Polls the files, at `now_seconds` since 1970.
+    fn poll(&mut self, now_seconds: i64) {
         if self.files.take_change() {
             self.reload();
         }
         let is_expired = self.tls.not_after_seconds() < now_seconds;
-        if is_expired && !self.said_expired {
+        if is_expired && !self.has_logged_expiry {
             let listener = self.tls.listener();
             tracing::warn!(listener, "the certificate has expired; clients that check it do not connect");
         }
-        self.said_expired = is_expired;
+        self.has_logged_expiry = is_expired;
     }
 
     fn reload(&self) {
         let listener = self.tls.listener();
         let allowed = (self.tls.settings.may_change_name, self.tls.settings.may_lose_names);
         let built = build::build(&self.tls.settings).map_err(|error| error.to_string());
-        let built = built.and_then(|built| match other_names(&self.tls.facts.load(), &built.facts, allowed) {
-            None => Ok(built),
-            Some(problem) => Err(problem),
-        });
+        let built =
+            built.and_then(|built| match forbidden_name_change(&self.tls.facts.load(), &built.facts, allowed) {
+                None => Ok(built),
+                Some(problem) => Err(problem),
+            });
         match built {
             Ok(built) => {
                 tracing::info!(listener, "a new certificate is in use: {}", built.facts.subject);
@@ -107,10 +107,10 @@ impl WatchedOutgoing {
         let paths = tls.files();
         let is_shared = listeners.iter().any(|listener| listener.files.paths == paths);
         // They may have changed since the configuration was read, so they are opened once more.
-        WatchedOutgoing { tls: tls.clone(), files: Files::new(paths, Print::new()), is_shared }
+        WatchedOutgoing { tls: tls.clone(), files: Files::new(paths, Fingerprint::new()), is_shared }
     }
 
-    fn look(&mut self) {
+    fn poll(&mut self) {
         if self.files.take_change()
             && let Err(error) = self.reload()
             && !self.is_shared
@@ -123,7 +123,8 @@ impl WatchedOutgoing {
     fn reload(&self) -> Result<(), String> {
         let renewed = self.tls.reopen().map_err(|error| error.to_string())?;
         if let (Some(old), Some(new)) = (self.tls.security.certificate(), renewed.certificate())
-            && let Some(problem) = other_names(&old, &new, (self.tls.may_change_name, self.tls.may_lose_names))
+            && let Some(problem) =
+                forbidden_name_change(&old, &new, (self.tls.may_change_name, self.tls.may_lose_names))
         {
             return Err(problem);
         }
@@ -132,8 +133,8 @@ impl WatchedOutgoing {
     }
 }
 
-/// How the names of a new certificate differ from those of the one that is shown, if they may not.
-fn other_names(
+/// Why the names of a new certificate may not replace those of the current one.
+fn forbidden_name_change(
     old: &CertificateFacts,
     new: &CertificateFacts,
     (may_change_name, may_lose_names): (bool, bool),
@@ -152,7 +153,7 @@ fn other_names(
     None
 }
 
-pub(super) fn print(files: &[PathBuf]) -> Print {
+pub(super) fn fingerprint(files: &[PathBuf]) -> Fingerprint {
     let of = |path: &PathBuf| {
         let metadata = fs::metadata(path).ok()?;
         Some((metadata.ino(), metadata.len(), metadata.mtime(), metadata.mtime_nsec()))
@@ -160,7 +161,7 @@ pub(super) fn print(files: &[PathBuf]) -> Print {
     files.iter().map(of).collect()
 }
 
-/// Looks after the certificates of all listeners and of outgoing connections until the broker stops.
+/// Watches the certificates of all listeners and of outgoing connections until the broker stops.
 pub(crate) fn watch(certificates: &[Arc<ListenerTls>], outgoing: &[OutgoingTls], clock: Clock, stopping: &Stopping) {
     if !certificates.is_empty() || !outgoing.is_empty() {
         let watched: Vec<Watched> = certificates.iter().cloned().map(Watched::new).collect();
@@ -172,14 +173,14 @@ pub(crate) fn watch(certificates: &[Arc<ListenerTls>], outgoing: &[OutgoingTls],
 async fn watch_all(mut watched: Vec<Watched>, mut outgoing: Vec<WatchedOutgoing>, clock: Clock, stopping: Stopping) {
     loop {
         let now_seconds = clock.wall().0 / 1000;
-        // A file system that hangs must not take a connection's thread with it.
-        let looked = tokio::task::spawn_blocking(move || {
-            watched.iter_mut().for_each(|watched| watched.look(now_seconds));
-            outgoing.iter_mut().for_each(WatchedOutgoing::look);
+        // On a blocking thread, so that a hung file system does not stall connections.
+        let polled = tokio::task::spawn_blocking(move || {
+            watched.iter_mut().for_each(|watched| watched.poll(now_seconds));
+            outgoing.iter_mut().for_each(WatchedOutgoing::poll);
             (watched, outgoing)
         });
-        let Ok(looked) = looked.await else { return };
-        (watched, outgoing) = looked;
+        let Ok(polled) = polled.await else { return };
+        (watched, outgoing) = polled;
         if !stopping.sleep(INTERVAL).await {
             return;
         }

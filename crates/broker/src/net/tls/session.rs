@@ -36,7 +36,7 @@ pub(in crate::net) fn with_scratch<T>(length: usize, work: impl FnOnce(&mut [u8]
 #[derive(Debug)]
 pub(crate) struct TlsSession {
     connection: ServerConnection,
-    /// Who the client is by its certificate.
+    /// From the client's certificate.
     pub(crate) principal: Principal,
 }
 
@@ -54,7 +54,7 @@ impl TlsSession {
         ack: &mut QuickAck,
         buffer: &mut BytesMut,
     ) -> Poll<io::Result<usize>> {
-        // What came behind the handshake is there already.
+        // Requests that arrived with the end of the handshake are decrypted already, and the socket will not signal them again.
         if let Some(bytes) = self.take_decrypted(buffer)? {
             return Poll::Ready(Ok(bytes));
         }
@@ -84,7 +84,7 @@ impl TlsSession {
         Ok((taken > 0 || ended).then_some(taken))
     }
 
-    /// Moves decrypted bytes to `buffer`; 0 when the peer said that it will send no more, none when there are none yet.
+    /// Moves decrypted bytes to `buffer`. Returns 0 after close_notify, and `None` if there are none yet.
     fn take_decrypted(&mut self, buffer: &mut BytesMut) -> io::Result<Option<usize>> {
         let mut taken = 0;
         loop {
@@ -131,14 +131,14 @@ impl TlsSession {
         self.connection.writer().write_vectored(slices)
     }
 
-    /// Tells the client that no more will come. Whether it still listens is no matter.
+    /// Sends close_notify, without waiting for the socket.
     pub(crate) fn close(&mut self, socket: &TcpStream) {
         self.connection.send_close_notify();
         let _ = self.send(socket);
     }
 }
 
-/// A socket that never waits, as rustls wants it.
+/// A non-blocking socket, for rustls.
 pub(super) struct Socket<'a>(pub(super) &'a TcpStream);
 
 impl Read for Socket<'_> {

@@ -8,7 +8,7 @@ use stream_security::Secret;
 use stream_security::key_store::StoreType;
 use stream_security::mapping::PrincipalMapping;
 
-use super::doubts::about_clients;
+use super::warnings::client_certificate_warnings;
 use super::*;
 
 fn store(kind: StoreType, name: &str, password: Option<&str>) -> Store {
@@ -80,15 +80,18 @@ fn what_does_not_fit_is_one_line_without_a_secret() {
 fn client_certificates_that_will_be_refused_are_named_before_they_come() {
     let trusted = |name| Some(store(StoreType::Pem, name, None));
     let good = settings(store(StoreType::Pem, "version-3.pem", None));
-    assert_eq!(about_clients(&good).unwrap(), Vec::<String>::new());
-    let doubted = TlsSettings { trust_store: trusted("trust-of-clients.pem"), ..good.clone() };
-    let doubts = about_clients(&doubted).unwrap();
-    let [p521, itself, pss] = doubts.as_slice() else { panic!("{doubts:?}") };
+    assert_eq!(client_certificate_warnings(&good).unwrap(), Vec::<String>::new());
+    let unsupported = TlsSettings { trust_store: trusted("trust-of-clients.pem"), ..good.clone() };
+    let warnings = client_certificate_warnings(&unsupported).unwrap();
+    let [p521, itself, pss] = warnings.as_slice() else { panic!("{warnings:?}") };
     assert!(p521.contains("signed by CN=p521-ca cannot be verified, because its key type is unsupported (elliptic"));
     assert!(itself.contains("a client that presents the trusted certificate CN=self-signed-client itself is rejected"));
     assert!(pss.contains("signed by CN=pss-ca cannot be verified, because its key type is unsupported (RSA-PSS)"));
     let old = TlsSettings { key_store: store(StoreType::Pem, "plain.pem", None), ..good };
-    let [version] = &about_clients(&old).unwrap()[..] else { panic!("one doubt") };
+    let [version] = &client_certificate_warnings(&old).unwrap()[..] else { panic!("one warning") };
     assert!(version.contains("its own certificate is X.509 version 1"), "{version}");
-    assert_eq!(about_clients(&TlsSettings { client_auth: ClientAuth::None, ..doubted }).unwrap(), Vec::<String>::new());
+    assert_eq!(
+        client_certificate_warnings(&TlsSettings { client_auth: ClientAuth::None, ..unsupported }).unwrap(),
+        Vec::<String>::new()
+    );
 }

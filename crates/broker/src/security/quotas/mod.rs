@@ -15,7 +15,7 @@ use stream_security::quota::{Client, QuotaTable, QuotaType, Quotas, Usage};
 use stream_wire::api::ApiKey;
 
 use crate::clock::Clock;
-use crate::net::{Answer, Muter, Pending, Session};
+use crate::net::{ChannelThrottle, Pending, ResponseAction, Session};
 
 /// The longest pause: what `throttle_time_ms` can say.
 const THROTTLE_MAX: Duration = Duration::from_millis(i32::MAX as u64);
@@ -101,23 +101,23 @@ impl ClientQuotas {
         if throttle.is_zero() {
             return pending;
         }
-        let (clock, muter) = (self.clock, session.muter.clone());
+        let (clock, channel_throttle) = (self.clock, session.channel_throttle.clone());
         let finish = move |mut answer| {
-            if let Answer::Respond(response) = &mut answer {
+            if let ResponseAction::Send(response) = &mut answer {
                 announce::throttle_time(response, api, version, millis(throttle));
             }
-            muter.mute(clock.monotonic(), throttle);
+            channel_throttle.mute(clock.monotonic(), throttle);
             answer
         };
         pending.map(finish)
     }
 
     /// Lets the connection pause from now on; gives what the answer says of it.
-    pub(crate) fn pause(&self, muter: &Muter, throttle: Duration) -> i32 {
+    pub(crate) fn pause(&self, channel_throttle: &ChannelThrottle, throttle: Duration) -> i32 {
         if throttle.is_zero() {
             return 0;
         }
-        muter.mute(self.clock.monotonic(), throttle);
+        channel_throttle.mute(self.clock.monotonic(), throttle);
         millis(throttle)
     }
 
@@ -131,7 +131,7 @@ impl ClientQuotas {
         partitions: impl Fn(&T) -> u32,
     ) -> SortedChanges<T> {
         let (mut sorted, throttle) = self.part_changes(strict, request, changes, partitions);
-        sorted.throttle_time_ms = self.pause(&request.0.muter, throttle);
+        sorted.throttle_time_ms = self.pause(&request.0.channel_throttle, throttle);
         sorted
     }
 

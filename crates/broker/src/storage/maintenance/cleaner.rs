@@ -189,7 +189,7 @@ impl Work {
     }
 
     fn run(&self, partition: &Arc<Partition>, plan: &CompactionPlan) -> Result<Outcome, CleanError> {
-        let mut room = self.broker.memory.room_for_keys();
+        let mut room = self.broker.memory.reserve_for_keys();
         let done = plan.run(self.broker.clock.wall(), self.key_bytes_max(), &mut |bytes| room.resize(bytes));
         drop(room);
         let replacement = match done {

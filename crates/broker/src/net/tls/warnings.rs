@@ -1,5 +1,5 @@
-//! What is better known before clients come: a certificate whose names are not the ones that clients are told, and client certificates
-//! that Apache Kafka takes and this broker does not. Nothing is let in or kept out here; rustls alone decides that.
+//! Warnings at the start about client certificates that Apache Kafka accepts and this broker rejects. Only rustls decides which are
+//! accepted.
 
 use rustls::crypto::ring;
 use stream_config::{ClientAuth, ConfigError, HTTP_LISTENER, ServerConfig, TlsSettings};
@@ -7,62 +7,62 @@ use stream_security::{CertificateFacts, certificate_facts};
 
 use super::build;
 
-/// How a certificate for a client is made that every broker takes.
+/// The command that issues a client certificate which every broker accepts.
 pub(crate) const GOOD_CERTIFICATE: &str = "printf 'extendedKeyUsage=clientAuth\\n' > client.ext && openssl x509 -req -in client.csr \
      -CA ca.pem -CAkey ca.key -CAcreateserial -days 365 -extfile client.ext -out client.pem";
-/// How an authority is made whose signatures can be checked.
+/// The command that creates a CA whose signatures rustls can verify.
 const GOOD_AUTHORITY: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 3650 -subj /CN=ca \
      -keyout ca.key -out ca.pem";
 
-/// Which certificates of clients will be refused, though Apache Kafka takes them: one line each, with the command that makes a good one.
+/// One warning for each kind of client certificate that will be rejected, with the command that fixes it.
 pub fn client_warnings(config: &ServerConfig) -> Vec<String> {
     let listeners = config.tls.iter().filter(|tls| tls.listener != HTTP_LISTENER);
     // Stores that cannot be read were refused before.
-    listeners.filter_map(|tls| about_clients(tls).ok()).flatten().collect()
+    listeners.filter_map(|tls| client_certificate_warnings(tls).ok()).flatten().collect()
 }
 
-/// Which client certificates will be refused, as far as the stores of a listener show it.
+/// The warnings that follow from the stores of one listener.
 ///
 /// # Errors
 /// When the stores cannot be read.
-pub(super) fn about_clients(settings: &TlsSettings) -> Result<Vec<String>, ConfigError> {
+pub(super) fn client_certificate_warnings(settings: &TlsSettings) -> Result<Vec<String>, ConfigError> {
     let Some(store) = settings.trust_store.as_ref().filter(|_| settings.client_auth != ClientAuth::None) else {
         return Ok(Vec::new());
     };
     let own: Vec<CertificateFacts> =
         build::read_key(settings)?.chain.iter().filter_map(|certificate| certificate_facts(certificate)).collect();
     let listener = &settings.listener;
-    let mut doubts = Vec::new();
+    let mut warnings = Vec::new();
     if own.first().is_some_and(|own| own.version < 3) {
-        doubts.push(format!(
+        warnings.push(format!(
             "listener {listener}: its own certificate is X.509 version 1, as 'openssl x509 -req' issues without \
              extensions; clients with such a certificate are rejected; for each of them: {GOOD_CERTIFICATE}"
         ));
     }
     let trusted = build::read_trusted(store)?;
-    // A trust store with nobody but the authorities of the broker's own certificates has no certificates of clients in it.
-    let is_shown_itself = |trusted: &CertificateFacts| {
+    // A self-signed CA that has not signed the broker's own chain may be a client's certificate.
+    let may_be_presented = |trusted: &CertificateFacts| {
         let signed_own = own.iter().any(|own| own.issuer == trusted.subject);
         trusted.is_authority && trusted.issuer == trusted.subject && !signed_own
     };
     for authority in trusted.iter().filter_map(|certificate| certificate_facts(certificate)) {
         let name = &authority.subject;
         if !can_check(&authority) {
-            doubts.push(format!(
+            warnings.push(format!(
                 "listener {listener}: certificates signed by {name} cannot be verified, because its key type is \
                  unsupported ({}); their clients are rejected; create another CA and reissue the certificates: \
                  {GOOD_AUTHORITY}",
                 authority.key_kind()
             ));
-        } else if is_shown_itself(&authority) {
-            doubts.push(format!(
+        } else if may_be_presented(&authority) {
+            warnings.push(format!(
                 "listener {listener}: a client that presents the trusted certificate {name} itself is rejected, \
                  because it is a CA certificate; certificates that it signed are accepted; to issue one: \
                  {GOOD_CERTIFICATE}"
             ));
         }
     }
-    Ok(doubts)
+    Ok(warnings)
 }
 
 /// Whether rustls has an algorithm for signatures of this key.

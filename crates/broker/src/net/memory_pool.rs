@@ -3,45 +3,45 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::memory::{Memory, Share};
+use super::memory::{Memory, MemoryAccount};
 
 #[derive(Debug)]
-pub(crate) struct Allowance {
+pub(crate) struct MemoryPool {
     memory: Arc<Memory>,
     bytes_max: usize,
     used: AtomicUsize,
 }
 
-/// Returned to its allowance when it is dropped.
+/// Returned to its pool when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Charge {
-    allowance: Arc<Allowance>,
+    pool: Arc<MemoryPool>,
     bytes: usize,
-    _share: Share,
+    _account: MemoryAccount,
 }
 
-impl Allowance {
+impl MemoryPool {
     /// `hanzo.memory.bytes` divided by `divisor`.
-    pub(crate) fn new(memory: &Arc<Memory>, divisor: usize) -> Arc<Allowance> {
+    pub(crate) fn new(memory: &Arc<Memory>, divisor: usize) -> Arc<MemoryPool> {
         let bytes_max = memory.budget().bytes_max() / divisor;
-        Arc::new(Allowance { memory: Arc::clone(memory), bytes_max, used: AtomicUsize::new(0) })
+        Arc::new(MemoryPool { memory: Arc::clone(memory), bytes_max, used: AtomicUsize::new(0) })
     }
 
     pub(crate) fn available(&self) -> usize {
         self.bytes_max.saturating_sub(self.used.load(Ordering::Relaxed))
     }
 
-    /// Always succeeds. A caller that can refuse checks [`Allowance::available`] first.
+    /// Always succeeds. A caller that can refuse checks [`MemoryPool::available`] first.
     pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
         self.used.fetch_add(bytes, Ordering::Relaxed);
-        let mut share = Share::new(&self.memory);
-        share.set_answers(bytes);
-        Charge { allowance: Arc::clone(self), bytes, _share: share }
+        let mut account = MemoryAccount::new(&self.memory);
+        account.set_response_bytes(bytes);
+        Charge { pool: Arc::clone(self), bytes, _account: account }
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.allowance.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.pool.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
