@@ -1,0 +1,103 @@
+//! The steps that have to wait, in a task of their own: the validation of large batches, dead letters, and the verification of
+//! transactions. No batch of the request is appended before they end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_codec::batch::BatchHeader;
+use stream_log::CheckedBatch;
+use stream_types::panics::isolated_fn;
+use stream_types::planted;
+use tokio::task::JoinError;
+
+use super::submission::{Large, Submission};
+use crate::features::registry::Freshness;
+use crate::features::validation::{Sender, Verdict};
+use crate::storage::partitions::{OtherReplicas, error_map};
+
+impl Submission {
+    /// Runs the steps, and appends. Returns whether acks is 0, the replicas that the response waits for, and the time spent on validation.
+    pub(super) async fn complete(mut self, sender: Sender) -> Result<(bool, OtherReplicas, Duration), JoinError> {
+        let mut spent = Duration::ZERO;
+        if !self.large.is_empty() {
+            (self, spent) = self.off_thread(Submission::check_large).await?;
+        }
+        if !self.invalid.is_empty() {
+            let lacks_schema = self.invalid.iter().any(|(.., validated)| validated.lacks_schema());
+            let freshness = self.broker.schemas.catch_up(lacks_schema).await;
+            let (concluded, more) =
+                self.off_thread(move |submission| submission.conclude_invalid(freshness, &sender)).await?;
+            (self, spent) = (concluded, spent + more);
+            self.reject_refused().await;
+        }
+        // Before the append: after it, a retry of the batch is a duplicate, and its invalid records could be lost.
+        self.store_dead_letters().await;
+        self.verify().await;
+        // One partition may be named twice: its batches keep their order.
+        self.appends.sort_by_key(|append| append.reply.slot());
+        Ok((self.is_acks_zero(), self.append(), spent))
+    }
+
+    /// Runs a step on a blocking thread, and returns how long it took.
+    async fn off_thread(
+        mut self,
+        step: impl FnOnce(&mut Submission) + Send + 'static,
+    ) -> Result<(Submission, Duration), JoinError> {
+        // The permit first: a request that waits for a CPU must not hold memory meanwhile.
+        let permit = self.broker.permits.batch_validations.acquire().await;
+        let memory = self.broker.memory.reserve_for_decompression().await;
+        tokio::task::spawn_blocking(isolated_fn(move || {
+            let began = self.broker.clock.monotonic();
+            step(&mut self);
+            let spent = self.broker.clock.monotonic().since(began);
+            drop((permit, memory));
+            (self, spent)
+        }))
+        .await
+    }
+
+    /// Validates the large batches, also against their schema.
+    fn check_large(&mut self) {
+        for Large { slot, partition, records } in std::mem::take(&mut self.large) {
+            let header = BatchHeader::parse(&records).ok();
+            let checked = CheckedBatch::check(records, &partition.rules(), self.broker.clock.wall());
+            match (checked, partition.validation()) {
+                (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
+                (Ok(batch), None) => self.push(slot, Arc::clone(&partition), partition.with_ids(batch)),
+                (Ok(batch), Some(rules)) => match self.broker.validation.check(&partition, rules, batch) {
+                    validated if validated.is_valid() => self.push(slot, partition, validated.batch),
+                    validated => self.invalid.push((slot, partition, validated)),
+                },
+            }
+        }
+    }
+
+    fn conclude_invalid(&mut self, freshness: Freshness, sender: &Sender) {
+        for (slot, partition, validated) in std::mem::take(&mut self.invalid) {
+            let header = *validated.batch.header();
+            match self.broker.validation.conclude(&partition, validated, freshness, sender) {
+                Verdict::Append(batch, dead_letters) => {
+                    if !dead_letters.is_empty() {
+                        self.dead_letters.push((slot, Arc::clone(&partition), dead_letters));
+                    }
+                    self.push(slot, partition, batch);
+                }
+                Verdict::Refuse(outcome) => self.refused.push((slot, partition, header, outcome)),
+            }
+        }
+    }
+
+    /// Stores the invalid records. If that fails, the whole batch is rejected, so that the producer retries it.
+    async fn store_dead_letters(&mut self) {
+        for (slot, partition, dead_letters) in std::mem::take(&mut self.dead_letters) {
+            let Some(rules) = partition.validation() else { continue };
+            if let Err(outcome) = self.broker.validation.store_dead_letters(&partition, &rules, dead_letters).await
+                && !planted::is("a-failed-dead-letter-is-dropped")
+            {
+                let index = self.appends.iter().position(|append| append.reply.slot() == slot);
+                let header = index.map(|index| *self.appends.remove(index).batch.header());
+                self.reject(slot, &partition, header, outcome);
+            }
+        }
+    }
+}

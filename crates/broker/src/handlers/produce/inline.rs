@@ -1,0 +1,165 @@
+//! The checks that run on the connection's thread: authorization, the partition's state, and the validation of small batches.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_codec::Records;
+use stream_log::CheckedBatch;
+use stream_partition::TopicRef;
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, limits};
+use stream_wire::produce::ProduceRequest;
+
+use super::peek::{idempotent_header, is_intact, is_zstd};
+use super::response::TopicSlots;
+use super::submission::{Large, Submission};
+use crate::broker::Broker;
+use crate::coordinators::internal_topics::{InternalTopic, Writers};
+use crate::handlers::request::Request;
+use crate::storage::partitions::{AppendOutcome, Partition, error_map};
+
+/// The first version that may carry zstd.
+const ZSTD_VERSION: i16 = 7;
+
+/// How many bytes of a request's batches may still be decompressed, and validated, on the connection's thread.
+struct InlineBudget {
+    decompressed: usize,
+    validated: usize,
+}
+
+/// The result of validation on the connection's thread.
+enum InlineValidation {
+    Checked(CheckedBatch),
+    Large(Bytes),
+}
+
+impl Submission {
+    /// Validates, defers or rejects each batch. The slots follow the order of the request.
+    pub(super) fn fill(&mut self, request: &Request, body: ProduceRequest) -> Vec<TopicSlots> {
+        let broker = Arc::clone(&self.broker);
+        let (image, now) = (broker.image(), broker.clock.monotonic());
+        let mut topics = Vec::with_capacity(body.topic_data.len());
+        let mut slot = 0;
+        let mut budget = InlineBudget {
+            decompressed: limits::OPENED_AT_ONCE_BYTES_MAX,
+            validated: limits::VALIDATED_AT_ONCE_BYTES_MAX,
+        };
+        for topic in body.topic_data {
+            let known =
+                if self.version >= 13 { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
+            let name = known.map_or(&*topic.name, |known| &known.name);
+            // An unknown topic id has no name to authorize.
+            let is_denied = (known.is_some() || self.version < 13)
+                && !broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
+            let mut topic_slots = TopicSlots {
+                name: topic.name,
+                topic_id: topic.topic_id,
+                partitions: Vec::with_capacity(topic.partition_data.len()),
+            };
+            for data in topic.partition_data {
+                topic_slots.partitions.push(data.index);
+                let partition = match known {
+                    _ if is_denied => Err(ErrorCode::TopicAuthorizationFailed),
+                    None if self.version >= 13 => Err(ErrorCode::UnknownTopicId),
+                    None => Err(ErrorCode::UnknownTopicOrPartition),
+                    Some(known) => broker.partition(known, data.index),
+                };
+                match partition {
+                    Ok(partition) => self.add(now, slot, partition, data.records, &mut budget),
+                    Err(error) => {
+                        if let Some(header) = data.records.as_ref().and_then(idempotent_header).filter(|_| !is_denied) {
+                            let topic = if self.version >= 13 {
+                                TopicRef::Id(topic_slots.topic_id)
+                            } else {
+                                TopicRef::Name(Box::from(&*topic_slots.name))
+                            };
+                            broker.partitions.early_rejections.record(now, topic, PartitionIndex(data.index), &header);
+                        }
+                        let outcome = AppendOutcome::refused(error, None);
+                        self.fail_slot(slot, format_args!("{}-{}", topic_slots.name, data.index), outcome);
+                    }
+                }
+                slot += 1;
+            }
+            topics.push(topic_slots);
+        }
+        topics
+    }
+
+    /// Adds a batch for a partition that this broker holds.
+    fn add(
+        &mut self,
+        now: Monotonic,
+        slot: usize,
+        partition: Arc<Partition>,
+        records: Option<Records>,
+        budget: &mut InlineBudget,
+    ) {
+        let header = records.as_ref().and_then(idempotent_header);
+        if let Some(header) = &header {
+            self.broker.partitions.early_rejections.transfer(now, &partition, header);
+            if header.attributes.is_transactional() {
+                self.transactional.push((slot, *header));
+            }
+        }
+        if let Err(refusal) = partition.admit(now, header.as_ref()) {
+            return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
+        }
+        match self.validate_inline(&partition, records, budget) {
+            Ok(InlineValidation::Checked(batch)) => self.push(slot, partition, batch),
+            Ok(InlineValidation::Large(records)) => self.large.push(Large { slot, partition, records }),
+            Err(outcome) => self.reject(slot, &partition, header, outcome),
+        }
+    }
+
+    /// Checks that the partition accepts the records, and validates them if the `budget` allows it.
+    fn validate_inline(
+        &self,
+        partition: &Partition,
+        records: Option<Records>,
+        budget: &mut InlineBudget,
+    ) -> Result<InlineValidation, AppendOutcome> {
+        may_append(&self.broker, partition, records.as_ref())?;
+        if self.version < ZSTD_VERSION && records.as_ref().is_some_and(|records| is_zstd(records) && is_intact(records))
+        {
+            let message = format!("zstd needs Produce version {ZSTD_VERSION} or above");
+            return Err(AppendOutcome::refused(ErrorCode::UnsupportedCompressionType, message));
+        }
+        let records = records.and_then(|records| records.to_bytes()).unwrap_or_default();
+        let (now, decompressed_before) = (self.broker.clock.wall(), budget.decompressed);
+        let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.decompressed);
+        let Some(mut batch) = checked.map_err(|error| error_map::check_error(&error))? else {
+            return Ok(InlineValidation::Large(records));
+        };
+        let is_valid = partition.validation().is_none_or(|rules| {
+            let bytes = batch.size().max(decompressed_before - budget.decompressed);
+            let Some(left) = budget.validated.checked_sub(bytes) else { return false };
+            budget.validated = left;
+            self.broker.validation.fits_at_once(partition, &rules, &mut batch)
+        });
+        Ok(if is_valid { InlineValidation::Checked(batch) } else { InlineValidation::Large(records) })
+    }
+}
+
+/// Whether clients may write to a partition now, and records like these.
+fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>) -> Result<(), AppendOutcome> {
+    let topic = &partition.id.topic;
+    match InternalTopic::named(broker, topic).map(InternalTopic::writers) {
+        Some(Writers::Coordinator) => {
+            let message = format!("Cannot append to internal topic {topic}");
+            return Err(AppendOutcome::refused(ErrorCode::InvalidTopicException, message));
+        }
+        Some(Writers::Brokers) => {
+            let message = format!("{topic} is the audit log, which only the broker writes");
+            return Err(AppendOutcome::refused(ErrorCode::TopicAuthorizationFailed, message));
+        }
+        Some(Writers::BrokersAndClients) | None => {}
+    }
+    // The reserve is for Kafka's own topics and the metadata log.
+    let bytes = records.map_or(0, Records::len);
+    if partition.reader().is_some_and(|reader| !broker.disk_space.admits(&reader.dir(), bytes)) {
+        let message = "the log directory is full; records are accepted again when space is free".to_owned();
+        return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
+    }
+    Ok(())
+}
