@@ -19,7 +19,9 @@ use tokio::sync::{OnceCell, oneshot};
 
 use crate::broker::Broker;
 use crate::features::store::backup::contents;
-use crate::features::store::restore_log::{RestoreError, append_piece, end_open_transactions, tiered_state};
+use crate::features::store::restore_log::{
+    RestoreError, TieredOutcomes, append_piece, end_open_transactions, tiered_state,
+};
 use crate::storage::partitions::Partition;
 
 const SYNC_POLL: Duration = Duration::from_millis(5);
@@ -100,9 +102,11 @@ impl Refill {
         let from = tiered.map_or(log_start, |range| range.end);
         let pieces: Vec<_> = entry.pieces.iter().filter(|piece| piece.end > from).collect();
         let Some(first) = pieces.first().map(|piece| piece.from) else { return Ok(()) };
+        let mut outcomes = TieredOutcomes::default();
         if let Some(range) = tiered {
             let key = PartitionKey { topic_id: id.topic_id, partition: id.index };
             let (state, _) = self.read(|| tiered_state(Manifests::new(store.clone()), key, range)).await?;
+            outcomes = self.read(|| TieredOutcomes::load(Manifests::new(store.clone()), key, range)).await?;
             self.write(move |_, log| Ok(log.reset_tiered(log_start, &state, now.wall, |_| Ok(()))?)).await?;
         } else {
             self.write(move |_, log| Ok(log.truncate_fully(first, now.wall)?)).await?;
@@ -117,7 +121,7 @@ impl Refill {
         .await;
         // The markers and the producers' last batches may be among what is lost.
         self.write(move |partition, log| {
-            end_open_transactions(log, &partition.id, now, |_| false)?;
+            end_open_transactions(log, &partition.id, now, &outcomes, |_, is_commit| is_commit.unwrap_or(false))?;
             log.sync_now().map_err(stream_log::LogError::from)?;
             let end = log.reader().log_end();
             log.reader().set_high_watermark(end);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchHeader, BatchIter, Marker};
-use stream_log::{EpochStart, Log, LogError, LogState, OpenTransaction};
+use stream_log::{AbortedTransaction, EpochStart, Log, LogError, LogState, OpenTransaction};
 use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
 use stream_store::tier::Manifests;
@@ -30,17 +30,46 @@ pub fn append_piece(log: &mut Log, name: &TopicPartition, piece: &Bytes, now: No
     append(log, name, &piece.slice(skipped..), now)
 }
 
-/// Appends a marker for each open transaction: a commit if `is_commit` says so, and otherwise an abort.
+/// How the transactions ended that were open at the end of the tiered records.
+///
+/// Only stable records are tiered, and reads take their outcome from the tiered index. A restored marker has to agree with that, or a
+/// record would be committed for one Fetch and aborted for another that reaches the marker too.
+#[derive(Clone, Debug, Default)]
+pub struct TieredOutcomes {
+    end: Offset,
+    aborted: Vec<AbortedTransaction>,
+}
+
+impl TieredOutcomes {
+    /// It knows nothing if the last segment's index is damaged.
+    pub async fn load(tiered: Manifests, key: PartitionKey, range: TieredRange) -> Result<TieredOutcomes, StoreError> {
+        let manifest = tiered.get(key, range).await?;
+        let Some(last) = manifest.segments().next_back() else { return Ok(TieredOutcomes::default()) };
+        match tiered.index(key, &last.id).await {
+            Err(error) if error.is_damage() => Ok(TieredOutcomes::default()),
+            index => Ok(TieredOutcomes { end: last.id.end, aborted: index?.aborted }),
+        }
+    }
+
+    fn is_commit(&self, open: &OpenTransaction) -> Option<bool> {
+        let is_it =
+            |aborted: &AbortedTransaction| aborted.producer_id == open.producer_id && aborted.last_offset >= self.end;
+        (open.first_offset < self.end).then(|| !self.aborted.iter().any(is_it))
+    }
+}
+
+/// Appends a marker for each open transaction. `is_commit` decides, and is told the outcome if the tier knows it.
 pub fn end_open_transactions(
     log: &mut Log,
     name: &TopicPartition,
     now: Now,
-    mut is_commit: impl FnMut(&OpenTransaction) -> bool,
+    tiered: &TieredOutcomes,
+    mut is_commit: impl FnMut(&OpenTransaction, Option<bool>) -> bool,
 ) -> Result<(), RestoreError> {
     let reader = log.reader();
     while let Some(open) = reader.oldest_open_transaction() {
         let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = open;
-        let is_commit = is_commit(&open);
+        let is_commit = is_commit(&open, tiered.is_commit(&open));
         let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
         append_at(log, name, &marker.to_batch(now.wall), reader.log_end(), now)?;
     }

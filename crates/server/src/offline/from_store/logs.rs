@@ -10,7 +10,7 @@ use std::sync::Arc;
 use stream_broker::offline::TRANSACTIONS_TOPIC;
 use stream_broker::offline::TopicSettings;
 use stream_broker::offline::data_dir::DataDir;
-use stream_broker::offline::restore_log::{append_at, append_piece, end_open_transactions};
+use stream_broker::offline::restore_log::{TieredOutcomes, append_at, append_piece, end_open_transactions};
 use stream_client::clock;
 use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::transaction::TransactionLogValue;
@@ -20,7 +20,9 @@ use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::disk::Disk;
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
+use stream_remote::tier::PartitionKey;
 use stream_store::Store;
+use stream_store::tier::Manifests;
 use stream_types::{Now, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
 
 use super::downloads::Downloads;
@@ -76,7 +78,8 @@ pub(super) fn write_all(
         let log_config = LogConfig { tail_cache_bytes_max: 0, ..settings.log };
         let mut log = create(disk, &log_dir::partition_dir(&dir.path, &partition.name), partition, log_config, now)?;
         fill(store, &mut downloads, &mut log, partition, now)?;
-        transactions.end_open(&mut log, &partition.name, now)?;
+        let outcomes = tiered_outcomes(store, plan, partition, &log)?;
+        transactions.end_open(&mut log, &partition.name, &outcomes, now)?;
         if is_state(&partition.name) {
             transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
         }
@@ -91,6 +94,23 @@ pub(super) fn write_all(
     }
     let committed = transactions.ended.iter().filter(|(_, is_commit)| *is_commit).count();
     Ok((directories, Ended { committed, aborted: transactions.ended.len() - committed }))
+}
+
+/// The store is read only for a log with an open transaction that began in its tiered records.
+fn tiered_outcomes(
+    store: &Store,
+    plan: &Plan,
+    partition: &PartitionPlan,
+    log: &Log,
+) -> Result<TieredOutcomes, OfflineError> {
+    let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
+    let range = plan.image.tiered(key.topic_id, key.partition).filter(|_| partition.remote.is_some());
+    match (range, log.reader().oldest_open_transaction()) {
+        (Some(range), Some(open)) if open.first_offset < range.end => {
+            Ok(store.block_on(TieredOutcomes::load(Manifests::new(store.clone()), key, range))?)
+        }
+        _ => Ok(TieredOutcomes::default()),
+    }
 }
 
 fn is_state(partition: &TopicPartition) -> bool {
@@ -137,9 +157,16 @@ impl Transactions {
         self.prepared.extend(prepared.map(|state| (ProducerId(state.producer_id), state)));
     }
 
-    fn end_open(&mut self, log: &mut Log, name: &TopicPartition, now: Now) -> Result<(), OfflineError> {
-        Ok(end_open_transactions(log, name, now, |open| {
-            let is_commit = self.prepared.get(&open.producer_id).is_some_and(|state| includes(state, name, open));
+    fn end_open(
+        &mut self,
+        log: &mut Log,
+        name: &TopicPartition,
+        tiered: &TieredOutcomes,
+        now: Now,
+    ) -> Result<(), OfflineError> {
+        Ok(end_open_transactions(log, name, now, tiered, |open, is_commit| {
+            let is_prepared = self.prepared.get(&open.producer_id).is_some_and(|state| includes(state, name, open));
+            let is_commit = is_commit.unwrap_or(is_prepared);
             self.ended.insert((open.producer_id, is_commit));
             is_commit
         })?)
