@@ -96,7 +96,7 @@ def test_the_default_run_has_no_timing_test():
         (["--all"], "*setup/debian*", "install", "0 passed, 1 failed"),
         (["--all"], "cargo build*", "build", "0 passed, 1 failed"),
         (["--all"], "cargo clippy*", "clippy", "489 passed, 1 failed"),
-        (["--all"], "*ledger::*", "ledger", "489 passed, 2 failed"),
+        (["--all"], "*virtual_time*", "ledger", "489 passed, 2 failed"),
         (["--all"], "*seeds=all", "sim", "489 passed, 2 failed"),
         (["--all"], "*pytest*", "suites smoke timing", "489 passed, 3 failed"),
     ],
@@ -115,7 +115,7 @@ def test_some_stage_must_select_a_test(start):
 def test_all_includes_the_default_run_and_repeats_nothing(start):
     default = start()
     done = start("--all")
-    assert done.matching("^cargo test(?!.*(--release|ledger))") == default.matching("^cargo test")
+    assert done.matching("^cargo test(?!.*--release)") == default.matching("^cargo test")
     assert len(done.matching("smoke/bin/python")) == 1 and len(set(done.calls)) == len(done.calls)
     assert done.matching("seeds=all") == done.matching("stream-sim/planted") != []
     assert "--timing=only" in done.matching("^cargo|pytest")[-1]

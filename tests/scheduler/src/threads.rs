@@ -20,7 +20,7 @@ const YIELD_ONE_IN: u64 = 20;
 /// At one in so many, the thread is descheduled for up to [`STALL_MAX`], whatever locks it holds.
 const STALL_ONE_IN: u64 = 4_000;
 const STALL_MAX: Duration = Duration::from_millis(20);
-/// Of real time. It ends a run in which a thread waits for something that the scheduler does not know.
+/// Of real time. It ends a run in which a thread spins, or waits for something that the scheduler does not know.
 const RUN_SECONDS_MAX: u32 = 900;
 
 /// What can end a thread's wait before its deadline.

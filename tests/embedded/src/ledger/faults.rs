@@ -7,7 +7,7 @@ use stream_sim::random::{Random, Stream};
 use tokio::time::{sleep, timeout};
 
 use super::{PARTITIONS, Run, TOPIC};
-use crate::disk::{Jitter, Operation};
+use crate::disk::{Jitter, Operation, Pause};
 use crate::eventually;
 use crate::virtual_host::is_virtual;
 
@@ -106,8 +106,14 @@ impl Run {
         let mut down = vec![*random.pick(&cluster.nodes())];
         match fault {
             Fault::Restart => cluster.stop(&down).await,
-            Fault::Kill => cluster.kill(&down).await,
-            Fault::PowerLoss => cluster.lose_power(down[0]).await,
+            Fault::Kill => {
+                let _midway = self.pause_midway(down[0], random).await;
+                cluster.kill(&down).await;
+            }
+            Fault::PowerLoss => {
+                let _midway = self.pause_midway(down[0], random).await;
+                cluster.lose_power(down[0]).await;
+            }
             Fault::KillAll => {
                 down = cluster.nodes();
                 cluster.kill(&down).await;
@@ -184,6 +190,18 @@ impl Run {
         };
         let _ = timeout(Duration::from_secs(4), elections).await;
         self.is_quiet.set(false);
+    }
+
+    /// Holds a node at one of its next changes of the disk. A random moment would rarely be between the steps of a roll or a rename.
+    async fn pause_midway(&self, node: i32, random: &mut Random) -> Pause {
+        let kind =
+            *random.pick(&[Operation::Create, Operation::Write, Operation::Sync, Operation::Rename, Operation::Remove]);
+        let mut skipped = random.below(8);
+        let pause = self.cluster.pause_disk(node, move |operation, _, _| {
+            operation == kind && skipped.checked_sub(1).inspect(|left| skipped = *left).is_none()
+        });
+        let _ = timeout(Duration::from_secs(1), pause.reached()).await;
+        pause
     }
 
     /// Stops a broker whose records the others have too.

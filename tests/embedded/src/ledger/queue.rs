@@ -118,7 +118,8 @@ impl Run {
     }
 }
 
-/// The coordinator assigns a partition once it has initialized its state.
+/// The coordinator assigns a partition once it has initialized its state. The worker then leaves: leaders do not ask for membership, and a
+/// promotion would wait for its session to expire.
 async fn join(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
     let request = ShareGroupHeartbeatRequest {
         group_id: WORKERS.into(),
@@ -126,7 +127,11 @@ async fn join(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
         subscribed_topic_names: Some(vec![TOPIC.into()]),
         ..Default::default()
     };
-    let response = client.call(Target::Node(client.find_coordinator(WORKERS).await?), &request).await?;
-    let is_assigned = response.assignment.as_ref().is_some_and(|assignment| !assignment.topic_partitions.is_empty());
-    if is_assigned { Ok(()) } else { Err(format!("{response:?}").into()) }
+    let coordinator = Target::Node(client.find_coordinator(WORKERS).await?);
+    let response = client.call(coordinator, &request).await?;
+    if response.assignment.as_ref().is_none_or(|assignment| assignment.topic_partitions.is_empty()) {
+        return Err(format!("{response:?}").into());
+    }
+    let response = client.call(coordinator, &ShareGroupHeartbeatRequest { member_epoch: -1, ..request }).await?;
+    Ok(ClientError::check("ShareGroupHeartbeat", response.error_code, None)?)
 }

@@ -16,8 +16,9 @@ fn the_rules_hold_in_virtual_time() {
     let (seeds, next) = (seeds(), AtomicUsize::new(0));
     let run_some = || -> Vec<Report> {
         let seeds = std::iter::from_fn(|| seeds.get(next.fetch_add(1, Ordering::Relaxed)));
-        let summarize =
-            |report: &Report| println!("seed {}: {:.0?}, {:?}", report.seed, report.elapsed, report.failure);
+        let summarize = |report: &Report| {
+            println!("{:.0?}: {:?}: {:?}", report.elapsed, Plan::of_seed(report.seed), report.failure)
+        };
         seeds.map(|seed| host.run(*seed, "")).inspect(summarize).collect()
     };
     let reports: Vec<Report> = std::thread::scope(|scope| {
@@ -25,6 +26,7 @@ fn the_rules_hold_in_virtual_time() {
         let threads: Vec<_> = (0..cpus).map(|_| scope.spawn(run_some)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("a run's failure is in its report")).collect()
     });
+    reports.iter().filter(|report| report.failure.is_some()).skip(1).for_each(|report| println!("{}", report.output));
     reports.iter().for_each(Report::assert_passed);
     if is_full_run() {
         let lines = reports.iter().flat_map(|report| report.output.lines());
@@ -55,6 +57,6 @@ fn is_full_run() -> bool {
 fn seeds() -> Vec<u64> {
     match is_full_run() {
         true => Plan::covering_all_pairs().iter().map(|plan| plan.seed).collect(),
-        false => seeds_in(SEEDS_VARIABLE).unwrap_or(0..1).collect(),
+        false => seeds_in(SEEDS_VARIABLE).unwrap_or(1..2).collect(),
     }
 }
