@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use stream_codec::Records;
+use stream_codec::batch::{Batch, BatchIter};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::MemoryDisk;
 
@@ -34,12 +36,16 @@ impl Files {
         Files(files)
     }
 
+    pub(crate) fn with_extension(&self, wanted: &str) -> impl Iterator<Item = (&Path, &[u8])> {
+        let files = self.0.iter().filter_map(|(path, content)| Some((path.as_path(), content.as_deref()?)));
+        files.filter(move |(path, _)| path.extension().is_some_and(|extension| extension == wanted))
+    }
+
     /// The records of the segments whose path is wanted, also those that are uncommitted or aborted.
     fn records(&self, is_wanted: impl Fn(&Path) -> bool) -> Vec<(i64, String)> {
-        let is_segment = |path: &Path| path.extension().is_some_and(|extension| extension == "log");
-        let segments = self.0.iter().filter(|(path, _)| is_segment(path) && is_wanted(path));
-        let contents = segments.filter_map(|(_, content)| Some(Records::from(bytes::Bytes::from(content.clone()?))));
-        contents.flat_map(|records| batches(&records)).flat_map(|batch| values_of(&batch)).collect()
+        let segments = self.with_extension("log").filter(|(path, _)| is_wanted(path));
+        let contents = segments.map(|(_, content)| Records::from(Bytes::copy_from_slice(content)));
+        contents.flat_map(|records| batches(&records)).filter(is_intact).flat_map(|batch| values_of(&batch)).collect()
     }
 }
 
@@ -67,6 +73,14 @@ impl Cluster {
         self.copy_files(node).records(|path| path.to_string_lossy().contains(partition))
     }
 
+    /// Whether every batch in a replica's segments has its checksum.
+    pub fn has_only_intact_batches(&self, node: i32, partition: &str) -> bool {
+        let files = Files::read(&self.disk(node), &Path::new(LOG_DIR).join(partition));
+        let mut batches =
+            files.with_extension("log").flat_map(|(_, content)| BatchIter::new(Bytes::copy_from_slice(content)));
+        batches.all(|batch| batch.is_ok_and(|batch| is_intact(&batch)))
+    }
+
     /// Removes a partition's directory on a stopped node, if it is there.
     pub fn remove_partition(&self, node: i32, partition: &str) {
         self.note(format_args!("remove {partition} on {node}"));
@@ -74,6 +88,10 @@ impl Cluster {
         let _ = disk.remove_dir_all(&root.join(partition));
         disk.sync_dir(root).expect("the disk has power");
     }
+}
+
+fn is_intact(batch: &Batch) -> bool {
+    Batch::parse_checked(batch.bytes()).is_ok()
 }
 
 fn create_synced(disk: &MemoryDisk, path: &Path, content: Option<&[u8]>) {

@@ -31,6 +31,11 @@ pub enum Fault {
     /// A broker returns with an earlier copy of its volume.
     OldSnapshot,
     PowerLossAll,
+    /// A flipped bit in each replica.
+    DamagedReplicas,
+    /// In the object store, if the plan has one.
+    DamagedObject,
+    FullDisk,
     /// SIGSTOP. This and the next two can outlast a broker's session, and need the virtual host.
     Freeze,
     /// The other nodes do not reach it, but clients do.
@@ -39,7 +44,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 13] = [
+    pub(super) const ALL: [Fault; 16] = [
         Fault::Restart,
         Fault::Kill,
         Fault::KillAll,
@@ -50,6 +55,9 @@ impl Fault {
         Fault::RemovedPartition,
         Fault::OldSnapshot,
         Fault::PowerLossAll,
+        Fault::DamagedReplicas,
+        Fault::DamagedObject,
+        Fault::FullDisk,
         Fault::Freeze,
         Fault::Isolation,
         Fault::OneWayCut,
@@ -65,7 +73,14 @@ impl Fault {
     }
 
     fn destroys_a_copy(self) -> bool {
-        matches!(self, Fault::LostDisk | Fault::RemovedSegments | Fault::RemovedPartition | Fault::OldSnapshot)
+        matches!(
+            self,
+            Fault::LostDisk
+                | Fault::RemovedSegments
+                | Fault::RemovedPartition
+                | Fault::OldSnapshot
+                | Fault::DamagedReplicas
+        )
     }
 
     fn needs_virtual_host(self) -> bool {
@@ -136,6 +151,9 @@ impl Run {
                 self.stop_spare(broker).await;
                 cluster.restore_files(broker, &snapshot);
             }
+            Fault::DamagedReplicas => return self.damage_replicas(random).await,
+            Fault::DamagedObject => return self.damage_tiered_index(random),
+            Fault::FullDisk => return self.fill_disk(Some(broker), random.below(OUTAGE_MILLIS_MAX)).await,
             Fault::Freeze => {
                 cluster.freeze(down[0]);
                 sleep(Duration::from_millis(random.below(OUTAGE_MILLIS_MAX))).await;

@@ -11,6 +11,7 @@
 
 mod audit;
 mod consumers;
+mod damage;
 mod faults;
 mod model;
 mod operator;

@@ -12,7 +12,7 @@ use super::model::Model;
 use super::procedures::change_mirrors;
 use super::producers::DEAD_LETTERS;
 use super::queue::WORKERS;
-use super::{Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
+use super::{Fault, Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
 use crate::{Cluster, retry};
 
 /// The ids of the clusters, by their first role.
@@ -131,6 +131,10 @@ fn broker_settings(plan: &Plan, name: &str, brokers: usize, scratch: &Scratch) -
         plan.replica_fetch_bytes,
         brokers.min(2),
     );
+    if plan.faults.iter().any(|fault| matches!(fault, Fault::DamagedReplicas | Fault::DamagedObject)) {
+        // A pass over the logs each second.
+        settings += " hanzo.scrub.bytes.per.second=4294967296";
+    }
     for feature in &plan.features {
         match feature {
             Feature::Tiering => {
