@@ -135,8 +135,8 @@ def test_the_scrub_leaves_the_page_cache_as_it_is(start_node):
 
 
 def test_what_is_compacted_or_expires_meanwhile_is_no_damage(node_on, directory):
-    settings = {RATE: str(1 << 40), "log.cleaner.backoff.ms": "1", "log.retention.check.interval.ms": "20", "hanzo.backup.retention.ms": "0"}
-    node = node_on(directory, **settings, **{"hanzo.backup.interval.ms": "50"})
+    settings = {RATE: str(1 << 40), "log.cleaner.backoff.ms": "1", "log.retention.check.interval.ms": "20"}
+    node = node_on(directory, **settings, **{"hanzo.backup.interval.ms": "50", "hanzo.backup.retention.ms": "0"})
     configs = {
         "compacted": SMALL | {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"},
         "deleted": SMALL | {"retention.bytes": "1"},
