@@ -61,6 +61,13 @@ def leader_epoch(node: OneNode, topic: str) -> int:
         return connection.ask("Metadata", 12, topics=[{"name": topic}]).topics[0].partitions[0].leader_epoch
 
 
+def thread_name(thread: Path) -> str:
+    try:
+        return (thread / "comm").read_text().strip()
+    except OSError:
+        return ""
+
+
 def test_a_raised_retention_is_not_taken_for_a_torn_tail(node):
     broker = node.brokers[1]
     node.create_topic("orders", config={"retention.ms": str(HOUR_MS)})
@@ -159,10 +166,12 @@ def test_an_older_copy_is_restored_beside_newer_partitions(node, tmp_path):
         for value in "abc":
             node.run("produce", "keys", "--key-separator", ":", stdin=f"key:{value}\n").check_returncode()
     assert epochs[1] >= epochs[0] + 1000
+    threads = Path(f"/proc/{broker.pid}/task")
+    wait_for(lambda: any(thread_name(thread) == "cleaner" for thread in threads.iterdir()), 60, "the cleaner runs")
     assert read(node, "orders") == VALUES
-    broker.restart()
     assert read(node, "keys") == [b"a", b"b", b"c"] * 2
     node.command(*ACKNOWLEDGE)
+    wait_for(lambda: read(node, "keys") == [b"c"], 60, "compaction goes on")
     wait_for_problems(node, [])
 
 
