@@ -67,7 +67,7 @@ def cluster(own_cluster, topic_name):
 
 
 def wait_until_repaired(cluster, topic: str, broker) -> None:
-    wait_for(lambda: any("the damaged log is discarded" in line for line in broker.log_lines()), 60, lambda: broker.log_tail())
+    wait_for(lambda: any("the damaged log is repaired" in line for line in broker.log_lines()), 60, lambda: broker.log_tail())
     cluster.wait_until_in_sync(topic)
 
 

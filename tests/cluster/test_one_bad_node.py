@@ -58,7 +58,7 @@ def start_with_records(cluster) -> None:
 
 
 def has_repaired(broker) -> bool:
-    return any("the damaged log is discarded" in line for line in broker.log_lines())
+    return any("the damaged log is discarded" in line or "the damaged log is repaired" in line for line in broker.log_lines())
 
 
 @pytest.mark.parametrize("name", ["leader-epoch-checkpoint", "partition.metadata"])

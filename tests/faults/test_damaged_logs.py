@@ -1,5 +1,6 @@
 """One node with damaged files, links and a disk that cannot read: intact records are never destroyed, and the damage is named."""
 
+import json
 import os
 import re
 import shutil
@@ -62,9 +63,9 @@ def findings(node: OneNode, section: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("checkpoint", ["before the damage", "behind it"])
-def test_a_flipped_bit_takes_the_partition_offline_until_it_is_repaired(node, checkpoint):
+def test_a_flipped_bit_costs_only_its_batch_and_only_when_that_is_accepted(node, checkpoint):
     broker = node.brokers[1]
-    broker.expect_complaint("cannot open the log.*offset 20, is damaged.*repair-log")
+    broker.expect_complaint("cannot open the log.*offset 20, is damaged|offsets 20 to 29 are missing|from offset 20 on are set aside")
     if checkpoint == "behind it":
         broker.restart()
     broker.kill()
@@ -73,25 +74,49 @@ def test_a_flipped_bit_takes_the_partition_offline_until_it_is_repaired(node, ch
     flip_in_third_batch(broker.data / SEGMENT)
     damaged = (broker.data / SEGMENT).read_bytes()
     broker.start()
+    wait_for(lambda: "accept-loss orders-0" in findings(node, "problems").get("damaged-log", ""), SECONDS, broker.log_tail)
     assert node.run("cluster", "status", "--check").returncode == 1
-    assert "repair-log orders-0" in findings(node, "problems")["damaged-log"]
     assert "stop the node first" in offline(broker.data, "repair-log", "orders-0", status=2)
-    broker.stop()
-    assert (broker.data / SEGMENT).read_bytes() == damaged
+    first, second = sorted(broker.data.glob("orders-0/*.log"))
+    [bad_batch] = broker.data.glob("hanzo-set-aside/orders-0.*/*.log")
+    assert first.read_bytes() + bad_batch.read_bytes() + second.read_bytes() == damaged
+    assert write(node, b"after") == 100
 
-    before = digests(broker.data)
+    report = node.command("cluster", "accept-loss", "orders-0", "--dry-run")
+    assert "offsets 20 to 29" in report and "dry run" in report
+    with node.connect() as connection:
+        assert [fetch(connection, "orders", offset).error_code for offset in (19, 20, 30)] == [0, KAFKA_STORAGE_ERROR, 0]
+    accepted = json.loads(node.command("cluster", "accept-loss", "orders-0", "--output", "json"))
+    assert accepted["holes"] == [{"first": 20, "last": 29, "transactions": []}]
+    assert read_committed(node.client(), ORDERS) == [*VALUES[:20], *VALUES[30:], b"after"]
+    assert "no records of orders-0 are known to be lost" in node.command("cluster", "accept-loss", "orders-0")
+    node.command("cluster", "status", "--check")
+
+
+def test_a_stopped_node_is_repaired_after_a_dry_run(node):
+    broker = node.brokers[1]
+    broker.stop()
+    flip_in_third_batch(broker.data / SEGMENT)
+    damaged, before = (broker.data / SEGMENT).read_bytes(), digests(broker.data)
     report = offline(broker.data, "repair-log", "orders-0", "--dry-run")
     assert "offsets 20 to 29" in report and "90 records; the next one gets offset 100" in report and "dry run" in report
     assert digests(broker.data) == before
     [kept] = re.findall(r"^set aside +(.*)$", offline(broker.data, "repair-log", "orders-0"), re.MULTILINE)
     [bad_batch] = [path.read_bytes() for path in Path(kept).iterdir()]
-    assert len(damaged) - len(bad_batch) == (broker.data / SEGMENT).stat().st_size and bad_batch in damaged
+    first, _, last = sorted(broker.data.glob("orders-0/*.log"))
+    assert first.read_bytes() + bad_batch + last.read_bytes() == damaged
     assert "no damage was found" in offline(broker.data, "repair-log", "orders-0")
 
     broker.start()
     assert write(node, b"after") == 100
     assert read_committed(node.client(), ORDERS) == [*VALUES[:20], *VALUES[30:], b"after"]
     node.command("cluster", "status", "--check")
+
+
+def test_accepting_a_loss_names_what_it_refuses(node):
+    for partition, code, reason in (("orders", 2, "as in orders-0"), ("orders-1", 1, "has 1 partitions"), ("other-0", 1, "other")):
+        refused = node.run("cluster", "accept-loss", partition)
+        assert refused.returncode == code and reason in refused.stderr, refused.stderr
 
 
 def test_a_repair_names_what_it_refuses(node):
@@ -246,13 +271,12 @@ def write_segments(node: OneNode) -> list[Path]:
     return sorted(node.brokers[1].data.glob("events-0/*.log"))
 
 
-@pytest.mark.parametrize("segment", [0, 1])
-def test_a_missing_segment_is_named_and_never_skipped(node, segment):
-    broker, lost = node.brokers[1], range(10 * segment, 10 * segment + 10)
+def test_a_missing_segment_is_named_and_never_skipped(node):
+    broker, lost = node.brokers[1], range(10, 20)
     broker.expect_complaint(f"offsets {lost[0]} to {lost[-1]} are missing")
     segments = write_segments(node)
     broker.stop()
-    segments[segment].unlink()
+    segments[1].unlink()
     # The second start finds it again.
     for _ in range(2):
         broker.start()
@@ -271,13 +295,31 @@ def test_a_missing_segment_is_named_and_never_skipped(node, segment):
 
 def test_deleting_the_missing_records_ends_the_damage(node):
     broker = node.brokers[1]
-    broker.expect_complaint("offsets 0 to 9 are missing")
+    broker.expect_complaint("offsets 10 to 19 are missing")
+    segments = write_segments(node)
+    broker.stop()
+    segments[1].unlink()
+    broker.start()
+    with node.connect() as connection:
+        assert delete_records(connection, "events", 20) == (0, 20)
+    assert findings(node, "problems") == {}
+
+
+@pytest.mark.parametrize("by", ["the broker", "repair-log"])
+def test_a_new_group_reads_what_is_left_after_the_oldest_segment_was_removed(node, by):
+    broker = node.brokers[1]
+    broker.expect_complaint("offsets 0 to 9 are (missing|lost)")
     segments = write_segments(node)
     broker.stop()
     segments[0].unlink()
+    if by == "repair-log":
+        assert "offsets 0 to 9" in offline(broker.data, "repair-log", "events-0")
     broker.start()
-    with node.connect() as connection:
-        assert delete_records(connection, "events", 10) == (0, 10)
+    consumed = node.command("consume", "events", "--group", "new", "--from-beginning", "-n", "20")
+    assert consumed.split() == [value.decode() for value in VALUES[10:30]]
+    if by == "the broker":
+        assert "offsets 0 to 9" in findings(node, "problems")["records-lost"]
+        assert "offsets 0 to 9, before the log start" in node.command("cluster", "accept-loss", "events-0")
     assert findings(node, "problems") == {}
 
 

@@ -29,6 +29,7 @@ mod retry;
 mod security;
 mod wire_out;
 
+pub use admin::accept_loss::{AcceptLoss, LossReport, LostOffsets};
 pub use admin::acls::{Acl, AclFilter, PatternFilter};
 pub use admin::alter_configs::{ConfigChange, ConfigOperation};
 pub use admin::alter_partition_reassignments::{NewReplicas, RefusedReassignment};

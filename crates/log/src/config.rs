@@ -34,3 +34,23 @@ pub struct LogConfig {
     /// `hanzo.disk.reserve.bytes`: setting records aside leaves this much free.
     pub disk_reserve_bytes: u64,
 }
+
+impl LogConfig {
+    /// For work on a stopped node. Kafka's defaults where they decide what is written: the indexes. Nothing is too old.
+    pub const OFFLINE: LogConfig = LogConfig {
+        segment_bytes_max: 1024 * 1024 * 1024,
+        segment_ms: i64::MAX,
+        segment_jitter_ms: 0,
+        segment_index_bytes_max: 10 * 1024 * 1024,
+        index_interval_bytes: 4096,
+        delete: false,
+        compact: false,
+        retention_ms: None,
+        retention_bytes: None,
+        local_retention: None,
+        delete_retention_ms: i64::MAX,
+        producer_id_expiration_ms: i64::MAX,
+        tail_cache_bytes_max: 0,
+        disk_reserve_bytes: 0,
+    };
+}

@@ -151,6 +151,10 @@ impl LogCopy {
                 self.write(file.name, file.get().to_string().as_bytes())?;
             }
         }
+        let holes = log.reader.view.read().holes_file().to_text();
+        if !holes.is_empty() {
+            self.write(name::HOLES, holes.as_bytes())?;
+        }
         let (log_start, local_start) = (log.reader.log_start(), log.reader.local_start());
         if log_start < local_start {
             self.write(name::REMOTE_START, log_start.to_string().as_bytes())?;

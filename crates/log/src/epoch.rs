@@ -92,6 +92,22 @@ impl Epochs {
         self.assign(epoch, offset);
     }
 
+    /// Notes that `epoch` wrote `offset`, in the middle of the log too.
+    pub(crate) fn insert(&mut self, epoch: LeaderEpoch, offset: Offset) {
+        match self.0.binary_search_by_key(&epoch, |entry| entry.epoch) {
+            Ok(index) => self.0[index].start_offset = self.0[index].start_offset.min(offset),
+            Err(index) if epoch.0 >= 0 => self.0.insert(index, EpochStart { epoch, start_offset: offset }),
+            Err(_) => return,
+        }
+        self.0.retain(|entry| {
+            if entry.epoch < epoch {
+                entry.start_offset < offset
+            } else {
+                entry.epoch == epoch || entry.start_offset > offset
+            }
+        });
+    }
+
     /// The epoch that wrote `offset`, and where the next begins.
     pub(crate) fn span_of(&self, offset: Offset) -> (Option<LeaderEpoch>, Offset) {
         let next = self.0.get(self.0.partition_point(|entry| entry.start_offset <= offset));

@@ -31,6 +31,11 @@ impl DiskError {
         is_no_space(&self.source)
     }
 
+    fn is_missing_segment(&self) -> bool {
+        self.source.kind() == io::ErrorKind::NotFound
+            && self.path.extension().is_some_and(|extension| extension == "log")
+    }
+
     /// Whether a file cannot be read, or not parsed. Unlike a failed write, that says nothing about the other files of its directory.
     pub fn is_damage(&self) -> bool {
         self.operation == "read" && (is_unreadable(&self.source) || self.source.kind() == io::ErrorKind::InvalidData)
@@ -169,7 +174,8 @@ impl ReadError {
     pub fn is_damage(&self) -> bool {
         match self {
             ReadError::Corrupt { .. } | ReadError::Missing { .. } | ReadError::Unverified { .. } => true,
-            ReadError::Disk(error) => is_unreadable(&error.source),
+            // A read tries again if the segment was removed on purpose.
+            ReadError::Disk(error) => is_unreadable(&error.source) || error.is_missing_segment(),
             _ => false,
         }
     }
@@ -200,6 +206,12 @@ pub enum AppendError {
     Damaged {
         /// What is wrong with it.
         reason: String,
+    },
+    /// The log's last records are missing. It takes writes again when they are restored, or their loss is accepted.
+    #[error("the last records of the log, at offsets {} to {}, are missing", offsets.start, offsets.end.plus(-1))]
+    LostTail {
+        /// Those that are known to have been used.
+        offsets: std::ops::Range<Offset>,
     },
     /// The batch does not follow the producer's last one (KIP-98).
     #[error("producer {producer_id} epoch {producer_epoch}: sequence {found}, expected {expected}")]
@@ -318,8 +330,8 @@ pub enum ReadError {
         /// What is wrong with it.
         source: BatchError,
     },
-    /// The offset is in a segment that is missing, or behind the end of one that is too short.
-    #[error("the records at offsets {} to {} are missing: a segment was removed or truncated", offsets.start, offsets.end.plus(-1))]
+    /// The offset is in a hole, or in a transaction whose marker may be there.
+    #[error("the records at offsets {} to {} are missing: a segment was removed, truncated or corrupt", offsets.start, offsets.end.plus(-1))]
     Missing {
         /// All that are missing there.
         offsets: std::ops::Range<Offset>,

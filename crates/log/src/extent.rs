@@ -13,6 +13,7 @@ use stream_types::{LeaderEpoch, Offset};
 
 use crate::epoch::Epochs;
 use crate::reader::{LogReader, View};
+use crate::repair::Hole;
 use crate::segment::Segment;
 use crate::transaction::{AbortedIndex, encode};
 
@@ -42,8 +43,10 @@ pub struct Extent {
 /// What a log knows of the segments that it should have.
 #[derive(Debug, Default)]
 pub(crate) struct Continuity {
-    /// Offsets that the log had, and whose batches are gone without a cause. Ascending.
-    pub(crate) missing: Vec<Range<Offset>>,
+    /// Ascending.
+    pub(crate) missing: Vec<Hole>,
+    /// See [`LogReader::unacknowledged_losses`].
+    pub(crate) lost: Vec<Range<Offset>>,
     /// See [`Extent::gaps_end`].
     pub(crate) gaps_end: Offset,
     /// The segments below may be deleted after the next checkpoint.
@@ -154,7 +157,7 @@ impl LogReader {
         extent
     }
 
-    /// The first offsets that this log has lost: a segment was missing or too short when it was opened.
+    /// The first offsets that this log has lost: those of its first hole.
     pub fn missing_offsets(&self) -> Option<Range<Offset>> {
         self.view.read().missing().next().cloned()
     }
@@ -163,7 +166,15 @@ impl LogReader {
 impl View {
     /// The missing offsets that are neither deleted by now, nor read from tiered storage.
     pub(crate) fn missing(&self) -> impl Iterator<Item = &Range<Offset>> {
+        self.holes().map(|hole| &hole.offsets)
+    }
+
+    /// The same, with what else is known of them.
+    pub(crate) fn holes(&self) -> impl Iterator<Item = &Hole> {
         let is_remote = |end: Offset| end <= self.local_start() && self.may_be_remote(end);
-        self.continuity.missing.iter().filter(move |missing| missing.end > self.log_start && !is_remote(missing.end))
+        self.continuity
+            .missing
+            .iter()
+            .filter(move |hole| hole.offsets.end > self.log_start && !is_remote(hole.offsets.end))
     }
 }

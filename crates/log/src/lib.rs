@@ -81,7 +81,7 @@ pub use partition_metadata::read_topic_id;
 pub use producer::{ActiveProducer, VerificationGuard};
 pub use read::{LogSlice, SlicePart};
 pub use reader::{CommitPosition, LogReader, LogSize, ReadBound};
-pub use repair::{Loss, RepairPlan, WrongEpoch};
+pub use repair::{Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, TransactionFate, WrongEpoch};
 pub use retain::{Removal, RetentionHold, RetentionRole};
 pub use scrub::{ClosedSegment, SegmentDamage};
 pub use set_aside::{SetAside, SetAsideReason};

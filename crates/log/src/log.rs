@@ -237,6 +237,7 @@ impl Log {
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),
+            suspects: Mutex::default(),
             dedup: OnceLock::new(),
             empty_runs: Mutex::default(),
         });
@@ -353,6 +354,7 @@ impl Log {
         }
         let reason = error.to_string();
         if error.source.kind() == io::ErrorKind::InvalidData || error.is_damage() {
+            self.reader.suspect(self.active.segment.base_offset);
             return AppendError::Damaged { reason };
         }
         self.set_offline(&reason);

@@ -21,6 +21,8 @@ pub(crate) const CLEANED: &str = ".cleaned";
 pub(crate) const SWAP: &str = ".swap";
 /// To be removed, with every segment before it. Not Kafka's `.deleted`, which says nothing of other segments.
 pub(crate) const EXPIRED: &str = ".expired";
+/// Written by a repair that has not finished.
+pub(crate) const REPAIRED: &str = ".repaired";
 /// What Kafka has left to be removed.
 pub(crate) const DELETED: &str = ".deleted";
 pub(crate) const EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
@@ -31,6 +33,8 @@ pub(crate) const MOVES: &str = "hanzo-moves";
 pub(crate) const TOMBSTONE_HORIZON: &str = "hanzo-tombstone-horizon";
 /// Gaps between segments up to this offset are left by compaction, though no checkpoint says so.
 pub(crate) const COMPACTED_END: &str = "hanzo-compacted-end";
+/// The offsets that damage has taken; see `repair/holes.rs`.
+pub(crate) const HOLES: &str = "hanzo-holes";
 /// The log starts before its first segment; see `tiered/start_file.rs`.
 pub(crate) const REMOTE_START: &str = "hanzo-remote-start";
 /// No log gets that far; and so no sum of offsets overflows.

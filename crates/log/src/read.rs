@@ -134,7 +134,13 @@ impl LogReader {
                         retired = true;
                         break;
                     }
-                    Err(error) => return Err(ReadError::of_segment("read", &segment.log_path(), error)),
+                    Err(error) => {
+                        let error = ReadError::of_segment("read", &segment.log_path(), error);
+                        if error.is_damage() {
+                            self.suspect(segment.base_offset);
+                        }
+                        return Err(error);
+                    }
                 }
             }
             if !retired {
@@ -194,7 +200,17 @@ impl LogReader {
             return Err(ReadError::Tiered { offset, local_start });
         }
         view.tail.note_reader();
-        let limit = view.bound(bound);
+        let mut limit = view.bound(bound);
+        // Without the marker in the hole, the records of an aborted transaction would pass for committed ones.
+        if bound == ReadBound::LastStable
+            && let Some(hole) = view.holes().find(|hole| hole.offsets.start > offset)
+            && let Some(undecided) = hole.undecided_from.filter(|undecided| *undecided < limit.offset())
+        {
+            if offset >= undecided {
+                return Err(ReadError::Missing { offsets: hole.offsets.clone() });
+            }
+            limit = Mark::Offset(undecided);
+        }
         if offset >= limit.offset() {
             return Ok(Plan::Done(LogSlice::default()));
         }

@@ -6,7 +6,7 @@
 //! The writer publishes here what it has written; a lock is held for as long as it takes to copy a
 //! few words, never while a file is written or synced.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -139,6 +139,8 @@ pub struct LogReader {
     pub(crate) producers: Mutex<Producers>,
     /// Where sequential readers will go on.
     pub(crate) hints: Mutex<VecDeque<Hint>>,
+    /// Base offsets of segments in which a read has met damage.
+    pub(crate) suspects: Mutex<BTreeSet<Offset>>,
     /// Set when the log first deduplicates.
     pub(crate) dedup: OnceLock<Box<Mutex<Published>>>,
     /// Runs of empty batches, the newest first, each with the log's generation.
@@ -286,7 +288,7 @@ impl LogReader {
         self.view.read().generation
     }
 
-    /// Changes when compaction replaces segments. Reads before and after that do not add up to a state that the log ever had.
+    /// Changes when compaction or a repair replaces segments. Reads before and after that do not add up to a state that the log ever had.
     pub fn compactions(&self) -> u64 {
         self.view.read().compactions
     }

@@ -98,6 +98,17 @@ impl Log {
         assert!(base_offset > self.active.segment.base_offset, "no two segments begin at one offset");
         self.sync_names()?;
         let finished = self.finish_active()?;
+        self.begin_segment(base_offset, finished, undo, now)
+    }
+
+    /// The second half of a roll. `finished` are the old segment's files that have to be synced.
+    pub(crate) fn begin_segment(
+        &mut self,
+        base_offset: Offset,
+        finished: Vec<Arc<dyn DiskFile>>,
+        undo: &Undo,
+        now: WallMillis,
+    ) -> Result<(), DiskError> {
         let snapshot = self.write_snapshot(base_offset, undo)?;
         let dir = Arc::clone(self.dir());
         let path = name::path(&dir, base_offset, name::LOG);
@@ -121,7 +132,7 @@ impl Log {
 
     /// Makes the names of the segments that there are durable, if they are not: a segment must not
     /// survive a crash that the one before it does not.
-    fn sync_names(&mut self) -> Result<(), DiskError> {
+    pub(crate) fn sync_names(&mut self) -> Result<(), DiskError> {
         if self.dirty.is_dir_synced {
             return Ok(());
         }

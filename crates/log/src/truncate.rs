@@ -236,7 +236,8 @@ impl Log {
         self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
         self.active = Active::new(Arc::clone(&segment), now);
         self.reader.view.write().segments.push(segment);
-        self.reader.view.write().continuity = Continuity::default();
+        let lost = self.reader.unacknowledged_losses();
+        self.reader.view.write().continuity = Continuity { lost, ..Continuity::default() };
         self.reader.view.write().log_start = offset;
         self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
         self.remove_snapshots()?;
@@ -352,6 +353,7 @@ impl Log {
             disk: &**self.disk(),
             dir: &dir,
             offsets: &snapshots,
+            holes: &self.reader.holes(),
             tombstone_horizon,
             promotion_offset: self.promotion_offset,
         };
@@ -365,8 +367,8 @@ impl Log {
             let mut view = self.reader.view.write();
             view.tail.clear();
             view.ends.clear();
-            let Continuity { missing, gaps_end, expiring_end } = &mut view.continuity;
-            missing.retain(|missing| missing.end <= end);
+            let Continuity { missing, gaps_end, expiring_end, .. } = &mut view.continuity;
+            missing.retain(|hole| hole.offsets.end <= end);
             (*gaps_end, *expiring_end) = (end.min(*gaps_end), end.min(*expiring_end));
             view.end =
                 Place { offset: end, segment: self.active.segment.base_offset, position: self.active.segment.size() };

@@ -88,7 +88,10 @@ impl LogReader {
             // It was truncated or replaced meanwhile.
             Err(RangeError::WrongEpoch { .. } | RangeError::WrongOffset { .. })
                 if bounds.as_ref().is_none_or(|bounds| bounds.segment.is_retired()) => {}
-            Err(error) => return Err(error),
+            Err(error) => {
+                self.suspect(bounds.map_or(offset, |bounds| bounds.segment.base_offset));
+                return Err(error);
+            }
         }
         Ok(empty)
     }

@@ -45,6 +45,11 @@ impl Log {
 
     fn try_write_group(&mut self, group: &Group, now: WallMillis) -> Result<(), AppendError> {
         self.check_online()?;
+        if group.as_it_came.is_none()
+            && let Some(hole) = self.reader.view.read().lost_tail()
+        {
+            return Err(AppendError::LostTail { offsets: hole.offsets.clone() });
+        }
         self.activate().map_err(|error| self.write_failed(error))?;
         let first = group.batches.first().map_or(group.next_offset, |placed| placed.header.base_offset);
         let max_timestamp = group.batches.iter().map(|placed| placed.header.max_timestamp).max();

@@ -64,8 +64,9 @@ fn offsets(log: &Log) -> Vec<i64> {
 
 fn repair(disk: &Arc<dyn Disk>, recovery: Recovery) -> Result<Vec<(i64, i64)>, LogError> {
     let plan = RepairPlan::of(Arc::clone(disk), Path::new(DIR), recovery)?;
-    plan.run(TOPIC_ID)?;
-    Ok(plan.losses.iter().map(|loss| (loss.offsets.start.0, loss.offsets.end.0)).collect())
+    let lost = plan.losses.iter().map(|loss| (loss.offsets.start.0, loss.offsets.end.0)).collect();
+    plan.run(TOPIC_ID, &(Offset::ZERO..Offset::ZERO))?;
+    Ok(lost)
 }
 
 #[test]

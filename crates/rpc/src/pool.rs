@@ -26,6 +26,10 @@ pub enum Lane {
     Lag,
     /// Requests of brokers that do not fetch a partition.
     LeaderLogs,
+    /// Requests for the batches that a damaged log lacks.
+    Repair,
+    /// Requests to verify a whole log, which take long.
+    Survey,
     /// Requests for the coordinator of an archive's group.
     ArchiveGroup,
     /// Requests about the groups that hold retention.

@@ -157,6 +157,10 @@ kinds! {
     74 LeaderLogs: Any, ClusterAction, Exempt;
     /// Whether the receiver has the sender's node id.
     75 DuplicateBroker: Any, ClusterAction, Exempt;
+    /// The committed batches that a damaged log lacks, for any replica.
+    76 LogRange: Any, ClusterAction, Exempt;
+    /// Gives up the records that a partition has lost, for each of its replicas.
+    77 AcceptLoss: Broker, AlterCluster, Apply;
     /// A request for the coordinator of an archive's group.
     80 ArchiveGroup: Any, ClusterAction, Exempt;
     /// The kept backups. This request and the next three have their timeout, in decimal milliseconds.

@@ -5,6 +5,7 @@
 pub mod ledger;
 
 mod cluster;
+mod damage;
 mod disk;
 mod files;
 mod host;
@@ -17,6 +18,6 @@ mod wait;
 pub use cluster::Cluster;
 pub use disk::{Operation, Pause};
 pub use files::Files;
-pub use requests::{fetch_request, produce_request, record};
+pub use requests::{fetch_request, produce_request, record, values_of};
 pub use virtual_host::{Report, VirtualHost, on_both_hosts, on_threaded_host, on_virtual_host, script_finds, seeds_in};
 pub use wait::{eventually, never, retry};

@@ -248,7 +248,7 @@ pub(crate) fn batches(records: &Records) -> impl Iterator<Item = Batch> + use<> 
 }
 
 /// Nothing for a marker.
-pub(crate) fn values_of(batch: &Batch) -> Values {
+pub fn values_of(batch: &Batch) -> Values {
     let records = batch
         .records(BYTES_MAX as usize)
         .expect("the batch is intact")

@@ -39,6 +39,8 @@ pub(crate) struct Permits {
     pub(crate) mirror_verify: PermitPool,
     /// Partitions that are filled from a backup. Each holds one piece in memory.
     pub(crate) refills: PermitPool,
+    /// Damaged logs that are surveyed or filled. Each holds one response in memory.
+    pub(crate) repairs: PermitPool,
     /// Keeps the console from setting a throttle while it is still removing the previous one.
     pub(crate) throttle_changes: PermitPool,
 }
@@ -62,6 +64,7 @@ impl Permits {
             mirror_status: pool(8),
             mirror_verify: pool(4),
             refills: pool(4),
+            repairs: pool(4),
             throttle_changes: pool(1),
         }
     }

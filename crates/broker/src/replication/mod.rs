@@ -5,6 +5,7 @@
 mod fetch_session;
 mod fetcher;
 pub(crate) mod leader_logs;
+pub(crate) mod log_ranges;
 mod remote_starts;
 mod throttle;
 
@@ -31,7 +32,7 @@ pub(crate) use throttle::Throttle;
 /// Partitions whose in-sync replicas may wait to be looked at.
 const REVIEWS_MAX: usize = 1024;
 
-/// When a partition is looked at again that is damaged, or for which there is no room on its disk.
+/// When a partition is looked at again that is about to be copied, or for which there is no room on its disk.
 const STORAGE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A partition wherever its topic is renamed or made anew.
@@ -72,8 +73,7 @@ impl FetchSettings {
     fn must_wait(&self, partition: &Partition, now: Monotonic) -> Option<Duration> {
         let is_full = self.disk_space.is_any_full()
             && partition.reader().is_some_and(|reader| self.disk_space.is_full_at(&reader.dir()));
-        // What is damaged begins anew first: in sync, it would be taken for sound.
-        if partition.is_damaged() || is_full {
+        if partition.awaits_copy() || is_full {
             return Some(STORAGE_BACKOFF);
         }
         let is_held_back = self.is_throttled(partition) && !self.throttle.has_room(now);

@@ -1,5 +1,6 @@
 //! `cluster`: one file a command.
 
+mod accept_loss;
 mod brokers;
 mod bundle;
 mod elect_leaders;
@@ -34,6 +35,8 @@ pub enum ClusterCommand {
     LogDirs(log_dirs::LogDirsArguments),
     /// List or delete the records that brokers have set aside
     SetAside(set_aside::SetAsideArguments),
+    /// Give up the records of a damaged partition that no copy has
+    AcceptLoss(accept_loss::AcceptLossArguments),
     /// Reassign partitions or change the replication factor
     Reassign(reassign::ReassignArguments),
     /// Enable the features of this release once every node runs it
@@ -50,6 +53,7 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
         ClusterCommand::Transactions(command) => transactions::run(command).await,
         ClusterCommand::Status(arguments) => status::run(arguments).await,
         ClusterCommand::Brokers(arguments) => brokers::run(arguments).await,
+        ClusterCommand::AcceptLoss(arguments) => accept_loss::run(arguments).await,
         ClusterCommand::Bundle(arguments) => bundle::run(arguments).await,
         ClusterCommand::Quorum(arguments) => quorum::run(arguments).await,
         ClusterCommand::ElectLeaders(arguments) => elect_leaders::run(arguments).await,

@@ -1,5 +1,6 @@
 //! What the cluster is asked and told, one file a verb.
 
+pub(crate) mod accept_loss;
 pub(crate) mod acls;
 pub(crate) mod alter_configs;
 pub(crate) mod alter_partition_reassignments;

@@ -26,6 +26,7 @@ use crate::log::{Active, Log, Parts, Recovery};
 use crate::name;
 use crate::offset_file::OffsetFile;
 use crate::producer::{Replay, Snapshots};
+use crate::repair::HolesFile;
 use crate::segment::Segment;
 use crate::set_aside::SetAside;
 use crate::transaction::{load_indexes, rebuild_indexes};
@@ -85,6 +86,8 @@ struct Opening<'a> {
     rebuilt: Vec<PathBuf>,
     remote_start: Option<Offset>,
     set_aside: Option<SetAside>,
+    /// What `hanzo-holes` lists.
+    listed: HolesFile,
 }
 
 impl Log {
@@ -123,6 +126,7 @@ impl Log {
             tombstone_horizon.lower_to(&**log.disk(), log.dir(), log.log_end())?;
         }
         log.reader.tombstone_horizon.copy_from(&tombstone_horizon);
+        log.find_undecided();
         Ok(log)
     }
 
@@ -175,6 +179,7 @@ impl Log {
             rebuilt,
             remote_start: contents.remote_start,
             set_aside: None,
+            listed: HolesFile::load(&*disk, &dir)?,
         };
         let log = opening.finish(contents.restored_at)?;
         if log.reader.log_end() < recovery.log_start {
@@ -213,6 +218,7 @@ impl Log {
 impl Opening<'_> {
     fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
         self.set_covered_aside()?;
+        self.listed.holes = self.confirm_holes()?;
         let is_rebuilt = self.rebuild_txn_indexes()?;
         let Recovery { clean, abandons_transactions, .. } = self.recovery;
         // Read now, because recovery removes the newest snapshots.
@@ -247,7 +253,7 @@ impl Opening<'_> {
         self.replay.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
         let continuity = self.verify(log_end)?;
-        let missing_start = continuity.missing.first().map(|missing| missing.start.max(self.recovery.log_start));
+        let missing_start = continuity.missing.first().map(|hole| hole.offsets.start.max(self.recovery.log_start));
         let log_start = self.log_start().min(missing_start.unwrap_or(log_end)).min(log_end);
         // The epoch checkpoint may be older than the log start.
         self.epochs.truncate_start(log_start);
@@ -303,6 +309,7 @@ impl Opening<'_> {
             disk,
             dir: self.dir,
             offsets: &self.snapshots,
+            holes: &self.listed.holes,
             tombstone_horizon,
             promotion_offset: self.recovery.promotion_offset,
         }
@@ -377,7 +384,9 @@ fn list(
             name::SNAPSHOT => contents.snapshots.push(offset),
             name::RESTORED => contents.restored_at = contents.restored_at.max(offset),
             name::TXN_INDEX => contents.txn_indexes.push(offset),
-            _ if suffix.ends_with(name::DELETED) => remove_auxiliary(disk, &name::path(dir, offset, suffix))?,
+            _ if suffix.ends_with(name::DELETED) || suffix.ends_with(name::REPAIRED) => {
+                remove_auxiliary(disk, &name::path(dir, offset, suffix))?
+            }
             _ => {}
         }
     }

@@ -6,7 +6,8 @@
 //! - Above the recovery point the log ends at a torn batch (`damage.rs`), or where a segment does not begin at the end of the one before
 //!   and compaction does not explain it (`gaps.rs`). The rest is truncated, last segment first, so that a crash on the way leaves it to be
 //!   truncated again. It is set aside if it has intact batches, is not torn, or begins below the high watermark.
-//! - Nothing is truncated for damage below the recovery point, or before intact batches: the log does not open.
+//! - Nothing is truncated for damage below the recovery point, or before intact batches: the log does not open until a repair has
+//!   turned the damage into a hole (`repair/`).
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
 use crate::log::{Active, Recovery};
 use crate::name;
+use crate::repair::Hole;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
@@ -58,7 +60,10 @@ impl Opening<'_> {
         let (mut active, mut jump) = (None, None);
         let mut index = first;
         while let Some(segment) = self.segments.get(index).cloned() {
-            let has_lost_neighbour = segment.base_offset > next_offset.max(self.compacted_end) && next_offset >= point;
+            let listed =
+                self.listed.holes.iter().find(|hole| hole.offsets == (next_offset..segment.base_offset)).cloned();
+            let is_gap = segment.base_offset > next_offset.max(self.compacted_end);
+            let has_lost_neighbour = is_gap && listed.is_none() && next_offset >= point;
             if segment.base_offset < next_offset || (index > first && has_lost_neighbour) {
                 let wrong_offset = jump.take().filter(|_| segment.base_offset < next_offset);
                 if let Some((segment, position)) =
@@ -70,6 +75,9 @@ impl Opening<'_> {
                 let bytes = self.discard(index, next_offset, None)?;
                 self.note_cut(next_offset, bytes, "the next segment begins elsewhere");
                 break;
+            }
+            if let Some(hole) = listed.or(is_gap.then(|| Hole::at(next_offset..segment.base_offset))) {
+                self.replay.cross(&hole);
             }
             if let Some(finished) = active.take() {
                 self.close_recovered(finished, segment.base_offset)?;

@@ -20,6 +20,7 @@ use crate::extent::{Continuity, Extent};
 use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
+use crate::repair::{Hole, HolesFile};
 use crate::transaction::encode;
 
 impl Opening<'_> {
@@ -31,16 +32,20 @@ impl Opening<'_> {
 
     /// Runs after recovery, which has ended the log at `log_end`.
     pub(super) fn verify(&mut self, log_end: Offset) -> Result<Continuity, LogError> {
+        let HolesFile { holes: mut missing, lost } = self.listed.clone();
+        missing.retain(|hole| hole.offsets.end <= log_end);
         let Some(extent) = self.recovery.extent.filter(|_| !planted::is("a-log-starts-at-its-first-segment")) else {
             let gaps_end = self.gaps(Offset::ZERO..log_end)?.last().map_or(Offset::ZERO, |gap| gap.end);
-            return Ok(Continuity { gaps_end, ..Continuity::default() });
+            return Ok(Continuity { missing, lost, gaps_end, ..Continuity::default() });
         };
         let is_same = extent.crc_of_segments(&self.segments) == extent.segments_crc;
         let from = if is_same { extent.last_segment } else { extent.start };
-        let mut missing = Vec::from_iter(extent.missing_before(self.segments[0].base_offset, self.recovery.log_start));
-        missing
-            .extend(self.gaps(from..self.recovery.recovery_point)?.into_iter().filter(|gap| gap.end > extent.gaps_end));
-        missing.retain(|gap| gap.end > self.accepted_gaps_end);
+        let mut gaps = Vec::from_iter(extent.missing_before(self.segments[0].base_offset, self.recovery.log_start));
+        gaps.extend(self.gaps(from..self.recovery.recovery_point)?.into_iter().filter(|gap| gap.end > extent.gaps_end));
+        gaps.retain(|gap| gap.end > self.accepted_gaps_end && missing.iter().all(|hole| hole.offsets != *gap));
+        missing.retain(|hole| !gaps.iter().any(|gap| hole.overlaps(gap)));
+        missing.extend(gaps.into_iter().map(Hole::at));
+        missing.sort_by_key(|hole| hole.offsets.start);
         if missing.is_empty() {
             if extent.crc_of_epochs(&self.epochs, self.recovery.log_start) != extent.epochs_crc {
                 self.rebuild_epochs(&extent, log_end)?;
@@ -49,7 +54,26 @@ impl Opening<'_> {
                 self.rebuild_aborted(log_end)?;
             }
         }
-        Ok(Continuity { missing, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
+        Ok(Continuity { missing, lost, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
+    }
+
+    /// The gaps that the segments really have where holes are listed.
+    pub(super) fn confirm_holes(&self) -> Result<Vec<Hole>, LogError> {
+        let mut holes = Vec::new();
+        for listed in &self.listed.holes {
+            let Range { start, end } = listed.offsets;
+            let index = self.segments.partition_point(|segment| segment.base_offset <= start).saturating_sub(1);
+            let base = self.segments[index].base_offset;
+            let before_first = (start < base && base <= end).then_some(start..base);
+            for gap in before_first.into_iter().chain(self.gaps(base..end)?).filter(|gap| listed.overlaps(gap)) {
+                // More may have been lost since.
+                let is_known = start <= gap.start && gap.end <= end;
+                holes.push(if is_known { Hole { offsets: gap, ..listed.clone() } } else { Hole::at(gap) });
+            }
+        }
+        holes.dedup_by_key(|hole| hole.offsets.end);
+        holes.retain(|hole| hole.offsets.end > self.recovery.log_start);
+        Ok(holes)
     }
 
     /// The offsets between two segments, after those whose base offsets are in `bases`.

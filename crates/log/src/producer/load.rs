@@ -6,13 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
-use stream_types::{Offset, WallMillis};
+use stream_types::{Offset, WallMillis, planted};
 
 use super::Producers;
 use super::snapshot::Snapshot;
 use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::name;
+use crate::repair::Hole;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::transaction::Transactions;
@@ -39,6 +40,8 @@ pub(crate) struct Snapshots<'a> {
     pub(crate) dir: &'a Path,
     /// Sorted.
     pub(crate) offsets: &'a [Offset],
+    /// The log's holes.
+    pub(crate) holes: &'a [Hole],
     /// Below it, compaction may have removed the marker of a transaction that is open in a snapshot.
     pub(crate) tombstone_horizon: Offset,
     /// See `promoted.rs`.
@@ -62,10 +65,33 @@ impl Snapshots<'_> {
         }
         replay.producers.expect_promotion(self.promotion_offset, from);
         let first = segments.partition_point(|segment| segment.base_offset <= from).saturating_sub(1);
+        let mut holes =
+            self.holes.iter().filter(|hole| from < hole.offsets.end && hole.offsets.end <= offset).peekable();
         for segment in segments.iter().skip(first).take_while(|segment| from < offset && segment.base_offset < offset) {
+            while let Some(hole) = holes.next_if(|hole| hole.offsets.end <= segment.base_offset) {
+                replay.cross(hole);
+            }
             replay.walk(segment, from..offset)?;
         }
+        holes.for_each(|hole| replay.cross(hole));
         Ok(replay)
+    }
+
+    /// The snapshot at `offset` with what [`Producers::adopt`] takes from `replayed`; `None` if that is nothing.
+    pub(crate) fn amended(
+        &self,
+        offset: Offset,
+        replayed: &Producers,
+        filled: Range<Offset>,
+    ) -> Result<Option<Vec<u8>>, LogError> {
+        let Some(Snapshot { mut producers, unreplicated, .. }) = self.read(offset)? else { return Ok(None) };
+        Ok(producers.adopt(replayed, filled, false).then(|| producers.to_snapshot(&unreplicated)))
+    }
+
+    /// The producers of the snapshot at `offset`, if there is an intact one.
+    pub(crate) fn producers_at(&self, offset: Offset) -> Result<Option<Producers>, LogError> {
+        let is_there = self.offsets.binary_search(&offset).is_ok();
+        Ok(is_there.then(|| self.read(offset)).transpose()?.flatten().map(|snapshot| snapshot.producers))
     }
 
     /// Whether the newest snapshot is from a version that writes `.txnindex` files.
@@ -99,13 +125,15 @@ pub(crate) struct Replay {
     pub(crate) producers: Producers,
     /// Has only the aborts that were walked over.
     pub(crate) transactions: Transactions,
+    /// The offset after the last batch that was applied.
+    pub(crate) end: Offset,
     /// Expiry counts from it for producers whose batches are read.
     now: WallMillis,
 }
 
 impl Replay {
     pub(crate) fn new(now: WallMillis) -> Replay {
-        Replay { producers: Producers::default(), transactions: Transactions::default(), now }
+        Replay { producers: Producers::default(), transactions: Transactions::default(), end: Offset::ZERO, now }
     }
 
     /// Applies the batch at the scanner's position.
@@ -113,21 +141,52 @@ impl Replay {
         if let Some(ended) = self.producers.apply(header, scanner.marker(header)?, self.now) {
             self.transactions.end(ended);
         }
+        self.end = header.next_offset();
         Ok(())
+    }
+
+    /// Forgets the transactions that may have ended in the hole. Otherwise their producers' next markers would decide them.
+    pub(crate) fn cross(&mut self, hole: &Hole) {
+        if planted::is("a-lost-marker-is-not-replaced") {
+            return;
+        }
+        for transaction in hole.may_end(self.producers.open_transactions(false)) {
+            self.producers.forget_transaction(transaction.producer_id);
+        }
     }
 
     /// Applies the segment's batches that begin in `offsets`.
     pub(crate) fn walk(&mut self, segment: &Segment, offsets: Range<Offset>) -> Result<(), LogError> {
         let path = segment.log_path();
         let file = segment.file().context("open", &path)?;
-        let mut scanner = Scanner::new(file, 0, segment.size(), WALK_CHUNK_BYTES);
-        while let Step::Batch(header) = scanner.step().context("read", &path)? {
+        Ok(self
+            .walk_batches(Scanner::new(file, 0, segment.size(), WALK_CHUNK_BYTES), offsets)
+            .context("read", &path)?)
+    }
+
+    /// The same for the batches that a scanner finds.
+    pub(crate) fn walk_batches(&mut self, mut scanner: Scanner, offsets: Range<Offset>) -> io::Result<()> {
+        while let Step::Batch(header) = scanner.step()? {
             if offsets.contains(&header.base_offset) {
-                self.apply(&mut scanner, &header).context("read", &path)?;
+                self.apply(&mut scanner, &header)?;
             }
             scanner.skip(&header);
         }
         Ok(())
+    }
+
+    /// Applies all of the segment's batches, with their checksums verified; `false` at a bad one.
+    pub(crate) fn walk_intact(&mut self, segment: &Segment) -> io::Result<bool> {
+        let mut scanner = Scanner::new(segment.file()?, 0, segment.size(), WALK_CHUNK_BYTES);
+        loop {
+            match scanner.step_checked()? {
+                Step::Batch(header) if (self.end..=name::OFFSET_MAX).contains(&header.base_offset) => {
+                    self.apply(&mut scanner, &header)?;
+                    scanner.skip(&header);
+                }
+                step => return Ok(matches!(step, Step::End)),
+            }
+        }
     }
 
     pub(crate) fn to_snapshot(&self) -> Vec<u8> {

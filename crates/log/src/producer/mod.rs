@@ -8,6 +8,7 @@ mod check;
 mod entry;
 mod load;
 mod promoted;
+mod repaired;
 mod restored;
 mod snapshot;
 mod verification;

@@ -81,8 +81,15 @@ impl LogReader {
             };
             let (disk, tombstone_horizon) = (&*self.disk, self.tombstone_horizon.get());
             let replay = list_snapshots(disk, &dir).and_then(|offsets| {
-                Snapshots { promotion_offset: None, disk, dir: &dir, offsets: &offsets, tombstone_horizon }
-                    .load(&segments, offset, now)
+                Snapshots {
+                    promotion_offset: None,
+                    disk,
+                    dir: &dir,
+                    offsets: &offsets,
+                    holes: &self.holes(),
+                    tombstone_horizon,
+                }
+                .load(&segments, offset, now)
             });
             // Snapshots go with their segments, and without one the state would silently lack producers.
             if segments.iter().any(|segment| segment.is_retired()) {

@@ -11,24 +11,6 @@ use stream_types::{TopicPartition, Uuid, WallMillis};
 use super::journals::replay_journal;
 use super::notes::{Noted, Notes};
 
-/// Kafka's defaults where they decide what is written: the indexes. Nothing is appended, and nothing is too old.
-const CONFIG: LogConfig = LogConfig {
-    segment_bytes_max: 1024 * 1024 * 1024,
-    segment_ms: i64::MAX,
-    segment_jitter_ms: 0,
-    segment_index_bytes_max: 10 * 1024 * 1024,
-    index_interval_bytes: 4096,
-    delete: false,
-    compact: false,
-    retention_ms: None,
-    retention_bytes: None,
-    local_retention: None,
-    delete_retention_ms: i64::MAX,
-    producer_id_expiration_ms: i64::MAX,
-    tail_cache_bytes_max: 0,
-    disk_reserve_bytes: 0,
-};
-
 /// Replays the journal of `dir`, reads every log again, cuts off what a crash tore, and marks the directory as one that was stopped cleanly.
 /// `topic_id` knows the partitions that there are; other directories are left alone.
 ///
@@ -62,7 +44,7 @@ pub fn recover_with<E: From<LogError>>(
     for (id, path) in log_dir::partitions(&**disk, dir)? {
         let Some(topic_id) = topic_id(&id) else { continue };
         let recovery = Recovery { may_lack_txn_indexes: true, ..notes.recovery(&id, topic_id) };
-        let mut log = Log::open(Arc::clone(disk), &path, topic_id, CONFIG, recovery, now)?;
+        let mut log = Log::open(Arc::clone(disk), &path, topic_id, LogConfig::OFFLINE, recovery, now)?;
         visit(&id, &mut log)?;
         let reader = log.reader();
         let (start, end) = (reader.log_start(), log.close()?);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
-use stream_log::{LogError, RepairPlan, SetAside, log_dir, set_aside};
+use stream_log::{LogError, RepairPlan, SetAside, SetAsideReason, log_dir, read_topic_id, set_aside};
 use stream_types::{Offset, TopicPartition, Uuid};
 
 use super::LogDirs;
@@ -27,6 +27,28 @@ pub fn plan_repair(
 }
 
 impl LogDirs {
+    /// Turns the damage of a log that does not open by `plan` into holes, and makes that the plan of a recovery. Returns the damaged
+    /// bytes; `None` if no batch is damaged or missing.
+    ///
+    /// # Errors
+    /// When the disk refuses. It can be repeated.
+    pub fn isolate_unopened<T>(
+        &self,
+        replica: &Replica<T>,
+        plan: &mut OpenPlan,
+    ) -> Result<Option<Vec<SetAside>>, LogError> {
+        // The batches have no topic id, so this file is all that says whose they are.
+        if read_topic_id(&*self.disk, &plan.dir)? != Some(replica.topic_id) {
+            return Ok(None);
+        }
+        let found = RepairPlan::of(Arc::clone(&self.disk), &plan.dir, plan.recovery)?;
+        if !found.changes_files() {
+            return Ok(None);
+        }
+        plan.recovery.clean = false;
+        found.isolate(replica.topic_id, SetAsideReason::Damaged).map(Some)
+    }
+
     /// Sets the segments of a damaged log aside that does not open by `plan`, and makes that the plan of an empty log.
     ///
     /// # Errors

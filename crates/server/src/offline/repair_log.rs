@@ -1,12 +1,13 @@
 //! `hanzo-stream repair-log`: brings a damaged partition back that has no other replica, without the records that cannot be read.
 
+use std::ops::Range;
 use std::path::PathBuf;
 
 use stream_config::ServerConfig;
 use stream_log::journal::needs_replay;
 use stream_log::{Loss, log_dir, read_topic_id};
 use stream_partition::dirs;
-use stream_types::{NodeId, TopicPartition, Uuid};
+use stream_types::{NodeId, Offset, TopicPartition, Uuid};
 
 use super::error::OfflineError;
 use super::stopped_node::{StoppedNode, list, print_fact, print_line, restore_owner};
@@ -31,7 +32,17 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
     }
     let plan = dirs::plan_repair(&node.disk, &dir, &id, topic_id)?;
     let mut facts = vec![("partition", id.to_string())];
-    facts.extend(plan.losses.iter().map(|loss| ("lost", describe(loss))));
+    let stored = stored_offsets(config, &node, &id, topic_id);
+    for loss in &plan.losses {
+        if loss.overlaps(&stored) {
+            facts
+                .push(("damaged", format!("{}; the broker fetches what the object store has of them", describe(loss))));
+            continue;
+        }
+        facts.push(("lost", describe(loss)));
+        facts.extend(loss.transactions.iter().map(|lost| ("transaction", lost.to_string())));
+    }
+    let is_left_to_broker = plan.losses.iter().any(|loss| loss.overlaps(&stored));
     if plan.rebuilds_epochs {
         facts.push(("leader epochs", "their checkpoint is damaged, and is rebuilt from the batches".to_owned()));
     }
@@ -46,13 +57,25 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
         print_line("this was a dry run; nothing was changed");
     } else {
         log_dir::take_clean_shutdown(&*node.disk, &dir)?;
-        let entries = plan.run(topic_id);
+        let entries = plan.run(topic_id, &stored);
         restore_owner(&dir)?;
         restore_owner(&log_dir::partition_dir(&dir, &id))?;
-        entries?.iter().for_each(|entry| print_fact("set aside", &entry.display().to_string()));
+        entries?.iter().for_each(|entry| print_fact("set aside", &entry.dir.display().to_string()));
         print_line("repaired; start the broker");
+        if is_left_to_broker {
+            print_line("if the store lacks records too, `hanzo-stream cluster status` then says how to give them up");
+        }
     }
     Ok(())
+}
+
+/// The offsets that the object store may have. Only a running broker asks it, so they are not given up here.
+fn stored_offsets(config: &ServerConfig, node: &StoppedNode, id: &TopicPartition, topic_id: Uuid) -> Range<Offset> {
+    match node.image.tiered(topic_id, id.partition) {
+        _ if config.backup_interval.is_some() => Offset::ZERO..Offset(i64::MAX),
+        Some(tiered) if tiered.start < tiered.end => tiered.start..tiered.end,
+        _ => Offset::ZERO..Offset::ZERO,
+    }
 }
 
 /// The log directory that holds the partition, and its topic's id.
@@ -63,8 +86,8 @@ fn locate(node: &StoppedNode, id: &TopicPartition) -> Result<(PathBuf, Uuid), Of
     let others: Vec<NodeId> = assigned.replicas.iter().copied().filter(|replica| *replica != node.id()).collect();
     if !others.is_empty() {
         return refuse(format!(
-            "{id} has replicas on other brokers ({}), which would keep the records that this one loses: start the brokers, and a damaged \
-             replica is replicated again",
+            "{id} has replicas on other brokers ({}), which would keep the records that this one loses: start the brokers, which \
+             fetch damaged records from each other",
             list(&others)
         ));
     }

@@ -26,7 +26,7 @@ impl Run {
         }
         self.note_tiering().await;
         self.cluster.wait_until_healthy().await;
-        if !self.cluster.logged("the damaged log is discarded").is_empty() {
+        if !self.cluster.logged("the damaged log is ").is_empty() {
             self.reach("repaired");
         }
     }

@@ -10,6 +10,7 @@ mod ledger;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
 mod queues;
+mod repair;
 mod replication;
 mod transactions;
 mod truncation;

@@ -16,7 +16,8 @@ fn hunt(bug: &str, reason: &str, reaches: impl Fn(&Plan) -> bool) {
 
 #[test]
 fn the_ledger_finds_an_empty_replica_that_leads() {
-    hunt(EMPTY_REPLICA, "rule", |plan| plan.faults.contains(&Fault::RemovedSegments));
+    // Only a compacted log is copied whole.
+    hunt(EMPTY_REPLICA, "rule", |plan| plan.has(Feature::Compaction) && plan.faults.contains(&Fault::RemovedSegments));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use stream_client::Target;
 use stream_embedded::{
-    Cluster, Operation, Pause, eventually, fetch_request, on_both_hosts, on_threaded_host, retry, script_finds,
+    Cluster, Operation, Pause, eventually, fetch_request, on_both_hosts, on_threaded_host, record, retry, script_finds,
 };
 use stream_types::ErrorCode;
 use stream_wire::fetch::FetchRequest;
@@ -34,10 +34,15 @@ fn a_replica_does_not_join_the_isr_while_its_log_is_reset() {
 async fn reset_during_fetches(bugs: &'static str) {
     let cluster = Cluster::of_three("replica.fetch.wait.max.ms=20", bugs).await;
     // Consecutive partitions have different writer threads, so the second is replicated while the first is paused.
-    cluster.create_topic("orders", &[&[1, 3], &[1, 3]], "segment.ms=1").await;
+    let config = "segment.ms=1 cleanup.policy=compact min.cleanable.dirty.ratio=0.01";
+    cluster.create_topic("orders", &[&[1, 3], &[1, 3]], config).await;
+    let produce =
+        async |index, value: &str| cluster.produce_batch("orders", index, &record(Some(value), Some(value))).await;
     for number in 0..10 {
-        cluster.produce("orders", 0, &number.to_string()).await;
+        produce(0, &number.to_string()).await;
     }
+    // Only a compacted log is copied whole.
+    eventually("broker 3 has compacted", async || cluster.segments(3, "orders-0").len() <= 2).await;
     let produced = cluster.read("orders", 0).await;
     cluster.stop(&[3]).await;
     assert!(cluster.remove_oldest_segment(3, "orders-0"));
@@ -53,7 +58,7 @@ async fn reset_during_fetches(bugs: &'static str) {
     // Each acknowledgement needs a new Fetch from broker 3, which must leave the first partition out.
     let fetches = async {
         for _ in 0..20 {
-            cluster.produce("orders", 1, "record").await;
+            produce(1, "record").await;
         }
     };
     tokio::select! {

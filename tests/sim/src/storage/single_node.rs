@@ -306,7 +306,7 @@ impl Expected {
         let plan = plan_repair(&shared, Path::new(ROOT), &id(), TOPIC_ID)?;
         trace.note(format_args!("repair: {:?}", plan.losses));
         log_dir::take_clean_shutdown(disk, Path::new(ROOT))?;
-        plan.run(TOPIC_ID)?;
+        plan.run(TOPIC_ID, &(Offset::ZERO..Offset::ZERO))?;
         let node = Node::start(disk)?;
         let (batches, result) = read_all(&node.log(|log| log.reader()), ReadBound::LogEnd);
         result.map_err(|error| Violation(format!("after the repair: {error}")))?;

@@ -43,7 +43,7 @@ const WRITERS: [(&str, &str); 14] = [
     ("crates/log/src/segment.rs", "begins a segment"),
     ("crates/log/src/compact/run.rs", "a .cleaned file"),
     ("crates/log/src/compact/swap.rs", "its indexes"),
-    ("crates/log/src/repair.rs", "a temporary file"),
+    ("crates/log/src/repair/", "temporary files"),
     ("crates/log/src/held_dir.rs", "a temporary file"),
     ("crates/log/src/set_aside/write.rs", "the copy"),
     ("crates/log/src/dedup/sample_file.rs", "that file"),

@@ -14,7 +14,6 @@ impl StoreState {
     ///
     /// # Errors
     /// When the store has not answered: it is unreachable, it is not this cluster's, or a manifest or an index is unreadable.
-    #[allow(dead_code, reason = "the repair of logs is about to call it")]
     pub(crate) async fn read_stored(&self, key: PartitionKey, offsets: Range<Offset>) -> Result<Stored, StoreError> {
         let (Some(store), Some(reader)) = (&self.client, self.remote_reads.reader().cloned()) else {
             return Ok(Stored::Absent { until: offsets.end });

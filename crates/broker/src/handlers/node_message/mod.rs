@@ -13,6 +13,7 @@ mod holds;
 mod mirror;
 mod poll_quorum;
 mod queues;
+mod repair;
 mod set_aside;
 mod share_state;
 
@@ -121,6 +122,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::LeaderLogs => serve_blocking(broker, request, content, |broker, queries: LeaderLogsRequest| {
             leader_logs::serve(broker, &queries)
         }),
+        MessageKind::LogRange | MessageKind::AcceptLoss => repair::handle(broker, request, kind, content),
         MessageKind::DuplicateBroker => {
             ready(decode(content).map(|probe| duplicate_broker::serve(&broker, sender, &probe).encode()))
         }

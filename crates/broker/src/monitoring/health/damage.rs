@@ -1,4 +1,4 @@
-//! Damaged logs, open or not, and checkpoint files that were damaged at startup.
+//! Damaged logs, open or not, records that they have lost, and checkpoint files that were damaged at startup.
 
 use stream_client::Finding;
 use stream_log::LogError;
@@ -6,20 +6,31 @@ use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
 
-pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
+pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let node = broker.node_id();
     let mut findings = Vec::new();
     for partition in broker.partitions.all().iter() {
-        let Some(reason) = partition.damage() else { continue };
         let id = &partition.id;
-        let assigned = image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(id.partition));
-        let remedy = match assigned.is_some_and(|assigned| assigned.replicas.len() > 1) {
-            true => "it is replicated again once another replica is in sync".to_owned(),
-            false => {
-                format!(
-                    "with no other replica, stop the broker and run 'hanzo-stream repair-log {id} --config FILE --dry-run'"
-                )
+        let lost = partition.reader().map(|reader| reader.unacknowledged_losses()).unwrap_or_default();
+        if !lost.is_empty() {
+            let ranges: Vec<String> =
+                lost.iter().map(|lost| format!("{} to {}", lost.start, lost.end.plus(-1))).collect();
+            let message = format!(
+                "{id} has lost its records at offsets {}: no copy had them, so the log starts behind them; acknowledge it with \
+                 'hanzo-stream cluster accept-loss {id}'",
+                ranges.join(", ")
+            );
+            findings.push(Finding::problem("records-lost", format!("{node}:{id}"), message));
+        }
+        let Some(reason) = partition.damage() else { continue };
+        let obstacles: String = partition.repair_obstacles().iter().map(|obstacle| format!("{obstacle}; ")).collect();
+        let remedy = match partition.reader() {
+            Some(_) => {
+                format!("{obstacles}if no copy has the records, run 'hanzo-stream cluster accept-loss {id} --dry-run'")
             }
+            None => format!(
+                "{obstacles}if it stays offline, stop the broker and run 'hanzo-stream repair-log {id} --config FILE --dry-run'"
+            ),
         };
         let message = format!("broker {node} has a damaged log of {id}: {reason}; {remedy}");
         findings.push(Finding::problem("damaged-log", format!("{node}:{id}"), message));

@@ -1,5 +1,5 @@
 //! Records that the disk has changed. A Fetch verifies every file range that is not both cached and trusted
-//! ([`stream_log::disk::TrustedRanges`]); a damaged log is replicated again from another replica (`node/repair`).
+//! ([`stream_log::disk::TrustedRanges`]); `node/repair` fetches what is damaged from another copy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,19 +11,48 @@ use stream_log::{EmptyControlBatches, RangeError, ReadError};
 use stream_partition::FollowError;
 use stream_types::{Monotonic, Offset};
 
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::log_dirs::LogDirs;
 use super::partition::Partition;
 
 /// Why a leader cannot be followed is said again after this time, if it is still the same.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What is thought of a partition's files.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct DamageState {
+    /// Damage was reported, and has not become a hole of the log yet.
     is_damaged: AtomicBool,
+    /// The whole log was read for that report.
+    has_surveyed_all: AtomicBool,
+    /// The log is about to be replaced by a copy of its leader's.
+    awaits_copy: AtomicBool,
+    /// For the repair task and the operator's command.
+    turn: Semaphore,
+    /// When a repair last replaced segments.
+    repaired_at: Mutex<Option<Monotonic>>,
+    /// Why the last search for its holes was not conclusive.
+    obstacles: Mutex<Vec<String>>,
     /// The first damage that was found.
     damage: Mutex<Option<Box<str>>>,
     /// Why the leader could not be followed, and when that was said.
     last_replication_error: Mutex<Option<(String, Monotonic)>>,
+}
+
+impl Default for DamageState {
+    fn default() -> DamageState {
+        DamageState {
+            is_damaged: AtomicBool::new(false),
+            has_surveyed_all: AtomicBool::new(false),
+            awaits_copy: AtomicBool::new(false),
+            turn: Semaphore::new(1),
+            repaired_at: Mutex::new(None),
+            obstacles: Mutex::default(),
+            damage: Mutex::new(None),
+            last_replication_error: Mutex::new(None),
+        }
+    }
 }
 
 impl Partition {
@@ -40,7 +69,10 @@ impl Partition {
         let checked = self.reader().map_or(Ok(Vec::new()), |reader| reader.verify(offset, file, position, len));
         match &checked {
             Ok(_) if !is_cut => return checked.ok(),
-            Ok(_) => self.found_damaged("a log file has become shorter"),
+            Ok(_) => {
+                self.reader().into_iter().for_each(|reader| reader.suspect(offset));
+                self.found_damaged("a log file has become shorter");
+            }
             Err(error) => self.found_damaged(&error.to_string()),
         }
         // Where no other broker has the records, the client gets the batches before the damage, and finds that by its checksum.
@@ -66,7 +98,7 @@ impl Partition {
     pub(crate) fn found_damaged(&self, reason: &str) {
         if self.note_damaged(reason) {
             tracing::error!(partition = %self.id,
-                "{reason}; if another replica is in sync, the log is replicated from it");
+                "{reason}; the damaged records are fetched from another copy, if there is one");
         }
     }
 
@@ -88,7 +120,7 @@ impl Partition {
     pub(super) fn report_missing(&self, log: Option<&mut stream_log::Log>) {
         if let Some(offsets) = log.and_then(|log| log.reader().missing_offsets()) {
             tracing::error!(partition = %self.id,
-                "{}; if another replica is in sync, the log is replicated from it", ReadError::Missing { offsets });
+                "{}; the damaged records are fetched from another copy, if there is one", ReadError::Missing { offsets });
             self.worker.unopened.note_damaged();
         }
     }
@@ -115,9 +147,64 @@ impl Partition {
             .or_else(|| self.damage_state.damage.lock().clone())
     }
 
-    /// The log was emptied, or has opened after all.
-    pub(super) fn is_repaired(&self) {
+    /// Nothing is left of the damage that was reported, but perhaps holes.
+    pub(crate) fn is_repaired(&self) {
         *self.damage_state.damage.lock() = None;
+        self.damage_state.has_surveyed_all.store(false, Ordering::Release);
         self.damage_state.is_damaged.store(false, Ordering::Release);
+    }
+
+    /// Whether there is damage other than holes.
+    pub(crate) fn has_reported_damage(&self) -> bool {
+        self.damage_state.is_damaged.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn has_isolated_damage(&self, now: Monotonic) {
+        self.note_repair(now);
+        self.is_repaired();
+    }
+
+    pub(crate) fn note_repair(&self, now: Monotonic) {
+        *self.damage_state.repaired_at.lock() = Some(now);
+    }
+
+    pub(crate) fn was_repaired_within(&self, now: Monotonic, period: Duration) -> bool {
+        self.damage_state.repaired_at.lock().is_some_and(|repaired| now.since(repaired) < period)
+    }
+
+    pub(crate) fn has_surveyed_all(&self) -> bool {
+        self.damage_state.has_surveyed_all.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_surveyed_all(&self) {
+        self.damage_state.has_surveyed_all.store(true, Ordering::Release);
+    }
+
+    /// Whether this follower sends no Fetch: in sync, it could be elected with the empty log that it is about to have.
+    pub(crate) fn awaits_copy(&self) -> bool {
+        // From the reset on, the replica itself holds its Fetch back.
+        self.damage_state.awaits_copy.load(Ordering::SeqCst) && self.is_damaged()
+    }
+
+    pub(crate) fn set_awaits_copy(&self, awaits_copy: bool) {
+        self.damage_state.awaits_copy.store(awaits_copy, Ordering::SeqCst);
+    }
+
+    /// Waits until nothing else repairs the log.
+    pub(crate) async fn turn_to_repair(&self) -> SemaphorePermit<'_> {
+        self.damage_state.turn.acquire().await.expect("the semaphore is never closed")
+    }
+
+    pub(crate) fn repair_obstacles(&self) -> Vec<String> {
+        self.damage_state.obstacles.lock().clone()
+    }
+
+    pub(crate) fn set_repair_obstacles(&self, obstacles: Vec<String>) {
+        *self.damage_state.obstacles.lock() = obstacles;
+    }
+
+    /// Whether compaction may have removed records at or behind `offset`. A replica that copied a compacted log has only its horizon.
+    pub(crate) fn has_cleaned(&self, log_dirs: &LogDirs, offset: Offset) -> bool {
+        log_dirs.first_dirty(self) > offset || self.reader().is_some_and(|reader| reader.tombstone_horizon() > offset)
     }
 }

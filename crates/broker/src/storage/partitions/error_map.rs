@@ -10,9 +10,10 @@ use super::AppendOutcome;
 /// What a producer is told of a batch that was not appended.
 pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
     match error {
-        AppendError::NoSpace(_) | AppendError::Offline { .. } | AppendError::Damaged { .. } => {
-            ErrorCode::KafkaStorageError
-        }
+        AppendError::NoSpace(_)
+        | AppendError::Offline { .. }
+        | AppendError::Damaged { .. }
+        | AppendError::LostTail { .. } => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
         AppendError::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
         AppendError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,

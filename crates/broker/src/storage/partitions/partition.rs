@@ -327,7 +327,7 @@ impl Partition {
         }
     }
 
-    fn report_set_aside(&self, log: Option<&mut Log>) {
+    pub(crate) fn report_set_aside(&self, log: Option<&mut Log>) {
         for set_aside in log.map(Log::take_set_aside).unwrap_or_default() {
             tracing::error!(partition = %self.id, "{set_aside}");
         }

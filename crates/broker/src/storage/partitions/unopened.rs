@@ -133,9 +133,6 @@ impl Partition {
         let lack = lack(error);
         let reason = match limit(error) {
             Some(limit) => format!("{error}; {limit}"),
-            None if matches!(error, LogError::Corrupt { .. } | LogError::EndsBelowRecoveryPoint { .. }) => {
-                format!("{error}; without another replica, `hanzo-stream repair-log` keeps what is intact")
-            }
             None => error.to_string(),
         };
         let before = self.unopened.lock().as_ref().map(|unopened| (unopened.pause, Arc::clone(&unopened.reason)));
@@ -172,6 +169,29 @@ impl Partition {
         if let Some(retry) = self.unopened.lock().as_mut().and_then(|unopened| unopened.retry.as_mut()) {
             change(&mut retry.plan);
         }
+    }
+
+    /// Opens a damaged log with holes in place of its damage; `false` if that is not what keeps it from opening.
+    ///
+    /// # Errors
+    /// When the disk refuses.
+    pub(crate) fn isolate_and_open(self: &Arc<Self>, log_dirs: &LogDirs) -> Result<bool, LogError> {
+        let retry = self.unopened.lock().as_mut().and_then(|unopened| unopened.retry.take());
+        // It is being opened.
+        let Some(Retry { mut plan, due }) = retry else { return Ok(true) };
+        let set_aside = match log_dirs.isolate_unopened(self, &mut plan) {
+            Ok(Some(set_aside)) => set_aside,
+            unchanged => {
+                if let Some(unopened) = self.unopened.lock().as_mut() {
+                    unopened.retry = Some(Retry { plan, due });
+                }
+                return unchanged.map(|_| false);
+            }
+        };
+        set_aside.iter().for_each(|set_aside| tracing::error!(partition = %self.id, "{set_aside}"));
+        let (reply, _) = oneshot::channel();
+        let _ = self.worker.send(WorkerEvent::Open { partition: Arc::clone(self), plan, reply });
+        Ok(true)
     }
 
     /// Opens an empty log in place of one that cannot be opened because it is damaged, and sets its segments aside.

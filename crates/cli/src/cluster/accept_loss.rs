@@ -1,0 +1,116 @@
+//! `cluster accept-loss`.
+
+use clap::Args;
+use serde_json::{Value, json};
+use stream_client::{AcceptLoss, Client, LossReport, LostOffsets};
+
+use crate::confirm::{can_ask, confirm};
+use crate::connection::ConnectionArguments;
+use crate::error::{CliError, Tried};
+use crate::output::{escaped, print, print_json};
+
+const EXAMPLES: &str = "\
+Examples:
+  hanzo-stream cluster accept-loss orders-0 --dry-run
+      which offsets no copy has, and which transactions would be aborted
+  hanzo-stream cluster accept-loss orders-0";
+
+/// Arguments of `cluster accept-loss`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct AcceptLossArguments {
+    /// The topic and the partition's number, as in orders-0
+    partition: String,
+    /// Show what is lost, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Also give up records that a replica or the object store may still have
+    #[arg(long)]
+    force: bool,
+    /// Do not prompt for confirmation (scripts are never prompted)
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
+}
+
+pub(crate) async fn run(arguments: AcceptLossArguments) -> Result<(), CliError> {
+    let AcceptLossArguments { partition: name, dry_run, force, yes, connection } = arguments;
+    let parsed = name.rsplit_once('-').and_then(|(topic, number)| Some((topic.to_owned(), number.parse().ok()?)));
+    let Some((topic, partition)) = parsed.filter(|(topic, _)| !topic.is_empty()) else {
+        return Err(CliError::usage(format!(
+            "{name:?} is not a partition: write its topic and its number, as in orders-0"
+        )));
+    };
+    let (client, request) = (connection.client()?, AcceptLoss { topic, partition, dry_run, force });
+    if !dry_run && !yes && can_ask() {
+        let report = ask_replicas(&client, &AcceptLoss { dry_run: true, ..request.clone() }).await?;
+        if !report.holes.is_empty() {
+            eprint!("{}", describe(&report));
+            confirm(&format!("give up these records of {name}"))?;
+        }
+    }
+    let report = ask_replicas(&client, &request).await?;
+    if connection.is_json() {
+        let lost =
+            |lost: &LostOffsets| json!({"first": lost.first, "last": lost.last, "transactions": lost.transactions});
+        let list = |all: &[LostOffsets]| all.iter().map(lost).collect::<Vec<Value>>();
+        return print_json(&json!({
+            "topic": request.topic,
+            "partition": partition,
+            "dry_run": dry_run,
+            "holes": list(&report.holes),
+            "beginnings": list(&report.beginnings),
+            "obstacles": report.obstacles,
+        }));
+    }
+    let outcome = match (report.holes.is_empty() && report.beginnings.is_empty(), dry_run) {
+        (true, _) => format!("no records of {name} are known to be lost"),
+        (false, true) => "this was a dry run; nothing was changed".to_owned(),
+        (false, false) => format!("the loss is accepted; consumers of {name} skip these offsets"),
+    };
+    print(&format!("{}{outcome}\n", describe(&report)))
+}
+
+/// The leader's report, with the beginnings that earlier leaders have lost.
+async fn ask_replicas(client: &Client, request: &AcceptLoss) -> Result<LossReport, CliError> {
+    let tried = || format!("accepting the loss in {}-{}", request.topic, request.partition);
+    let refuse = |reason: String| Err(CliError::Local { tried: tried(), reason, closed_pipe: false });
+    let topic = client.topic(&request.topic).await.tried(tried)?;
+    let Some(partition) = topic.partition(request.partition) else {
+        return refuse(format!("the topic has {} partitions", topic.partitions.len()));
+    };
+    if partition.leader < 0 {
+        return refuse("the partition has no leader; 'hanzo-stream cluster status' shows why".to_owned());
+    }
+    let mut report = client.accept_loss(partition.leader, request).await.tried(tried)?;
+    if let Some(reason) = report.refusal.take() {
+        return refuse(reason);
+    }
+    if !report.is_leader {
+        return refuse("the partition's leader has just changed; retry".to_owned());
+    }
+    // A follower that is down reports its loss again when it is back. One that leads by now must not give up holes unseen.
+    let follower_request = AcceptLoss { force: false, ..request.clone() };
+    for follower in partition.replicas.iter().filter(|id| **id != partition.leader && !partition.offline.contains(id)) {
+        if let Ok(of_follower) = client.accept_loss(*follower, &follower_request).await {
+            report.beginnings.extend(of_follower.beginnings);
+        }
+    }
+    Ok(report)
+}
+
+fn describe(report: &LossReport) -> String {
+    let offsets = |lost: &LostOffsets| match lost.last - lost.first {
+        0 => format!("offset {}", lost.first),
+        _ => format!("offsets {} to {}", lost.first, lost.last),
+    };
+    let mut lines =
+        Vec::from_iter(report.beginnings.iter().map(|lost| format!("lost: {}, before the log start", offsets(lost))));
+    for hole in &report.holes {
+        lines.push(format!("lost: {}", offsets(hole)));
+        lines.extend(hole.transactions.iter().map(|transaction| format!("  {transaction}")));
+    }
+    lines.extend(report.obstacles.iter().map(|obstacle| format!("warning: {obstacle}")));
+    lines.iter().map(|line| format!("{}\n", escaped(line))).collect()
+}

@@ -1,0 +1,209 @@
+//! Gives up the records of a hole: it is filled with abort markers and empty batches, so consumers and followers pass it like any others.
+//!
+//! A transaction that was open before the hole may have lost its marker. Its producer's next marker would then decide it, so it has to
+//! end within the hole. Only evidence about that very transaction says otherwise: an index entry or a snapshot with its first offset.
+//! That the index has no entry proves nothing, since the entry may be lost too.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_codec::batch::{BatchBuilder, BatchHeader, HEADER_BYTES, Marker};
+use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis, planted};
+
+use super::survey::RepairPlan;
+use super::{FillError, Hole};
+use crate::config::LogConfig;
+use crate::error::{DiskError, LogError};
+use crate::held_dir::HeldDir;
+use crate::log::{Log, Recovery};
+use crate::name;
+use crate::offset_file::OffsetFile;
+use crate::producer::Snapshots;
+use crate::set_aside::{SetAside, SetAsideReason};
+use crate::transaction::{IndexEntry, OpenTransaction};
+
+/// A transaction whose marker was, or may have been, in a hole.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LostTransaction {
+    /// As it was before the hole.
+    pub transaction: OpenTransaction,
+    /// What accepting the loss does with it.
+    pub fate: TransactionFate,
+}
+
+/// What becomes of a [`LostTransaction`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum TransactionFate {
+    /// The index says that it was aborted, and it stays so.
+    StaysAborted,
+    /// Nothing says how it ended. It is aborted, although it may have been committed.
+    Aborted,
+    /// The same, but the hole has no offset left for its marker. Its producer's next marker decides it.
+    LeftOpen,
+}
+
+impl std::fmt::Display for LostTransaction {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let OpenTransaction { producer_id, first_offset, .. } = self.transaction;
+        let fate = match self.fate {
+            TransactionFate::StaysAborted => "was aborted, and stays so",
+            TransactionFate::Aborted => "may have lost its marker, and is aborted although it may have been committed",
+            TransactionFate::LeftOpen => {
+                "may have lost its marker, and the gap has no room for another: the producer's next marker decides it"
+            }
+        };
+        write!(f, "the transaction of producer {producer_id} from offset {first_offset} {fate}")
+    }
+}
+
+/// Which of the `open` transactions end in the hole. `aborted` are the index entries from the hole on.
+pub(super) fn lost_transactions(
+    hole: &Hole,
+    open: impl Iterator<Item = OpenTransaction>,
+    aborted: &[IndexEntry],
+    snapshots: Snapshots<'_>,
+) -> Result<Vec<LostTransaction>, LogError> {
+    let candidates = hole.may_end(open);
+    if candidates.is_empty() || planted::is("a-lost-marker-is-not-replaced") {
+        return Ok(Vec::new());
+    }
+    let next_snapshot = snapshots.offsets.iter().find(|offset| **offset >= hole.offsets.end);
+    let later = next_snapshot.map(|offset| snapshots.producers_at(*offset)).transpose()?.flatten();
+    let mut lost = Vec::new();
+    for transaction in candidates {
+        let key = (transaction.first_offset, transaction.producer_id);
+        let mut entries = aborted.iter().map(|entry| entry.transaction);
+        let fate = match entries.find(|entry| (entry.first_offset, entry.producer_id) == key) {
+            Some(entry) if entry.last_offset < hole.offsets.end => TransactionFate::StaysAborted,
+            Some(_) => continue,
+            None if later.as_ref().is_some_and(|later| later.open_offsets().any(|open| open == key)) => continue,
+            None => TransactionFate::Aborted,
+        };
+        lost.push(LostTransaction { transaction, fate });
+    }
+    lost.sort_by_key(|lost| lost.fate);
+    let room = usize::try_from(hole.offsets.end.0 - hole.offsets.start.0).unwrap_or(usize::MAX);
+    lost.iter_mut().skip(room).for_each(|lost| lost.fate = TransactionFate::LeftOpen);
+    Ok(lost)
+}
+
+impl Log {
+    /// What [`Log::accept_loss`] would do to transactions. Reads up to one segment.
+    pub fn lost_transactions(&self, hole: &Hole) -> Result<Vec<LostTransaction>, LogError> {
+        let (segments, aborted) = {
+            let view = self.reader.view.read();
+            (view.segments.clone(), view.transactions.aborted.get(hole.offsets.start..name::OFFSET_MAX).to_vec())
+        };
+        if hole.markers.as_ref().is_some_and(Vec::is_empty) {
+            return Ok(Vec::new());
+        }
+        let still_open: Vec<_> = self.reader.producers.lock().open_offsets().collect();
+        self.with_snapshots(|snapshots| {
+            let before = snapshots.load(&segments, hole.offsets.start, WallMillis(0))?.producers;
+            let has_ended = |open: &OpenTransaction| !still_open.contains(&(open.first_offset, open.producer_id));
+            lost_transactions(hole, before.open_transactions(false).filter(has_ended), &aborted, snapshots)
+        })
+    }
+
+    /// Keeps `read_committed` from records whose outcome only a hole may know.
+    pub(crate) fn find_undecided(&self) {
+        for hole in self.reader.holes() {
+            let undecided_from = self.lost_transactions(&hole).map_or(Some(Offset::ZERO), |lost| {
+                let undecided = lost.iter().filter(|lost| lost.fate != TransactionFate::StaysAborted);
+                undecided.map(|lost| lost.transaction.first_offset).min()
+            });
+            let mut view = self.reader.view.write();
+            if let Some(known) = view.continuity.missing.iter_mut().find(|known| known.offsets == hole.offsets) {
+                known.undecided_from = undecided_from;
+            }
+        }
+    }
+
+    /// Fills the hole with a marker for each of `lost` that is aborted, and with empty batches. `false` as for [`Log::install`].
+    pub fn accept_loss(&mut self, hole: &Hole, lost: &[LostTransaction], now: WallMillis) -> Result<bool, LogError> {
+        let mut aborted = lost.iter().filter(|lost| lost.fate != TransactionFate::LeftOpen);
+        let (epochs, neighbour) = {
+            let view = self.reader.view.read();
+            (view.epochs.clone(), Arc::clone(&view.segments[view.segment_index(hole.offsets.start.plus(-1))]))
+        };
+        // With the present time, retention would keep this segment, and so all behind it, for a whole period from now.
+        let timestamp = neighbour.known_timestamp().ok().flatten().unwrap_or(0);
+        let mut offset = hole.offsets.start.max(self.reader.log_start());
+        while offset < hole.offsets.end {
+            let mut fill = self.begin_fill(offset)?;
+            let end = hole.offsets.end.min(offset.plus(i32::MAX.into()));
+            while offset < end {
+                // Each epoch keeps its first offset, because a replica that copies the log learns it from the batches.
+                let (epoch, epoch_end) = epochs.span_of(offset);
+                let batch = match aborted.next() {
+                    Some(lost) => abort_marker(&lost.transaction, timestamp),
+                    None => empty_batch(offset..end.min(epoch_end), timestamp),
+                };
+                fill.append(&placed(&batch, offset, epoch)).map_err(|error| match error {
+                    FillError::Disk(error) => error,
+                    FillError::Mismatch(reason) => DiskError::new("fill", self.dir(), std::io::Error::other(reason)),
+                })?;
+                offset = fill.offsets().end;
+            }
+            if !self.install(&fill, now)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn abort_marker(transaction: &OpenTransaction, timestamp: i64) -> Bytes {
+    let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = *transaction;
+    let marker = Marker { producer_id, producer_epoch, is_commit: false, coordinator_epoch: coordinator_epoch.max(0) };
+    marker.to_batch(WallMillis(timestamp))
+}
+
+fn empty_batch(offsets: Range<Offset>, timestamp: i64) -> Bytes {
+    let builder = BatchBuilder::new().last_offset_delta((offsets.end.0 - offsets.start.0 - 1) as i32);
+    builder.max_timestamp(timestamp).build().expect("an empty batch is not too large")
+}
+
+fn placed(batch: &Bytes, base_offset: Offset, epoch: Option<LeaderEpoch>) -> Bytes {
+    let header = BatchHeader::parse(batch).expect("it was just built");
+    let header = BatchHeader { base_offset, partition_leader_epoch: epoch.unwrap_or(LeaderEpoch::NONE), ..header };
+    [&header.to_bytes()[..], &batch[HEADER_BYTES..]].concat().into()
+}
+
+impl RepairPlan {
+    /// Repairs a log that is not open, and whose directory must not count as shut down cleanly: its losses are accepted, except those
+    /// that overlap `kept`, which stay holes. Returns the damaged bytes.
+    ///
+    /// # Errors
+    /// As [`RepairPlan::isolate`].
+    pub fn run(mut self, topic_id: Uuid, kept: &Range<Offset>) -> Result<Vec<SetAside>, LogError> {
+        if self.is_empty() {
+            return Ok(Vec::new());
+        }
+        let is_beginning = |loss: &super::Loss| Some(&loss.offsets.end) == self.segments.first() && !loss.is_tail;
+        if let Some(beginning) = self.losses.first().filter(|loss| is_beginning(loss) && !loss.overlaps(kept)) {
+            // The next start accepts the gap, and so the log starts behind it.
+            let accepted_end = OffsetFile::new(name::COMPACTED_END);
+            accepted_end.load(&*self.disk, &self.dir)?;
+            accepted_end.raise_to(&HeldDir::open(&*self.disk, &self.dir)?, beginning.offsets.end)?;
+            self.losses.retain(|loss| loss.segment.is_some() || Some(&loss.offsets.end) != self.segments.first());
+        }
+        let set_aside = self.isolate(topic_id, SetAsideReason::Unreadable)?;
+        // The survey has checked the offsets, so recovery need not doubt a gap.
+        let config = LogConfig { compact: true, ..LogConfig::OFFLINE };
+        let recovery = Recovery { clean: false, ..self.recovery };
+        let mut log = Log::open(Arc::clone(&self.disk), &self.dir, topic_id, config, recovery, WallMillis(0))?;
+        log.sync_now()?;
+        for hole in log.reader.holes().iter().filter(|hole| !hole.overlaps(kept)) {
+            // The survey has seen evidence that the recovery has removed since.
+            let lost = match self.losses.iter().find(|loss| loss.offsets == hole.offsets) {
+                Some(loss) => loss.transactions.clone(),
+                None => log.lost_transactions(hole)?,
+            };
+            log.accept_loss(hole, &lost, WallMillis(0))?;
+        }
+        log.sync_now()?;
+        Ok(set_aside)
+    }
+}

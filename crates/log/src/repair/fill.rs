@@ -1,0 +1,293 @@
+//! Fills a hole, or replaces an unreadable segment, with batches from another copy of the partition.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use stream_codec::batch::{Batch, BatchHeader, check_checksum};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
+
+use super::Hole;
+use super::isolate::{staged_name, write_indexes};
+use crate::damage::SegmentFile;
+use crate::delete::Cause;
+use crate::disk::DiskFile;
+use crate::epoch::Epochs;
+use crate::error::{Context, DiskError, LogError, ReadError};
+use crate::held_dir::HeldDir;
+use crate::log::Log;
+use crate::name;
+use crate::reader::{LogReader, ReadBound};
+use crate::scan::{Step, WALK_CHUNK_BYTES};
+use crate::segment::Segment;
+use crate::set_aside::{SetAsideReason, SetAsideWriter};
+use crate::verify::check_epoch;
+
+/// Consecutive batches in a temporary file, which goes unless [`Log::install`] makes it a segment.
+#[derive(Debug)]
+pub struct Fill {
+    dir: HeldDir,
+    name: String,
+    file: Arc<dyn DiskFile>,
+    size: u64,
+    /// The hole, or the unreadable segment.
+    bounds: Range<Offset>,
+    /// Of the batches so far. At first the start is the wanted offset, and the first batch may begin before it.
+    offsets: Range<Offset>,
+    unreadable: Option<Arc<Segment>>,
+    /// The batches are all that a file has which the operator has put back, and whose name they take.
+    is_returned: bool,
+    /// The log's, and those that only the batches have.
+    epochs: Epochs,
+    /// Where each of the latter begins.
+    new_epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+/// Why batches were not staged.
+#[derive(Debug, thiserror::Error)]
+pub enum FillError {
+    /// They are not this log's.
+    #[error("{0}")]
+    Mismatch(String),
+    /// The disk refused.
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+}
+
+impl Fill {
+    /// The offsets that are staged.
+    pub fn offsets(&self) -> Range<Offset> {
+        self.offsets.clone()
+    }
+
+    /// Whether another batch can follow: a segment has at most 2 GiB, and a response is far smaller than the rest of that.
+    pub fn has_room(&self) -> bool {
+        self.offsets.end < self.bounds.end && (self.size < 1 << 30 || self.unreadable.is_some())
+    }
+
+    /// Stages the batches up to the first that does not continue the log.
+    ///
+    /// # Errors
+    /// When that is the very first, or the disk refuses. Nothing is added then.
+    pub fn append(&mut self, records: &Bytes) -> Result<(), FillError> {
+        let (mut offsets, mut len) = (self.offsets(), 0);
+        while len < records.len() || len == 0 {
+            let is_first = self.size == 0 && len == 0;
+            match self.check(&records.slice(len..), &offsets, is_first) {
+                Ok(header) => {
+                    offsets = if is_first { header.base_offset } else { offsets.start }..header.next_offset();
+                    len += header.size();
+                }
+                Err(reason) if len == 0 => return Err(FillError::Mismatch(reason)),
+                Err(_) => break,
+            }
+        }
+        self.file.write_at(&records[..len], self.size).context("write", &self.dir.path(&self.name))?;
+        (self.offsets, self.size) = (offsets, self.size + len as u64);
+        Ok(())
+    }
+
+    fn check(&mut self, records: &Bytes, staged: &Range<Offset>, is_first: bool) -> Result<BatchHeader, String> {
+        let batch = Batch::parse(records).map_err(|error| error.to_string())?;
+        let header = *batch.header();
+        check_checksum(batch.bytes(), &header).map_err(|error| error.to_string())?;
+        let (base, epoch) = (header.base_offset, header.partition_leader_epoch);
+        // DeleteRecords may have left the log start within a batch.
+        let earliest = if is_first { self.bounds.start } else { staged.end };
+        let is_next = (earliest..=staged.end).contains(&base) && header.next_offset() > staged.end;
+        if !is_next || header.next_offset() > self.bounds.end {
+            return Err(format!("the batch at offset {base} does not fit at offset {}", staged.end));
+        }
+        if !is_first && header.last_offset().0 - staged.start.0 > i64::from(i32::MAX) {
+            return Err(format!("the batch at offset {base} belongs in another segment"));
+        }
+        let known = self.epochs.epoch_of(header.last_offset());
+        if known.is_none() || check_epoch(&header, known).is_err() {
+            // After a crash, an epoch that began in the hole is known only from its later batches. One leader wrote those and this one.
+            let later = [self.bounds.end.plus(-1), self.bounds.end].map(|offset| self.epochs.epoch_of(offset));
+            if known.is_some_and(|known| epoch < known || !later.contains(&Some(epoch))) {
+                return Err(format!(
+                    "the batch at offset {base} has the leader epoch {epoch}, which this log has not there"
+                ));
+            }
+            self.epochs.insert(epoch, base);
+            self.new_epochs.push((epoch, base));
+        }
+        Ok(header)
+    }
+
+    /// May take long, so it is done before the log is locked for [`Log::install`].
+    pub fn sync(&self) -> Result<(), DiskError> {
+        self.file.sync_data().context("sync", &self.dir.path(&self.name))
+    }
+}
+
+impl Drop for Fill {
+    fn drop(&mut self) {
+        // Opening the log removes it otherwise.
+        let _ = self.dir.remove_if_there(&self.name);
+    }
+}
+
+impl Log {
+    /// Prepares to stage batches from `offset` on, which is in a hole or else in a closed segment that cannot be read. One at a time.
+    pub fn begin_fill(&self, offset: Offset) -> Result<Fill, LogError> {
+        self.check_online()?;
+        let (bounds, unreadable, epochs) = {
+            let view = self.reader.view.read();
+            let index = view.segment_index(offset);
+            let hole = view.holes().find(|hole| hole.offsets.contains(&offset));
+            match (hole, view.segments.get(index..index + 2)) {
+                (Some(hole), _) => (hole.offsets.clone(), None, view.epochs.clone()),
+                (None, Some([segment, next])) => {
+                    (segment.base_offset..next.base_offset, Some(Arc::clone(segment)), view.epochs.clone())
+                }
+                _ => {
+                    let (log_start, log_end) = (view.log_start, view.end.offset);
+                    return Err(LogError::OffsetOutOfRange { offset, log_start, log_end });
+                }
+            }
+        };
+        let (dir, name) = (HeldDir::open(&**self.disk(), self.dir())?, staged_name(offset));
+        let file = dir.create(&name)?;
+        Ok(Fill {
+            dir,
+            name,
+            file,
+            size: 0,
+            bounds,
+            offsets: offset..offset,
+            unreadable,
+            is_returned: false,
+            epochs,
+            new_epochs: Vec::new(),
+        })
+    }
+
+    /// Takes in a segment's file that has appeared at the start of the hole. Returns its offsets, if it continues the log.
+    pub fn install_returned(&mut self, hole: &Hole, now: WallMillis) -> Result<Option<Range<Offset>>, LogError> {
+        let (base_offset, path) = (hole.offsets.start, name::path(self.dir(), hole.offsets.start, name::LOG));
+        let Some(size) = self.disk().file_len(&path).ok().filter(|size| *size > 0) else { return Ok(None) };
+        let returned = SegmentFile { file: self.disk().open(&path).context("open", &path)?, base_offset, size };
+        let (mut fill, mut scanner) = (self.begin_fill(base_offset)?, returned.scanner(0, WALK_CHUNK_BYTES));
+        while let Step::Batch(header) = scanner.step().context("read", &path)? {
+            match fill.append(&Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?)) {
+                Ok(()) => scanner.skip(&header),
+                Err(FillError::Disk(error)) => return Err(error.into()),
+                Err(FillError::Mismatch(_)) => break,
+            }
+        }
+        // It may still be being copied. One that stays as it is keeps other batches out, until a restart examines it.
+        fill.is_returned = fill.size == size && returned.file.len().is_ok_and(|len| len == size);
+        Ok((fill.is_returned && self.install(&fill, now)?).then(|| fill.offsets()))
+    }
+
+    /// Makes the staged batches a segment. `false`, and no change, if the log no longer lacks just them, or is busy.
+    pub fn install(&mut self, fill: &Fill, now: WallMillis) -> Result<bool, LogError> {
+        self.check_online()?;
+        let (disk, offsets) = (Arc::clone(self.disk()), fill.offsets());
+        let mut file = self.reader.view.read().holes_file();
+        let is_wanted = match &fill.unreadable {
+            // It stays until all of it that is not deleted can be replaced.
+            Some(segment) => {
+                let is_complete =
+                    offsets.start <= fill.bounds.start.max(self.reader.log_start()) && offsets.end == fill.bounds.end;
+                is_complete && !segment.is_retired() && self.release_closed(segment.base_offset)?
+            }
+            None => file.holes.iter().any(|hole| hole.offsets == fill.bounds),
+        };
+        if !is_wanted || fill.size == 0 || self.is_compacting || fill.dir.path("") != self.dir().join("") {
+            return Ok(false);
+        }
+        let path = name::path(self.dir(), offsets.start, name::LOG);
+        if fill.unreadable.is_none() && !fill.is_returned && disk.file_len(&path).is_ok_and(|bytes| bytes > 0) {
+            let error = io::Error::other("the file has appeared since the log was opened: restart the broker");
+            return Err(DiskError::new("replace", &path, error).into());
+        }
+        fill.sync()?;
+        self.release_journal(offsets.start)?;
+        let segment = SegmentFile { file: Arc::clone(&fill.file), base_offset: offsets.start, size: fill.size };
+        write_indexes(&disk, self.dir(), &segment).context("index", &path)?;
+        // Everything that derives from the batches is durable before they are in the log. After a crash in between the hole is filled
+        // again, and nothing else would make a start look at the segments behind it.
+        self.rebuild_state(&segment, offsets.end, now)?;
+        self.trim_txn_index_before(&fill.dir, offsets.start)?;
+        self.save_new_epochs(fill)?;
+        if let Some(unreadable) = &fill.unreadable {
+            let base = unreadable.base_offset;
+            let mut writer =
+                SetAsideWriter::new(&*disk, &self.dir, self.reader.topic_id, SetAsideReason::Damaged, base)?;
+            writer.move_segment(base)?;
+            self.set_aside.extend(writer.finish());
+            if base < offsets.start {
+                // Only deleted records were there.
+                Segment::create(&disk, self.dir(), base).context("create a segment in", self.dir())?;
+                self.publish_segments(
+                    vec![Arc::new(Segment::existing(&disk, self.dir(), base, 0))],
+                    file.holes.clone(),
+                );
+            }
+        }
+        let deletion = Cause::Copied.permit(offsets.clone(), self.dir())?;
+        let renamed = deletion.replace(&fill.dir, &fill.name, &name::file(offsets.start, name::LOG));
+        renamed.and_then(|()| fill.dir.sync()).map_err(|error| self.storage_failed(error))?;
+        file.holes = file.holes.into_iter().flat_map(|hole| without(hole, &offsets)).collect();
+        let installed = Arc::new(Segment::existing(&disk, self.dir(), offsets.start, fill.size));
+        self.publish_segments(vec![installed], file.holes.clone());
+        // An outdated file does no harm.
+        let _ = file.save(&*disk, self.dir());
+        Ok(true)
+    }
+
+    fn save_new_epochs(&mut self, fill: &Fill) -> Result<(), DiskError> {
+        if fill.new_epochs.is_empty() {
+            return Ok(());
+        }
+        let text = {
+            let mut view = self.reader.view.write();
+            fill.new_epochs.iter().for_each(|(epoch, offset)| view.epochs.insert(*epoch, *offset));
+            view.epochs.to_text()
+        };
+        // A sync under way may write the file too, with the old epochs. The next one corrects that.
+        self.dirty.epochs = true;
+        if self.is_syncing() { Ok(()) } else { fill.dir.replace(name::EPOCH_CHECKPOINT, text.as_bytes()) }
+    }
+}
+
+/// What is left of a hole when `filled` has its batches.
+fn without(hole: Hole, filled: &Range<Offset>) -> Vec<Hole> {
+    if !hole.overlaps(filled) {
+        return vec![hole];
+    }
+    let before = Hole { offsets: hole.offsets.start..filled.start, is_tail: false, ..hole.clone() };
+    let after = Hole { offsets: filled.end..hole.offsets.end, ..hole };
+    [before, after].into_iter().filter(|rest| !rest.offsets.is_empty()).collect()
+}
+
+impl LogReader {
+    /// The intact batches from `offsets.start` on that begin below `offsets.end`, about `max_bytes` of them, for another replica.
+    ///
+    /// # Errors
+    /// As a read, and when the first batch is damaged.
+    pub fn read_for_repair(&self, offsets: Range<Offset>, max_bytes: usize) -> Result<Bytes, ReadError> {
+        let mut records = BytesMut::new();
+        for batch in self.read_batches(offsets.start, max_bytes, ReadBound::LogEnd)? {
+            let header = batch.header();
+            let checked = check_checksum(batch.bytes(), header).map_err(|error| error.to_string()).and_then(|()| {
+                check_epoch(header, self.epoch_of(header.last_offset())).map_err(|error| error.to_string())
+            });
+            match checked {
+                _ if header.base_offset >= offsets.end => break,
+                Ok(()) => records.extend_from_slice(batch.bytes()),
+                Err(_) if !records.is_empty() => break,
+                Err(error) => {
+                    self.suspect(offsets.start);
+                    let reason = format!("the batch at offset {} is damaged: {error}", header.base_offset);
+                    return Err(ReadError::Unverified { reason });
+                }
+            }
+        }
+        Ok(records.freeze())
+    }
+}

@@ -1,0 +1,198 @@
+//! The offsets that a log has lost, and `hanzo-holes`, which lists them.
+//!
+//! ```text
+//! hole 40 42 inner 7,9     offsets 40 and 41, which held markers of the producers 7 and 9; `-` for none, `?` if unknown
+//! lost 0 10                a beginning that the log start has passed, until the operator acknowledges it
+//! ```
+//! The file is written before a segment is split, and lets recovery tell a hole from a lost unsynced tail. A listed hole counts only as
+//! far as the segments really have a gap there, so an outdated line does no harm.
+
+use std::fmt::Write as _;
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use stream_types::{Offset, ProducerId};
+
+use crate::delete::remove_auxiliary;
+use crate::disk::Disk;
+use crate::error::{Context, DiskError, LogError};
+use crate::log::Log;
+use crate::name;
+use crate::reader::{LogReader, View};
+use crate::transaction::OpenTransaction;
+
+const FILE_BYTES_MAX: usize = 16 << 20;
+/// A survey reads the whole log if it finds nothing at these, so more need not be kept.
+const SUSPECTS_MAX: usize = 64;
+
+/// Consecutive offsets that the log had, and whose batches are gone without a cause. A segment begins at its end.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Hole {
+    /// Never empty.
+    pub offsets: Range<Offset>,
+    /// The log's last batches were lost with it.
+    pub is_tail: bool,
+    /// The producers whose transaction markers it held, if the headers of the damaged batches told.
+    pub(crate) markers: Option<Vec<ProducerId>>,
+    /// The first record of a transaction whose outcome may be lost with it. `read_committed` stops there.
+    pub(crate) undecided_from: Option<Offset>,
+}
+
+/// The content of `hanzo-holes`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HolesFile {
+    pub(crate) holes: Vec<Hole>,
+    pub(crate) lost: Vec<Range<Offset>>,
+}
+
+impl Hole {
+    /// One of which nothing else is known.
+    pub(crate) fn at(offsets: Range<Offset>) -> Hole {
+        Hole { offsets, is_tail: false, markers: None, undecided_from: None }
+    }
+
+    pub(crate) fn overlaps(&self, offsets: &Range<Offset>) -> bool {
+        self.offsets.start < offsets.end && offsets.start < self.offsets.end
+    }
+
+    /// Those of the transactions that are open at its start whose markers it may have held.
+    pub(crate) fn may_end(&self, open: impl Iterator<Item = OpenTransaction>) -> Vec<OpenTransaction> {
+        let mut open: Vec<OpenTransaction> = open.collect();
+        // A producer that has nothing open may be a damaged field, and then the marker could be anybody's.
+        if let Some(markers) = &self.markers
+            && markers.iter().all(|id| open.iter().any(|transaction| transaction.producer_id == *id))
+        {
+            open.retain(|transaction| markers.contains(&transaction.producer_id));
+        }
+        open
+    }
+}
+
+impl HolesFile {
+    /// A damaged file counts as none: the extent finds the gaps too.
+    pub(crate) fn load(disk: &dyn Disk, dir: &Path) -> Result<HolesFile, DiskError> {
+        let path = dir.join(name::HOLES);
+        let bytes = match disk.read(&path, FILE_BYTES_MAX).context("read", &path) {
+            Err(error) if error.is_damage() || error.source.kind() == io::ErrorKind::NotFound => Vec::new(),
+            bytes => bytes?,
+        };
+        let mut file = HolesFile::default();
+        for line in String::from_utf8_lossy(&bytes).lines() {
+            file.parse_line(line);
+        }
+        Ok(file)
+    }
+
+    fn parse_line(&mut self, line: &str) -> Option<()> {
+        let words: Vec<&str> = line.split(' ').collect();
+        let offset = |index: usize| words.get(index)?.parse().ok().map(Offset);
+        let offsets = Some(offset(1)?..offset(2)?).filter(|offsets| !offsets.is_empty())?;
+        match words[..] {
+            ["lost", _, _] => self.lost.push(offsets),
+            ["hole", _, _, place, markers] => {
+                let ids = markers.split(',').filter(|id| *id != "-").map(|id| id.parse().ok().map(ProducerId));
+                self.holes.push(Hole { is_tail: place == "tail", markers: ids.collect(), ..Hole::at(offsets) });
+            }
+            _ => {}
+        }
+        Some(())
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        let mut text = String::new();
+        for Hole { offsets, is_tail, markers, .. } in &self.holes {
+            let markers = match markers.as_deref() {
+                None => "?".to_owned(),
+                Some([]) => "-".to_owned(),
+                Some(ids) => ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(","),
+            };
+            let place = if *is_tail { "tail" } else { "inner" };
+            let _ = writeln!(text, "hole {} {} {place} {markers}", offsets.start, offsets.end);
+        }
+        for offsets in &self.lost {
+            let _ = writeln!(text, "lost {} {}", offsets.start, offsets.end);
+        }
+        text
+    }
+
+    /// Adds a hole in place of those that it overlaps.
+    pub(crate) fn insert(&mut self, mut hole: Hole) {
+        for earlier in self.holes.extract_if(.., |earlier| earlier.overlaps(&hole.offsets)).collect::<Vec<_>>() {
+            hole.is_tail |= earlier.is_tail;
+        }
+        self.holes.push(hole);
+        self.holes.sort_by_key(|hole| hole.offsets.start);
+    }
+
+    /// Durably.
+    pub(crate) fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+        let (path, text) = (dir.join(name::HOLES), self.to_text());
+        if !text.is_empty() {
+            return disk.replace(&path, text.as_bytes()).context("replace", &path);
+        }
+        remove_auxiliary(disk, &path)?;
+        disk.sync_dir(dir).context("sync", dir)
+    }
+}
+
+impl View {
+    pub(crate) fn holes_file(&self) -> HolesFile {
+        HolesFile { holes: self.holes().cloned().collect(), lost: self.continuity.lost.clone() }
+    }
+
+    /// The hole at the log's end. Its records may have reached further than is known, so a leader appends nothing behind it.
+    pub(crate) fn lost_tail(&self) -> Option<&Hole> {
+        self.holes().last().filter(|hole| hole.is_tail && hole.offsets.end == self.end.offset)
+    }
+}
+
+impl LogReader {
+    /// The holes from the log start on, ascending.
+    pub fn holes(&self) -> Vec<Hole> {
+        self.view.read().holes().cloned().collect()
+    }
+
+    /// The lost beginnings that the operator has not acknowledged.
+    pub fn unacknowledged_losses(&self) -> Vec<Range<Offset>> {
+        self.view.read().continuity.lost.clone()
+    }
+
+    /// Whether a read or a survey has met damage that is neither a hole yet, nor repaired.
+    pub fn has_suspects(&self) -> bool {
+        !self.suspects.lock().is_empty()
+    }
+
+    /// Has the next survey begin with the segment of this offset.
+    pub fn suspect(&self, offset: Offset) {
+        let view = self.view.read();
+        let mut suspects = self.suspects.lock();
+        if let Some(segment) = view.segments.get(view.segment_index(offset)).filter(|_| suspects.len() < SUSPECTS_MAX) {
+            suspects.insert(segment.base_offset);
+        }
+    }
+}
+
+impl Log {
+    /// Records, durably, that these offsets are lost. Comes before the log start passes them.
+    pub fn note_loss(&mut self, offsets: Range<Offset>) -> Result<(), LogError> {
+        let mut lost = self.reader.unacknowledged_losses();
+        if !lost.contains(&offsets) {
+            lost.push(offsets);
+        }
+        self.set_losses(lost)
+    }
+
+    /// Forgets the losses that were noted.
+    pub fn acknowledge_losses(&mut self) -> Result<(), LogError> {
+        self.set_losses(Vec::new())
+    }
+
+    fn set_losses(&mut self, lost: Vec<Range<Offset>>) -> Result<(), LogError> {
+        self.check_online()?;
+        let file = HolesFile { lost, ..self.reader.view.read().holes_file() };
+        file.save(&**self.disk(), self.dir()).map_err(|error| self.storage_failed(error))?;
+        self.reader.view.write().continuity.lost = file.lost;
+        Ok(())
+    }
+}

@@ -1,0 +1,27 @@
+//! Repair of a damaged log. Every intact batch stays, at its offset.
+//!
+//! ```text
+//! damaged   |0 ======== xx ========|100 ====
+//! isolated  |0 ========|  |42 =====|100 ====      the hole 40..42 is a gap between two segments
+//! filled    |0 ========|40|42 =====|100 ====
+//! ```
+//! 1. `survey` reads segments, and finds the offsets without an intact batch.
+//! 2. `isolate` splits a damaged segment into its intact runs. From then on the log has only valid segments, so recovery, reads and
+//!    truncation need to know nothing of damaged bytes. Reads stop at a hole (`holes`), and resume behind it.
+//! 3. `fill` stages batches from another copy, and installs them as a new segment with one rename. `rebuild` derives their state first.
+//! 4. If no copy has them, `accept` fills the hole with abort markers and empty batches.
+
+mod accept;
+mod fill;
+mod holes;
+mod isolate;
+mod rebuild;
+mod survey;
+
+pub use accept::{LostTransaction, TransactionFate};
+pub use fill::{Fill, FillError};
+pub use holes::Hole;
+pub(crate) use holes::HolesFile;
+pub use isolate::Isolation;
+pub(crate) use survey::IntactBatches;
+pub use survey::{Loss, RepairPlan, WrongEpoch};

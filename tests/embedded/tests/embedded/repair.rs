@@ -1,0 +1,419 @@
+//! A damaged log keeps its intact records, and gets the others from any copy. What no copy has is named, and never skipped unasked.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use stream_client::{ClientError, LostOffsets, OffsetSpec, Target};
+use stream_codec::batch::BatchBuilder;
+use stream_embedded::{
+    Cluster, eventually, fetch_request, on_both_hosts, on_virtual_host, produce_request, record, retry, script_finds,
+    values_of,
+};
+use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
+use stream_wire::end_txn::EndTxnRequest;
+use stream_wire::init_producer_id::InitProducerIdRequest;
+
+const ALL: [i32; 3] = [1, 2, 3];
+const LOG: &str = "orders-0";
+const DISCARDED: &str = "the damaged log is discarded";
+const STORAGE_ERROR: i16 = ErrorCode::KafkaStorageError.code();
+/// Without a journal, whose replay would repair recent damage.
+const SETTINGS: &str = "hanzo.journal.bytes=0 min.insync.replicas=2";
+const ALONE: &str = "hanzo.journal.bytes=0";
+/// Between the timestamps of two segments. They are in the future, so that no segment is rolled for its age.
+const SEGMENT_STEP_MS: i64 = 600_000;
+
+type Values = BTreeMap<i64, String>;
+
+fn batch_at(mut batch: BatchBuilder, timestamp: i64, key: &str, value: &str) -> Bytes {
+    batch.push(timestamp, Some(key.as_bytes()), Some(value.as_bytes()), &[]);
+    batch.build().expect("one record makes a batch")
+}
+
+/// Creates `orders` with offsets 0 to 15, in segments of four batches.
+async fn write_segments(cluster: &Cluster, replicas: &[i32], config: &str) -> Values {
+    cluster.create_topic("orders", &[replicas], &format!("segment.ms=300000 {config}")).await;
+    let start = stream_client::wall_millis();
+    for number in 0..16 {
+        let (key, value) = (format!("key {number}"), number.to_string());
+        cluster
+            .produce_batch(
+                "orders",
+                0,
+                &batch_at(BatchBuilder::new(), start + number / 4 * SEGMENT_STEP_MS, &key, &value),
+            )
+            .await;
+    }
+    (0..16).map(|number| (number, number.to_string())).collect()
+}
+
+async fn one_node(settings: &str, bugs: &'static str) -> Cluster {
+    let cluster = Cluster::new(&[1], &[1], &format!("{ALONE} {settings}"), bugs);
+    cluster.start_all().await;
+    cluster
+}
+
+fn without(mut values: Values, lost: std::ops::Range<i64>) -> Values {
+    values.retain(|offset, _| !lost.contains(offset));
+    values
+}
+
+fn lost(first: i64, last: i64) -> Vec<LostOffsets> {
+    vec![LostOffsets { first, last, transactions: Vec::new() }]
+}
+
+async fn wait_for_problem(cluster: &Cluster, text: &str) {
+    retry(text, async || {
+        let problems = cluster.problems().await;
+        if problems.iter().any(|problem| problem.contains(text)) { Ok(()) } else { Err(problems) }
+    })
+    .await;
+}
+
+/// Each replica is read as the leader, which finds damage that only it has.
+async fn read_each(cluster: &Cluster, expected: &Values) {
+    for node in ALL {
+        for _ in 0..2 {
+            cluster.elect("orders", 0, node).await;
+            assert_eq!(&cluster.read("orders", 0).await, expected, "on {node}");
+            cluster.wait_until_healthy().await;
+        }
+    }
+}
+
+/// What a new consumer group gets.
+async fn read_from_start(cluster: &Cluster, start: i64) -> Values {
+    retry("the log starts behind the loss", async || {
+        let found = cluster.client.list_offsets("orders", &[(0, OffsetSpec::Earliest)]).await.map_err(Some)?;
+        if found[&0].offset == start { Ok(()) } else { Err(None::<ClientError>) }
+    })
+    .await;
+    let read = retry("the rest is read", async || {
+        let (mut values, mut offset) = (Values::new(), start);
+        while offset < 16 {
+            let read = cluster.client.read_batches("orders", 0, offset..16, 1 << 20).await?;
+            values.extend(read.batches.iter().flat_map(|batch| values_of(&batch.batch)));
+            offset = read.next_offset;
+        }
+        Ok::<_, ClientError>(values)
+    });
+    read.await
+}
+
+#[test]
+fn a_beginning_that_every_replica_has_lost_becomes_the_log_start() {
+    let bugs = [("a-damaged-log-is-discarded-for-any-leader", "a log was discarded")];
+    script_finds(&bugs, async |bugs| {
+        let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+        let values = write_segments(&cluster, &ALL, "").await;
+        cluster.stop(&ALL).await;
+        assert!(ALL.iter().all(|node| cluster.remove_segment(*node, LOG, 0)));
+        cluster.start(&ALL).await;
+        tokio::select! {
+            _ = cluster.wait_for_line("offsets 0 to 3 are lost") => {}
+            line = cluster.wait_for_line(DISCARDED) => panic!("a log was discarded: {line}"),
+        }
+        assert_eq!(read_from_start(&cluster, 4).await, without(values, 0..4));
+        assert_eq!(cluster.produce("orders", 0, "after").await, 16);
+        cluster.stop(&ALL).await;
+        cluster.start(&ALL).await;
+        wait_for_problem(&cluster, "records-lost").await;
+        for node in ALL {
+            cluster.elect("orders", 0, node).await;
+            cluster.accept_loss("orders", 0, false).await;
+        }
+        cluster.wait_until_healthy().await;
+        assert_eq!(cluster.logged(DISCARDED), [""; 0]);
+    });
+}
+
+#[test]
+fn a_beginning_is_not_given_up_while_a_replica_is_down() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let values = write_segments(&cluster, &ALL, "").await;
+        cluster.stop(&[3]).await;
+        cluster.stop(&[1, 2]).await;
+        assert!([1, 2].iter().all(|node| cluster.remove_segment(*node, LOG, 0)));
+        cluster.start(&[1, 2]).await;
+        wait_for_problem(&cluster, "broker 3 has not answered").await;
+        assert_eq!(cluster.produce("orders", 0, "16").await, 16, "both damaged replicas are in sync");
+        let refusal = cluster.accept_loss("orders", 0, false).await.refusal;
+        assert!(refusal.as_ref().is_some_and(|reason| reason.contains("--force")), "{refusal:?}");
+        cluster.start(&[3]).await;
+        read_each(&cluster, &values.into_iter().chain([(16, "16".to_owned())]).collect()).await;
+    });
+}
+
+#[test]
+fn one_node_serves_what_is_left_of_its_log() {
+    on_both_hosts(async || {
+        let cluster = one_node("", "").await;
+        let values = write_segments(&cluster, &[1], "").await;
+        cluster.stop(&[1]).await;
+        assert!([0, 4].iter().all(|offset| cluster.remove_segment(1, LOG, *offset)));
+        cluster.start(&[1]).await;
+        assert_eq!(read_from_start(&cluster, 8).await, without(values, 0..8));
+        assert_eq!(cluster.accept_loss("orders", 0, true).await.beginnings, lost(0, 7));
+        wait_for_problem(&cluster, "records-lost").await;
+        cluster.accept_loss("orders", 0, false).await;
+        cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn replicas_with_different_damage_heal_each_other() {
+    on_both_hosts(async || {
+        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let values = write_segments(&cluster, &ALL, "").await;
+        cluster.stop(&ALL).await;
+        // The first batch of a segment, one in the middle, and the log's last.
+        for (node, offsets) in [(1, [4, 13]), (2, [5, 15]), (3, [5, 6])] {
+            assert!(offsets.iter().all(|offset| cluster.flip_bit(node, LOG, *offset)));
+        }
+        cluster.start(&ALL).await;
+        read_each(&cluster, &values).await;
+        assert!(ALL.iter().all(|node| cluster.stored(*node, LOG) == values));
+        assert_eq!(cluster.logged(DISCARDED), [""; 0]);
+    });
+}
+
+#[test]
+fn damage_that_recovery_finds_on_every_replica_is_healed() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let values = write_segments(&cluster, &ALL, "").await;
+        cluster.kill(&ALL).await;
+        assert!(ALL.iter().all(|node| cluster.flip_bit(*node, LOG, 11 + i64::from(*node))));
+        cluster.start(&ALL).await;
+        read_each(&cluster, &values).await;
+        assert_eq!(cluster.logged(DISCARDED), [""; 0]);
+    });
+}
+
+#[test]
+fn a_segment_that_is_removed_under_the_leader_is_fetched_again() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let values = write_segments(&cluster, &ALL, "").await;
+        // The next process has none of the files open.
+        cluster.stop(&[1]).await;
+        cluster.start(&[1]).await;
+        cluster.elect("orders", 0, 1).await;
+        assert!(cluster.remove_segment(1, LOG, 4));
+        assert_eq!(cluster.read("orders", 0).await, values);
+        cluster.wait_for_line("offsets 4 to 7 are restored from broker").await;
+        assert_eq!(cluster.stored(1, LOG), values);
+        cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn a_hole_in_every_replica_waits_for_the_operator() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let mut values = write_segments(&cluster, &ALL, "").await;
+        cluster.stop(&ALL).await;
+        assert!(cluster.remove_segment(1, LOG, 4) && cluster.remove_segment(2, LOG, 4) && cluster.flip_bit(3, LOG, 6));
+        cluster.start(&ALL).await;
+        retry("only one offset is missing", async || {
+            let report = cluster.accept_loss("orders", 0, true).await;
+            if report.holes == lost(6, 6) && report.obstacles.is_empty() { Ok(()) } else { Err(report) }
+        })
+        .await;
+        values.insert(cluster.produce("orders", 0, "after").await, "after".to_owned());
+        let leader = cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 3).await.leader;
+        for (offset, error) in [(5, 0), (6, STORAGE_ERROR), (7, 0)] {
+            assert_eq!(cluster.fetch_from(leader, &fetch_request("orders", 0, offset)).await.error_code, error);
+        }
+        wait_for_problem(&cluster, "accept-loss orders-0").await;
+        assert_eq!(cluster.accept_loss("orders", 0, false).await.refusal, None);
+        read_each(&cluster, &without(values, 6..7)).await;
+        assert_eq!(cluster.logged(DISCARDED), [""; 0]);
+    });
+}
+
+#[test]
+fn a_lost_tail_blocks_writes_and_its_offsets_are_not_reused() {
+    on_virtual_host(async || {
+        let cluster = one_node("", "").await;
+        let values = write_segments(&cluster, &[1], "").await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.remove_segment(1, LOG, 12));
+        for _ in 0..2 {
+            cluster.start(&[1]).await;
+            wait_for_problem(&cluster, "offsets 12 to 15 are missing").await;
+            assert_eq!(cluster.fetch_from(1, &fetch_request("orders", 0, 8)).await.error_code, 0);
+            let refused =
+                cluster.try_to_produce(1, 12, &produce_request("orders", 0, &record(None, Some("early")))).await;
+            assert_eq!(refused.map_err(|error| error.code()), Err(Some(ErrorCode::KafkaStorageError)));
+            cluster.kill(&[1]).await;
+        }
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.accept_loss("orders", 0, false).await.holes, lost(12, 15));
+        assert_eq!(cluster.read("orders", 0).await, without(values, 12..16));
+        assert_eq!(cluster.produce("orders", 0, "after").await, 16);
+        cluster.wait_until_healthy().await;
+    });
+}
+
+/// Compacts `orders` on these nodes, and returns what is left.
+async fn write_compacted(cluster: &Cluster, replicas: &[i32]) -> Values {
+    let values = write_segments(cluster, replicas, "cleanup.policy=compact min.cleanable.dirty.ratio=0.01").await;
+    eventually("every replica is compacted", async || {
+        replicas.iter().all(|node| cluster.segments(*node, LOG).len() < 4)
+    })
+    .await;
+    values
+}
+
+#[test]
+fn a_compacted_range_is_not_spliced_in() {
+    script_finds(&[("a-discarded-replica-rejoins-the-isr", "its earlier fetches still count")], async |bugs| {
+        let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+        let values = write_compacted(&cluster, &ALL).await;
+        cluster.stop(&[3]).await;
+        assert!(cluster.remove_segment(3, LOG, 2));
+        let epoch = cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await.leader_epoch;
+        cluster.start(&[3]).await;
+        cluster.wait_for_line(DISCARDED).await;
+        let partition = cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 3).await;
+        assert!(partition.leader_epoch > epoch, "a log was discarded while its earlier fetches still count");
+        read_each(&cluster, &values).await;
+        assert_eq!(cluster.logged("are restored from"), [""; 0]);
+    });
+}
+
+#[test]
+fn a_compacted_topic_keeps_its_lost_beginning_as_a_hole() {
+    on_virtual_host(async || {
+        let cluster = one_node("log.cleaner.threads=0", "").await;
+        let values = write_segments(&cluster, &[1], "cleanup.policy=compact").await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.remove_segment(1, LOG, 0));
+        cluster.start(&[1]).await;
+        stream_embedded::never("the log start moves", cluster.wait_for_line("are lost")).await;
+        assert_eq!(cluster.accept_loss("orders", 0, false).await.holes, lost(0, 3));
+        assert_eq!(cluster.read("orders", 0).await, without(values, 0..4));
+    });
+}
+
+#[test]
+fn a_damaged_segment_is_restored_from_the_tier() {
+    script_finds(&[("a-repair-ignores-the-store", "given up")], async |bugs| {
+        let store = std::env::temp_dir().join(format!("hanzo-repair-{}", std::process::id()));
+        let _ = std::fs::remove_dir_all(&store);
+        std::fs::create_dir_all(&store).expect("the temporary directory is writable");
+        let settings = format!(
+            "hanzo.store.url=file://{} remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200 \
+             hanzo.backup.interval.ms=0",
+            store.display()
+        );
+        let cluster = one_node(&settings, bugs).await;
+        let values = write_segments(&cluster, &[1], "remote.storage.enable=true").await;
+        eventually("the closed segments are tiered", async || {
+            let tiered = cluster.client.list_offsets("orders", &[(0, OffsetSpec::LatestTiered)]).await;
+            tiered.is_ok_and(|found| found[&0].offset >= 11)
+        })
+        .await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.remove_segment(1, LOG, 0) && cluster.flip_bit(1, LOG, 9));
+        cluster.start(&[1]).await;
+        tokio::select! {
+            _ = cluster.wait_for_line("offsets 0 to 3 are restored from the object store") => {}
+            line = cluster.wait_for_line("are lost") => panic!("tiered records were given up: {line}"),
+        }
+        cluster.fetch_from(1, &fetch_request("orders", 0, 9)).await;
+        cluster.wait_for_line("offsets 9 to 9 are restored from the object store").await;
+        assert_eq!(cluster.read("orders", 0).await, values);
+        cluster.wait_until_healthy().await;
+        drop(cluster);
+        let _ = std::fs::remove_dir_all(&store);
+    });
+}
+
+/// A transactional producer that writes one record at a time.
+struct Producer<'a> {
+    cluster: &'a Cluster,
+    name: &'static str,
+    id: ProducerId,
+    epoch: ProducerEpoch,
+}
+
+impl<'a> Producer<'a> {
+    async fn new(cluster: &'a Cluster, name: &'static str) -> Producer<'a> {
+        let request = InitProducerIdRequest {
+            transactional_id: Some(name.into()),
+            transaction_timeout_ms: 600_000,
+            ..Default::default()
+        };
+        let response = retry("the producer gets its id", async || {
+            let response = cluster.client.call(cluster.transaction_coordinator(name).await?, &request).await?;
+            ClientError::check("InitProducerId", response.error_code, None).map(|()| response)
+        })
+        .await;
+        Producer { cluster, name, id: ProducerId(response.producer_id), epoch: ProducerEpoch(response.producer_epoch) }
+    }
+
+    async fn begin(&self, value: &str) -> i64 {
+        let builder = BatchBuilder::new().producer(self.id, self.epoch, Sequence(0)).transactional(true);
+        let mut request = produce_request("orders", 0, &batch_at(builder, stream_client::wall_millis(), "key", value));
+        request.transactional_id = Some(self.name.into());
+        retry("the record is acknowledged", async || self.cluster.try_to_produce(1, 12, &request).await).await
+    }
+
+    /// Returns when the marker is at `offset`.
+    async fn end(&mut self, committed: bool, offset: i64) {
+        let (producer_id, producer_epoch) = (self.id.get(), self.epoch.get());
+        let request = EndTxnRequest { transactional_id: self.name.into(), producer_id, producer_epoch, committed };
+        let response = retry("the transaction ends", async || {
+            let response = self.cluster.client.call(Target::Node(1), &request).await?;
+            ClientError::check("EndTxn", response.error_code, None).map(|()| response)
+        })
+        .await;
+        self.epoch = ProducerEpoch(response.producer_epoch);
+        let request = fetch_request("orders", 0, offset);
+        eventually("the marker is written", async || {
+            self.cluster.fetch_from(1, &request).await.high_watermark > offset
+        })
+        .await;
+    }
+}
+
+#[test]
+fn a_transaction_that_has_lost_its_marker_is_named_and_aborted() {
+    script_finds(&[("a-lost-marker-is-not-replaced", "an aborted record")], async |bugs| {
+        let cluster = one_node("", bugs).await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        let (mut first, mut second) = (Producer::new(&cluster, "first").await, Producer::new(&cluster, "second").await);
+        assert_eq!([first.begin("aborted").await, second.begin("spans the hole").await], [0, 1]);
+        first.end(false, 2).await;
+        second.end(true, 3).await;
+        assert_eq!(first.begin("committed").await, 4);
+        first.end(true, 5).await;
+        // After a crash, no index knows of the abort.
+        cluster.kill(&[1]).await;
+        assert!(cluster.flip_bit(1, LOG, 2));
+        cluster.start(&[1]).await;
+        wait_for_problem(&cluster, "offsets 2 to 2 are missing").await;
+        let mut read_committed = fetch_request("orders", 0, 0);
+        read_committed.isolation_level = 1;
+        let fetched = cluster.fetch_from(1, &read_committed).await;
+        assert_eq!(fetched.error_code, STORAGE_ERROR, "an aborted record is served as committed");
+        for dry_run in [true, false] {
+            let [hole] = &cluster.accept_loss("orders", 0, dry_run).await.holes[..] else { panic!("one hole") };
+            let [named] = &hole.transactions[..] else { panic!("{hole:?}") };
+            assert!(
+                named.contains(&format!("producer {} from offset 0 may have lost its marker", first.id)),
+                "{named}"
+            );
+        }
+        for _ in 0..2 {
+            let values = cluster.read("orders", 0).await;
+            assert_eq!(values.values().collect::<Vec<_>>(), ["spans the hole", "committed"]);
+            cluster.kill(&[1]).await;
+            cluster.start(&[1]).await;
+        }
+        cluster.wait_until_healthy().await;
+    });
+}
