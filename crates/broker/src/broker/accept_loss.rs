@@ -19,6 +19,10 @@ const PASSES_MAX: usize = 100;
 impl Broker {
     /// Lets a leader's log start behind a hole at its beginning, as Kafka does. Every source has said that it lacks the hole.
     pub(crate) async fn pass_lost_beginning(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), LogError> {
+        // Recovered metadata may not know what is tiered.
+        if self.image().is_deletion_suspended() {
+            return Ok(());
+        }
         let (broker, replica) = (Arc::clone(self), Arc::clone(partition));
         let pass = move |log: &mut Log| {
             let (reader, config) = (log.reader(), log.config());

@@ -1,6 +1,6 @@
 //! Reads segments with their checksums, and finds the offsets that have no intact batch. Changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -357,15 +357,15 @@ impl LogReader {
     /// When the disk refuses for another reason than damage.
     pub fn survey_suspects(&self) -> Result<RepairPlan, LogError> {
         let suspects = std::mem::take(&mut *self.suspects.lock());
-        self.survey_where(|base| suspects.contains(&base)).inspect_err(|_| self.suspects.lock().extend(&suspects))
+        self.survey_where(Some(&suspects)).inspect_err(|_| self.suspects.lock().extend(&suspects))
     }
 
     /// The same for all segments.
     pub fn survey_all(&self) -> Result<RepairPlan, LogError> {
-        self.survey_where(|_| true)
+        self.survey_where(None)
     }
 
-    fn survey_where(&self, is_wanted: impl Fn(Offset) -> bool) -> Result<RepairPlan, LogError> {
+    fn survey_where(&self, suspects: Option<&BTreeSet<Offset>>) -> Result<RepairPlan, LogError> {
         let view = self.view.read();
         let (segments, end, log_start) = (view.segments.clone(), view.end, view.log_start);
         let mut plan = RepairPlan {
@@ -376,13 +376,18 @@ impl LogReader {
         drop(view);
         for (index, segment) in segments.iter().enumerate() {
             let (base, next_base) = (segment.base_offset, segments.get(index + 1).map(|next| next.base_offset));
-            if !is_wanted(base) || next_base.is_some_and(|next| next <= log_start) {
+            if suspects.is_some_and(|suspects| !suspects.contains(&base))
+                || next_base.is_some_and(|next| next <= log_start)
+            {
                 continue;
             }
             let (size, next) = next_base.map_or((end.position, end.offset), |next| (segment.size(), next));
             let found = (plan.losses.len(), plan.wrong_epochs.len());
             plan.log_end = base;
-            let surveyed = segment.file().and_then(|file| {
+            // The scrub reads by name and past the page cache, where the damage may not show yet.
+            let is_scrubbed = suspects.is_some() && next_base.is_some();
+            let file = if is_scrubbed { self.disk.open_uncached(&segment.log_path()) } else { segment.file() };
+            let surveyed = file.and_then(|file| {
                 let len = file.len()?;
                 // The active segment may be longer by now.
                 let size = if next_base.is_some() { len } else { len.min(size) };
@@ -391,8 +396,11 @@ impl LogReader {
             match surveyed {
                 Ok(len) if len < size => plan.lose_rest(base, len, next),
                 Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::NotFound => plan.lose_rest(base, 0, next),
-                Err(error) if is_unreadable(&error) => {
+                Err(error) if error.kind() == io::ErrorKind::NotFound && segment.file().is_err() => {
+                    plan.lose_rest(base, 0, next);
+                }
+                // A removed file that is still open is served until it is replaced.
+                Err(error) if is_unreadable(&error) || error.kind() == io::ErrorKind::NotFound => {
                     plan.losses.truncate(found.0);
                     plan.damaged.retain(|damaged| *damaged != base);
                     plan.unreadable.push(base..next);

@@ -70,6 +70,7 @@ impl Scrubber {
                 let replica = Arc::clone(partition);
                 on_log(partition, move |log| {
                     if log.is_current(&damage) {
+                        log.reader().suspect(damage.offset);
                         replica.found_damaged(&damage.to_string());
                     }
                 });
