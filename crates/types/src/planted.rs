@@ -1,56 +1,48 @@
 //! Bugs that are planted on purpose, to see that a test finds them.
 //!
-//! The code asks `planted::is("name")` at the place where the bug would be. Without the cargo feature `planted` the answer
-//! is a constant `false`, and the compiler removes the question together with the bug. With the feature, the variable
-//! `HANZO_STREAM_PLANTED` of the broker's environment names the one bug that is there.
+//! The code asks `planted::is("name")` at the place where the bug would be. In a release build the answer is a constant `false`, and the
+//! compiler removes the question together with the bug. In an unoptimised build, or with the cargo feature `planted`, a test can turn bugs
+//! on for a thread. Only with the feature does the variable `HANZO_STREAM_PLANTED` name one for a whole broker.
 //!
-//! `tests/planted/bugs.py` lists every bug that a test of the broker has to find, `tests/sim/tests/found.rs` those for the
-//! simulator, and `tests/embedded/tests/embedded/planted.rs` those for brokers in one process.
+//! `tests/planted/bugs.py` lists every bug that a test of the binary has to find, and `tests/sim/tests/found.rs` those for the simulator.
+//! In `tests/embedded`, each script names its own, and `planted.rs` those for the ledger.
 
-#[cfg(feature = "planted")]
-static CHOSEN: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+use std::cell::RefCell;
+use std::sync::OnceLock;
 
-#[cfg(feature = "planted")]
+/// Whether this build has the bugs.
+pub const ARE_AVAILABLE: bool = cfg!(any(feature = "planted", debug_assertions));
+
+static CHOSEN: OnceLock<String> = OnceLock::new();
+
 std::thread_local! {
-    static HERE: std::cell::RefCell<String> = const { std::cell::RefCell::new(String::new()) };
+    static HERE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// Whether the bug of this name is to happen.
-#[cfg(feature = "planted")]
+#[inline(always)]
 pub fn is(bug: &str) -> bool {
-    HERE.with_borrow(|here| !here.is_empty() && here.split(',').any(|name| name == bug))
-        || CHOSEN.get().is_some_and(|chosen| chosen == bug)
+    ARE_AVAILABLE && is_turned_on(bug)
+}
+
+fn is_turned_on(bug: &str) -> bool {
+    // A destructor may ask while its thread ends.
+    let is_here = HERE.try_with(|here| !here.borrow().is_empty() && here.borrow().split(',').any(|name| name == bug));
+    is_here == Ok(true) || CHOSEN.get().is_some_and(|chosen| chosen == bug)
 }
 
 /// Has the bug of this name happen on this thread while `work` runs, which does not panic.
-#[cfg(feature = "planted")]
 pub fn with<R>(bug: &str, work: impl FnOnce() -> R) -> R {
-    HERE.set(bug.to_owned());
+    on_this_thread(bug);
     let result = work();
     HERE.take();
     result
 }
 
-/// Whether the bug of this name is to happen: never.
-#[cfg(not(feature = "planted"))]
-#[inline(always)]
-pub const fn is(_bug: &str) -> bool {
-    false
-}
-
-/// Runs `work`: there are no bugs to have.
-#[cfg(not(feature = "planted"))]
-pub fn with<R>(bug: &str, work: impl FnOnce() -> R) -> R {
-    on_this_thread(bug);
-    work()
-}
-
 /// Has these bugs, separated by commas, happen on this thread from now on.
 pub fn on_this_thread(bugs: &str) {
-    #[cfg(feature = "planted")]
+    assert!(ARE_AVAILABLE || bugs.is_empty(), "a release build has planted bugs only with the cargo feature `planted`");
     HERE.set(bugs.to_owned());
-    #[cfg(not(feature = "planted"))]
-    assert!(bugs.is_empty(), "bugs are planted only in what is built with the cargo feature `planted`");
 }
 
 /// Has the bug of this name happen from now on. Only the first choice of a process counts.

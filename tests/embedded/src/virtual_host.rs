@@ -99,7 +99,7 @@ pub fn on_virtual_host(script: impl AsyncFnOnce() + Send) {
     script_finds(&[], async move |_| script().await);
 }
 
-/// The same for a script that takes the bugs to plant. With the cargo feature `planted`, it must also fail with each of `bugs`, which are
+/// The same for a script that takes the bugs to plant. In a build that has them, it must also fail with each of `bugs`, which are
 /// pairs of a bug and a part of the failure's message.
 pub fn script_finds(bugs: &[(&str, &str)], script: impl AsyncFnOnce(&'static str) + Send) {
     let host = VirtualHost::new(async move |_, bugs| script(bugs).await);
@@ -107,7 +107,7 @@ pub fn script_finds(bugs: &[(&str, &str)], script: impl AsyncFnOnce(&'static str
         return;
     }
     seeds_in(SEEDS_VARIABLE).unwrap_or(0..1).for_each(|seed| host.run(seed, "").assert_passed());
-    for (bug, reason) in bugs.iter().filter(|_| cfg!(feature = "planted")) {
+    for (bug, reason) in bugs.iter().filter(|_| stream_types::planted::ARE_AVAILABLE) {
         host.hunt(bug, reason, 0..SCRIPT_HUNT_SEEDS);
     }
 }

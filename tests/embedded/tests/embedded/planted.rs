@@ -1,6 +1,6 @@
 //! The ledger proves itself: bugs are planted in the broker, and random seeds must find each for its own reason.
 //!
-//! `cargo test --features stream-embedded/planted --test embedded planted`; `tests/run --long` does it.
+//! `cargo test --release --features stream-embedded/planted --test embedded planted`; `tests/run --long` does it.
 
 use stream_embedded::ledger::{Fault, Feature, Plan};
 
