@@ -177,6 +177,24 @@ fn a_power_loss_at_any_step_of_a_repair_costs_no_batch() {
 }
 
 #[test]
+fn a_disk_that_fills_up_at_any_step_only_delays_a_repair() {
+    const LARGE: u64 = 1 << 30;
+    let (intact, _) = Replica::with_workload(7);
+    for room in (0..).step_by(30) {
+        let (mut replica, _) = Replica::with_workload(7);
+        [40, 8].iter().for_each(|offset| replica.flip(*offset, 1));
+        replica.memory.set_capacity(Some(LARGE));
+        let used = LARGE - replica.disk.free_bytes(Path::new(DIR)).expect("it has a capacity");
+        replica.memory.set_capacity(Some(used + room));
+        let Err(error) = replica.fill_from(&intact.log.reader()) else { break };
+        assert!(error.is_no_space() && replica.log.reader().offline().is_none(), "{room} bytes: {error}");
+        replica.memory.set_capacity(None);
+        replica.fill_from(&intact.log.reader()).expect("fills");
+        replica.assert_same_as(&intact.log.reader(), &format!("{room} bytes"));
+    }
+}
+
+#[test]
 fn batches_of_another_leader_epoch_are_not_spliced_in() {
     let (mut replica, mut other) = (Replica::new(0), Replica::new(0));
     for _ in 0..3 {

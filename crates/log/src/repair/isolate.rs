@@ -43,6 +43,8 @@ struct Split {
     kept_bytes: u64,
     /// Base offsets and sizes, ascending.
     staged: Vec<(Offset, u64)>,
+    /// The original's `.txnindex`, if the runs take some of its entries.
+    kept_aborts: Option<Vec<u8>>,
 }
 
 impl RepairPlan {
@@ -100,7 +102,7 @@ impl RepairPlan {
         let (disk, base) = (&*self.disk, original.base_offset);
         let losses: Vec<&Loss> = self.losses_in(base).filter(|loss| !loss.bytes.is_empty()).collect();
         let kept_bytes = losses.first().map_or(original.size, |loss| loss.bytes.start);
-        let mut split = Split { base, kept_bytes, staged: Vec::new() };
+        let mut split = Split { base, kept_bytes, staged: Vec::new(), kept_aborts: None };
         let ends = losses.iter().skip(1).map(|loss| loss.bytes.start).chain([original.size]);
         let runs = losses.iter().zip(ends).map(|(loss, end)| (loss.offsets.end, loss.bytes.end..end));
         let staged = runs.filter(|(_, bytes)| !bytes.is_empty()).try_for_each(|(run_base, bytes)| {
@@ -108,6 +110,7 @@ impl RepairPlan {
             stage_run(dir, original, run_base, bytes)
         });
         let copied = staged.and_then(|()| {
+            split.kept_aborts = self.stage_txn_indexes(dir, &split)?;
             losses.iter().try_for_each(|loss| {
                 let mut writer = SetAsideWriter::new(disk, &self.dir, topic_id, reason, loss.offsets.start)?;
                 writer.copy(&*original.file, loss.bytes.clone(), 0)?;
@@ -138,24 +141,27 @@ impl RepairPlan {
         Ok(aborted)
     }
 
-    fn commit(&self, dir: &HeldDir, original: &SegmentFile, split: &Split) -> Result<(), LogError> {
-        let (disk, path) = (&*self.disk, name::path(&self.dir, split.base, name::LOG));
-        let txn_index = |base| name::path(&self.dir, base, name::TXN_INDEX);
-        let aborted = self.complete_txn_index(dir, split.base)?;
-        let deletion = Cause::Copied.permit(split.base..name::OFFSET_MAX, &self.dir)?;
-        // They have the old positions. A segment without any is only slower.
-        for suffix in [name::INDEX, name::TIME_INDEX] {
-            dir.remove_if_there(&name::file(split.base, suffix))?;
+    /// Gives each run the entries of its markers, and returns those that stay if they are not all.
+    fn stage_txn_indexes(&self, dir: &HeldDir, split: &Split) -> Result<Option<Vec<u8>>, DiskError> {
+        let (aborted, mut end) = (self.complete_txn_index(dir, split.base)?, name::OFFSET_MAX);
+        for (base, _) in split.staged.iter().rev().filter(|(base, _)| *base > split.base) {
+            let path = name::path(&self.dir, *base, name::TXN_INDEX);
+            let file = save_index(&*self.disk, &path, aborted.get(*base..end))?;
+            file.map_or(Ok(()), |file| file.sync_data()).context("sync", &path)?;
+            end = *base;
         }
+        let kept = aborted.get(split.base..end);
+        Ok((kept.len() < aborted.all().len()).then(|| encode(kept)))
+    }
+
+    /// Needs no space.
+    fn commit(&self, dir: &HeldDir, original: &SegmentFile, split: &Split) -> Result<(), LogError> {
+        let path = name::path(&self.dir, split.base, name::LOG);
+        let deletion = Cause::Copied.permit(split.base..name::OFFSET_MAX, &self.dir)?;
+        // They have the old positions.
+        remove_indexes(dir, split.base)?;
         dir.sync()?;
-        let mut end = name::OFFSET_MAX;
         for (base, _) in split.staged.iter().rev() {
-            if *base > split.base {
-                let file = save_index(disk, &txn_index(*base), aborted.get(*base..end))?;
-                file.map_or(Ok(()), |file| file.sync_data()).context("sync", &txn_index(*base))?;
-                dir.sync()?;
-                end = *base;
-            }
             deletion.replace(dir, &staged_name(*base), &name::file(*base, name::LOG))?;
             dir.sync()?;
         }
@@ -164,16 +170,24 @@ impl RepairPlan {
             let truncated = deletion.truncate(&*original.file, split.kept_bytes);
             truncated.and_then(|()| original.file.sync_data()).context("truncate", &path)?;
         }
-        if aborted.get(split.base..end).len() < aborted.all().len() {
-            let kept = encode(aborted.get(split.base..end));
-            dir.replace(&name::file(split.base, name::TXN_INDEX), &kept)?;
+        // An entry in two files counts once, and a segment without indexes is only slower.
+        if let Some(kept) = &split.kept_aborts {
+            let replaced = dir.replace(&name::file(split.base, name::TXN_INDEX), kept);
+            replaced.or_else(|error| if error.is_no_space() { Ok(()) } else { Err(error) })?;
         }
         for (base, _) in split.segments() {
             let indexed = self.open(base).and_then(|file| write_indexes(&self.disk, &self.dir, &file));
-            indexed.context("index", &name::path(&self.dir, base, name::LOG))?;
+            match indexed.context("index", &name::path(&self.dir, base, name::LOG)) {
+                Err(error) if error.is_no_space() => remove_indexes(dir, base)?,
+                indexed => indexed?,
+            }
         }
         Ok(dir.sync()?)
     }
+}
+
+fn remove_indexes(dir: &HeldDir, base: Offset) -> Result<(), DiskError> {
+    [name::INDEX, name::TIME_INDEX].iter().try_for_each(|suffix| dir.remove_if_there(&name::file(base, suffix)))
 }
 
 impl Split {
