@@ -16,18 +16,18 @@ pub struct Append<Token> {
     pub batch: CheckedBatch,
     /// Whose rules the log applies.
     pub origin: AppendOrigin,
-    /// When it is answered.
+    /// When it is acknowledged.
     pub acks: Acks,
     /// A coordinator's epoch: the batch is rejected unless the replica leads in it.
     pub leader_epoch: Option<LeaderEpoch>,
-    /// Whom to answer.
+    /// Identifies the producer's request.
     pub token: Token,
 }
 
-/// When an append is answered.
+/// When an append is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
-    /// Nobody waits for it.
+    /// It is not acknowledged.
     None,
     /// After the append.
     Leader,
@@ -35,9 +35,9 @@ pub enum Acks {
     All,
 }
 
-/// Whoever appends.
+/// The caller of an append.
 pub trait Appender {
-    /// His batch has its place in the log; it is not committed yet.
+    /// The batch has its offsets in the log, and is not committed yet.
     fn placed(&self, appended: &Appended);
 }
 
@@ -55,7 +55,7 @@ pub enum Refusal {
     NotOpen,
     /// Another broker leads the partition, since before the batch was committed.
     NotLeader,
-    /// Fewer replicas are in sync than `min.insync.replicas` asks for: nothing was appended.
+    /// The ISR is smaller than `min.insync.replicas`. Nothing was appended.
     NotEnoughReplicas,
     /// The same, since the batch was appended.
     NotEnoughReplicasAfterAppend,
@@ -170,7 +170,7 @@ impl<Token: Appender> Writer<'_, Token> {
             let end = appended.last_offset.plus(1);
             let is_early = planted::is("a-repeat-is-acknowledged-before-its-original-commits")
                 && matches!(reader.first_record(appended.first_offset..end), Ok(None));
-            // Who wants a sync every so many records (`flush.messages`) gets no answer before it, whatever the acks.
+            // A batch that reaches `flush.messages` is acknowledged only after its sync, whatever its acks.
             if (acks == Acks::All && !is_early) || (acks == Acks::Leader && leader.owes_sync(end)) {
                 committed.extend(leader.wait(end, PendingAppend { token, header, appended }));
             } else {
@@ -179,7 +179,7 @@ impl<Token: Appender> Writer<'_, Token> {
             }
         }
         if self.replica.is_offline() {
-            // It may have failed, and those who waited been sent away, just before these began to wait.
+            // The log may have failed, and its waiting appends been rejected, just before these began to wait.
             let given_up = leader.drain_waiting().into_iter();
             effects.replies.extend(given_up.map(|waiting| (waiting.token, Err(Refusal::Offline))));
         }

@@ -1,6 +1,6 @@
-//! Following a leader: what to ask it for, and what becomes of its answers.
+//! The follower's side of replication: what it fetches, and how it applies each response.
 //!
-//! The caller carries requests and answers. One answer is taken in at a time, on the thread that writes.
+//! The caller sends the requests. Responses are applied one at a time, on the log's writer thread.
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
@@ -14,37 +14,37 @@ use crate::replica::{Effects, Replica, Writer};
 use crate::role::{Role, end_of};
 use crate::sync::next_sync;
 
-/// What a leader answered for one partition.
+/// The leader's Fetch response for one partition.
 #[derive(Debug, Clone)]
 pub struct FetchedPartition {
-    /// The request that was answered.
+    /// The position that was requested.
     pub position: FetchPosition,
-    /// What was said.
-    pub answer: FetchResult,
-    /// Batches, the last one perhaps cut off.
+    /// The outcome.
+    pub result: FetchResult,
+    /// Batches; the last one may be incomplete.
     pub records: Bytes,
     /// Their ages, if the leader deduplicates.
     pub samples: Vec<SampleAge>,
 }
 
-/// How a follower goes on.
+/// When the follower sends its next Fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Pace {
-    /// With the next request at once.
-    On,
-    /// After a while: the answer was of no use.
-    Wait,
+pub enum NextFetch {
+    /// With the next request.
+    Now,
+    /// After a backoff, because the response could not be applied.
+    AfterBackoff,
 }
 
-/// Why a follower cannot go on.
+/// Why a follower cannot apply a response.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FollowError {
     /// The log does not take what the leader sent.
     #[error("cannot append the leader's records: {0}")]
     Append(#[from] AppendError),
-    /// The log cannot be cut where the leader's differs.
+    /// The log cannot be truncated to where it diverges from the leader's.
     #[error("cannot truncate the log to match the leader's: {0}")]
-    Cut(#[from] LogError),
+    Truncate(#[from] LogError),
     /// The follower needs the object store, and has none.
     #[error("it has moved records to tiered storage, and hanzo.store.url is not set on this broker")]
     NoStore,
@@ -54,12 +54,12 @@ impl FollowError {
     /// Whether this replica's own files are at fault.
     pub fn is_damage(&self) -> bool {
         matches!(self, FollowError::Append(AppendError::Damaged { .. }))
-            || matches!(self, FollowError::Cut(error) if error.is_damage())
+            || matches!(self, FollowError::Truncate(error) if error.is_damage())
     }
 }
 
 impl<Token> Replica<Token> {
-    /// What to ask the leader for; `None` where this replica does not follow, has to sync first, or is being reset.
+    /// The next position to fetch; `None` if this replica does not follow, has to sync first, or is being reset.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         let log_start = self.saved_log_start();
         let state = self.state.lock();
@@ -131,11 +131,10 @@ impl<Token> Replica<Token> {
         fetched.map(|()| effects)
     }
 
-    /// A follower asks this leader for what comes after all that it holds. With where its log parts from this one.
+    /// Records a follower's Fetch, whose offset is its log end. Returns the diverging epoch, if its log diverges from this one.
     ///
-    /// `origin` has the registration for which it speaks, and `registered` is the newest that this broker knows (KIP-903). A process
-    /// of before a restart may have held more. Where it is this broker that does not know of the restart yet, it believes nothing, and
-    /// answers all the same.
+    /// `origin` has the follower's broker epoch, and `registered` is the newest that this broker knows (KIP-903). A process from before a
+    /// restart may have held more records. If this broker does not know of the restart yet, it serves the Fetch and ignores its offset.
     ///
     /// # Errors
     /// As [`Replica::check_leader_epoch`]; KAFKA_STORAGE_ERROR when the directory has failed; STALE_BROKER_EPOCH, and NOT_LEADER_OR_FOLLOWER to a broker that is no replica.
@@ -268,7 +267,7 @@ impl<Token> Replica<Token> {
             .map_or(Ok(true), |first| self.reset_when_idle(log, first, None, now, note_end))
     }
 
-    /// Removes all that the log has, which goes on at `offset`; whether it could be done now.
+    /// Empties the log, which then starts at `offset`. Returns whether that was possible now.
     fn reset_when_idle(
         &self,
         log: &mut Log,
@@ -286,8 +285,8 @@ impl<Token> Replica<Token> {
 }
 
 impl<Token> Writer<'_, Token> {
-    /// Sets a damaged log aside: the leader's is copied from its start. `note_end` is told before, and notes it
-    /// durably. Whether it could be done now.
+    /// Sets a damaged log aside, so that the leader's is replicated from its start. `note_end` first records the new end durably. Returns
+    /// whether that was possible now.
     ///
     /// # Errors
     /// When the disk refuses.
@@ -304,20 +303,20 @@ impl<Token> Writer<'_, Token> {
         }
     }
 
-    /// Takes in what the leader answered. `note_end` is told where the log will end before it is cut, and notes it durably.
+    /// Applies the leader's response. Before a truncation, `note_end` records the new log end durably.
     ///
     /// # Errors
     /// When the log or the disk refuses.
     pub fn follow(
         &mut self,
         now: Now,
-        answered: &FetchedPartition,
+        fetched: &FetchedPartition,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
-    ) -> Result<(Pace, Effects<Token>), FollowError> {
-        let idle = || Ok((Pace::Wait, Effects::default()));
+    ) -> Result<(NextFetch, Effects<Token>), FollowError> {
+        let idle = || Ok((NextFetch::AfterBackoff, Effects::default()));
         let Some(log) = self.log.as_mut() else { return idle() };
         let reader = log.reader();
-        let local = match answered.answer {
+        let local = match fetched.result {
             FetchResult::Diverging { end, .. } => {
                 let local = reader.epoch_end_offset(end.epoch);
                 local.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset })
@@ -327,9 +326,9 @@ impl<Token> Writer<'_, Token> {
         let action = {
             let mut state = self.replica.state.lock();
             let Role::Following(follower) = &mut state.role else { return idle() };
-            follower.answered(answered.position, answered.answer, local)
+            follower.process_response(fetched.position, fetched.result, local)
         };
-        let (leader_start, horizon) = match answered.answer {
+        let (leader_start, horizon) = match fetched.result {
             FetchResult::Records { log_start, tombstone_horizon, .. } => (log_start, tombstone_horizon),
             FetchResult::Diverging { log_start, .. } | FetchResult::OutOfRange { log_start, .. } => {
                 (log_start, Offset::ZERO)
@@ -341,7 +340,7 @@ impl<Token> Writer<'_, Token> {
             && !planted::is("missed-tombstones-go-unnoticed");
         // An empty log may have no epoch by which to find the leader's start.
         let starts_too_late = matches!(action, FollowerAction::TruncateTo(_))
-            && matches!(answered.answer, FetchResult::Diverging { end, .. } if end.end_offset <= leader_start)
+            && matches!(fetched.result, FetchResult::Diverging { end, .. } if end.end_offset <= leader_start)
             && reader.log_start() == reader.log_end()
             && leader_start < reader.log_start();
         let action = if is_stale || starts_too_late {
@@ -351,12 +350,12 @@ impl<Token> Writer<'_, Token> {
         };
         match action {
             FollowerAction::Append => {
-                let records = whole_batches(&answered.records);
+                let records = whole_batches(&fetched.records);
                 if !self.replica.reset_to_first_batch(log, &records, now, note_end)? {
                     return idle();
                 }
                 self.replica.dedup.configure(now, log);
-                append(log, now, &records, horizon, &answered.samples)?;
+                append(log, now, &records, horizon, &fetched.samples)?;
             }
             FollowerAction::BackOff => return idle(),
             // What a sync under way covers would no longer be known.
@@ -375,23 +374,23 @@ impl<Token> Writer<'_, Token> {
                 self.replica.reset_log(log, |log| log.reset(offset, set_aside, now.wall, note_end))?;
             }
         }
-        Ok((Pace::On, self.replica.update_follower(log, action, answered.answer)?))
+        Ok((NextFetch::Now, self.replica.update_follower(log, action, fetched.result)?))
     }
 }
 
 impl<Token> Replica<Token> {
-    /// Tells the follower what `action` has made of the log.
+    /// Updates the follower's state after `action` has changed the log.
     fn update_follower(
         &self,
         log: &mut Log,
         action: FollowerAction,
-        answer: FetchResult,
+        result: FetchResult,
     ) -> Result<Effects<Token>, LogError> {
         let reader = log.reader();
         let mut effects = Effects::default();
         let mut state = self.state.lock();
         let Role::Following(follower) = &mut state.role else { unreachable!("roles change while nobody writes") };
-        match (action, answer) {
+        match (action, result) {
             (FollowerAction::Append, FetchResult::Records { high_watermark, log_start, .. }) => {
                 follower.appended(end_of(&reader), high_watermark);
                 effects.has_news = follower.high_watermark() > reader.high_watermark();
@@ -427,7 +426,7 @@ fn first_batch_before_start(reader: &LogReader, records: &Bytes) -> Option<Offse
     (reader.log_start() == reader.log_end() && first < reader.log_end()).then_some(first)
 }
 
-/// The batches that are all there: an answer may end in the middle of one.
+/// The complete batches: a response may end in the middle of one.
 fn whole_batches(records: &Bytes) -> Bytes {
     let mut end = 0;
     while let Some(header) = records.get(end..end + HEADER_BYTES).and_then(|bytes| BatchHeader::parse(bytes).ok()) {

@@ -33,7 +33,7 @@ pub use dirs::{
     Confirmation, FailedDir, GiveUpError, HeldDir, KnownDir, LogDirListener, LogDirs, Place, ReassignedLog,
     ReassignedState, Relocation, RunFacts,
 };
-pub use follow::{FetchedPartition, FollowError, Pace};
+pub use follow::{FetchedPartition, FollowError, NextFetch};
 pub use mirror::MirrorAppend;
 pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};

@@ -1,6 +1,6 @@
-//! Replicas of mirror topics: who may append, the leader's copies, and the truncations that the metadata orders.
+//! Replicas of mirror topics: which appends are allowed, the leader's copies, and the truncations that the metadata orders.
 //!
-//! A replica that has yet to truncate neither leads nor follows, so nobody reads or replicates the records that have to go.
+//! A replica that has yet to truncate neither leads nor follows, so the records that have to go are never read or replicated.
 
 use std::sync::atomic::Ordering;
 
@@ -36,7 +36,7 @@ impl<Token> ReplicaState<Token> {
         let truncation = mirror.truncation.filter(|truncation| reader.log_end() > truncation.offset)?;
         let is_older = match reader.latest_epoch() {
             Some(epoch) => epoch < truncation.leader_epoch,
-            // An empty log does not tell its age. It starts again only where it can be filled again.
+            // An empty log has no age. It restarts only where it can be filled again.
             None => reader.log_end() <= truncation.previous_end && (mirror.state.is_copying() || !self.is_electable()),
         };
         is_older.then_some(truncation)

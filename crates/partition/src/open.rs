@@ -60,7 +60,7 @@ pub struct Unsynced {
 /// What came of opening a log.
 #[derive(Debug)]
 pub struct Opened {
-    /// What recovery has cut off.
+    /// What recovery has truncated.
     pub cut: Option<Cut>,
     /// See [`Log::take_rebuilt`].
     pub rebuilt: Vec<PathBuf>,
@@ -69,8 +69,8 @@ pub struct Opened {
 }
 
 impl<Token> Replica<Token> {
-    /// Opens or creates the log and takes part with it, or gives back what has to be synced before that. Whoever waits for the log is
-    /// to be woken.
+    /// Opens or creates the log and applies the replica's role, or returns what has to be synced first. The caller wakes the requests that
+    /// wait for the log.
     ///
     /// # Errors
     /// When the log cannot be opened; it can be tried again.
@@ -131,7 +131,7 @@ impl<Token> Replica<Token> {
         Ok(Opened { cut, rebuilt, unsynced: Some(Unsynced { work, replica_config }) })
     }
 
-    /// Takes part with a log that was opened with others and is synced now. Whoever waits for the log is to be woken.
+    /// Applies the role to a log that was opened with others and is synced now. The caller wakes the requests that wait for the log.
     pub fn activate_synced(&self, now: Monotonic, unsynced: Unsynced) {
         let Some(mut log) = self.take_log() else { return };
         log.synced(unsynced.work.up_to);

@@ -47,11 +47,11 @@ pub struct Effects<Token> {
     pub has_news: bool,
     /// Wake the followers that wait for records.
     pub has_appended: bool,
-    /// Sync, and tell [`Replica::sync_ended`].
+    /// A sync to run, and to report to [`Replica::sync_ended`].
     pub sync: Option<SyncWork>,
     /// Call [`Writer::sync_now`] within a fraction of a second.
     pub syncs_soon: bool,
-    /// A sync up to here ended while the log was busy: its next [`Writer`] is to be told by [`Writer::synced`].
+    /// A sync up to this offset ended while the log was busy. The next [`Writer`] passes it to [`Writer::synced`].
     pub synced_meanwhile: Option<Offset>,
     /// Call [`Writer::load_ids`] as soon as other work has had its turn.
     pub loads_ids: bool,
@@ -104,12 +104,12 @@ impl<Token> Replica<Token> {
         }
     }
 
-    /// Waits until nobody else writes.
+    /// Waits for exclusive access to the log.
     pub fn writer(&self) -> Writer<'_, Token> {
         Writer { replica: self, log: self.log.lock() }
     }
 
-    /// The right to write, if nobody else does now.
+    /// Exclusive access to the log, if no other thread has it.
     pub fn try_writer(&self) -> Option<Writer<'_, Token>> {
         Some(Writer { replica: self, log: self.log.try_lock()? })
     }
@@ -142,18 +142,18 @@ impl<Token> Replica<Token> {
         self.acknowledged.store(0, Memory::Release);
     }
 
-    /// Whether records were acknowledged that nobody may read yet, and soon may.
+    /// Whether acknowledged records are above the high watermark, and will soon be committed.
     pub fn is_ahead(&self) -> bool {
         self.reader().is_some_and(|reader| reader.high_watermark() < self.acknowledged()) && self.commits_alone()
     }
 
-    /// Whether this broker's own disk is all that a record waits for. Others may be away, nobody knows how long.
+    /// Whether a commit waits only for this broker's disk. Other replicas may be down for any length of time.
     fn commits_alone(&self) -> bool {
         let mut state = self.state.lock();
         state.leader().is_some_and(|leader| leader.has_enough_replicas() && !leader.has_others_in_sync())
     }
 
-    /// Whether the record at `offset` was acknowledged, and nobody may read it yet.
+    /// Whether the record at `offset` is acknowledged and still above the high watermark.
     pub fn owes(&self, offset: Offset) -> bool {
         let is_synced = |reader: &Arc<LogReader>| offset < reader.high_watermark();
         offset < self.acknowledged()
@@ -189,7 +189,7 @@ impl<Token> Replica<Token> {
         self.leader_epoch() != LeaderEpoch::NONE
     }
 
-    /// Compares the epoch that a client believes in; -1 asks for no more than that this broker leads.
+    /// Checks a client's leader epoch. With -1, it only checks that this broker leads.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER where it does not, KAFKA_STORAGE_ERROR if that is because its directory has failed, FENCED_LEADER_EPOCH for an older epoch, UNKNOWN_LEADER_EPOCH for a newer one (KIP-320).
@@ -224,7 +224,7 @@ impl<Token> Replica<Token> {
         self.state.lock().set_min_insync_replicas(min_insync_replicas);
     }
 
-    /// Lets the replica do something in its role, and answers appends that are committed by that.
+    /// Updates the replica's state, and completes the appends that this commits.
     pub(crate) fn with_state(
         &self,
         work: impl FnOnce(&mut ReplicaState<Token>) -> Vec<PendingAppend<Token>>,
@@ -257,7 +257,7 @@ impl<Token> Replica<Token> {
         (log, effects)
     }
 
-    /// Takes the log to close it, when nobody writes any more.
+    /// Takes the log to close it, after the last write.
     pub fn take_log(&self) -> Option<Log> {
         self.log.lock().take()
     }

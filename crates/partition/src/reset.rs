@@ -62,9 +62,9 @@ mod tests {
     }
 
     fn out_of_range(replica: &Replica<()>, hook: &dyn Fn(Offset) -> Result<(), LogError>) -> bool {
-        let answer = FetchResult::OutOfRange { log_start: Offset(7), log_end: Offset(20) };
+        let result = FetchResult::OutOfRange { log_start: Offset(7), log_end: Offset(20) };
         let position = replica.next_fetch().expect("it fetches");
-        let response = FetchedPartition { position, answer, records: Bytes::new(), samples: Vec::new() };
+        let response = FetchedPartition { position, result, records: Bytes::new(), samples: Vec::new() };
         replica.writer().follow(Now::default(), &response, hook).is_ok()
     }
 

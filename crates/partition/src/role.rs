@@ -15,7 +15,7 @@ use crate::append::{PendingAppend, Refusal};
 use crate::gap::Gaps;
 use crate::replica::{Effects, Replica, Writer, refuse};
 
-/// Who holds a partition, as a metadata image says.
+/// A partition's replicas and leader, from a metadata image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
     /// The leader, if there is one.
@@ -170,12 +170,12 @@ impl<Token> ReplicaState<Token> {
     /// Takes part with an open log that is durable up to `synced`.
     pub(crate) fn open(&mut self, now: Monotonic, replica_config: ReplicaConfig, reader: &LogReader, synced: Offset) {
         self.replica_config = Some(replica_config);
-        // Nobody waits yet.
+        // No append is waiting yet.
         let effects = self.apply_role(now, reader, synced, &mut Gaps::default());
         assert!(effects.replies.is_empty(), "nobody waits for a log that is not open");
     }
 
-    /// Takes up the role that is assigned. `gaps` learns what may be cut off now.
+    /// Applies the assigned role. `gaps` learns what may be truncated now.
     fn apply_role(&mut self, now: Monotonic, reader: &LogReader, synced: Offset, gaps: &mut Gaps) -> Effects<Token> {
         let Some(ReplicaConfig { node, flush_policy, flush_messages }) = self.replica_config else {
             return Effects::default();
@@ -208,7 +208,7 @@ impl<Token> ReplicaState<Token> {
                 leading.set_min_insync_replicas(self.min_insync_replicas);
                 leading.set_eligible(!eligible.is_empty());
                 leading.set_unproven(self.assignment.unproven);
-                // Nobody waits yet.
+                // No append is waiting yet.
                 leading.assigned(now, replicas, isr, partition_epoch);
                 *role = Role::Leading(leading);
             }

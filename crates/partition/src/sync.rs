@@ -16,7 +16,7 @@ impl<Token> Replica<Token> {
         }
     }
 
-    /// The sync of `work` has ended. What was written meanwhile is synced next, if somebody waits for it.
+    /// The sync of `work` has ended. What was written meanwhile is synced next, if a request waits for it.
     pub fn sync_ended(&self, work: &SyncWork, result: io::Result<()>) -> Effects<Token> {
         match result {
             Ok(()) => {}
@@ -40,7 +40,7 @@ impl<Token> Replica<Token> {
 }
 
 impl<Token> Writer<'_, Token> {
-    /// Tells the log that it is synced up to here; what is to be synced next, and whether there is something to be synced soon.
+    /// Records that the log is synced up to here. Returns the next sync, and whether another is due soon.
     pub fn synced(&mut self, up_to: Offset) -> (Option<SyncWork>, bool) {
         let Some(log) = self.log.as_mut() else { return (None, false) };
         log.synced(up_to);

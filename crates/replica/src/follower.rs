@@ -162,7 +162,7 @@ impl Follower {
 
     /// Judges an answer to the fetch at `position`. `local` is this log's largest epoch not above
     /// the one that the leader named, if it named one.
-    pub fn answered(
+    pub fn process_response(
         &mut self,
         position: FetchPosition,
         answer: FetchResult,
@@ -244,7 +244,7 @@ mod tests {
         let mut follower = follower(FlushPolicy::Auto);
         let position = follower.next_fetch().unwrap();
         assert_eq!((position.fetch_offset, position.last_fetched_epoch), (Offset(10), LeaderEpoch(2)));
-        assert_eq!(follower.answered(position, records(50), None), FollowerAction::Append);
+        assert_eq!(follower.process_response(position, records(50), None), FollowerAction::Append);
         assert_eq!(follower.high_watermark(), Offset(10));
         follower.appended(end(3, 20), Offset(15));
         assert_eq!(follower.high_watermark(), Offset(15));
@@ -276,7 +276,7 @@ mod tests {
     fn another_history_is_cut_off() {
         let mut follower = follower(FlushPolicy::Auto);
         let position = follower.next_fetch().unwrap();
-        let action = follower.answered(
+        let action = follower.process_response(
             position,
             FetchResult::Diverging { end: end(1, 7), log_start: Offset(0) },
             Some(end(1, 8)),
@@ -292,9 +292,9 @@ mod tests {
         let mut follower = follower(FlushPolicy::Auto);
         let position = follower.next_fetch().unwrap();
         let ahead = FetchResult::OutOfRange { log_start: Offset(0), log_end: Offset(4) };
-        assert_eq!(follower.answered(position, ahead, None), FollowerAction::TruncateTo(Offset(4)));
+        assert_eq!(follower.process_response(position, ahead, None), FollowerAction::TruncateTo(Offset(4)));
         let behind = FetchResult::OutOfRange { log_start: Offset(40), log_end: Offset(90) };
-        assert_eq!(follower.answered(position, behind, None), FollowerAction::RestartAt(Offset(40)));
+        assert_eq!(follower.process_response(position, behind, None), FollowerAction::RestartAt(Offset(40)));
     }
 
     #[test]
@@ -302,7 +302,7 @@ mod tests {
         let mut follower = follower(FlushPolicy::Auto);
         let position = follower.next_fetch().unwrap();
         follower.follow(NodeId(2), LeaderEpoch(4));
-        assert_eq!(follower.answered(position, records(50), None), FollowerAction::BackOff);
+        assert_eq!(follower.process_response(position, records(50), None), FollowerAction::BackOff);
         assert_eq!(follower.high_watermark(), Offset(6));
     }
 }

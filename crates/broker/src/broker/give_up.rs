@@ -13,15 +13,19 @@ use stream_partition::GiveUpError;
 use super::Broker;
 
 impl Broker {
-    /// Gives up what was in the missing log directory `dir`; only says whether it could, if `only_asked`.
+    /// Gives up what was in the missing log directory `dir`; only says whether it could, if `validate_only`.
     ///
     /// # Errors
     /// When `dir` is not missing, when a group cannot be asked now, or when the disk refuses.
-    pub(crate) async fn give_up_log_dir(self: &Arc<Self>, dir: PathBuf, only_asked: bool) -> Result<(), GiveUpError> {
+    pub(crate) async fn give_up_log_dir(
+        self: &Arc<Self>,
+        dir: PathBuf,
+        validate_only: bool,
+    ) -> Result<(), GiveUpError> {
         // Of two that are given up at once, one is the last.
         let _turn = self.log_dirs.turn_to_give_up().await;
         self.log_dirs.give_up(&dir, true)?;
-        if only_asked {
+        if validate_only {
             return Ok(());
         }
         if self.log_dirs.missing().len() == 1 {

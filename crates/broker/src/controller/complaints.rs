@@ -1,30 +1,30 @@
-//! What is wrong with messages of other nodes, said once: each of them may send many in a second.
+//! Limits the logging of invalid messages from other nodes, each of which may send many in a second.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_types::{Monotonic, NodeId};
 
-/// After this time it is said again, if it still happens.
-const AGAIN: Duration = Duration::from_secs(60);
+/// A problem that persists is logged again after this time.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Nodes that are remembered.
 const NODES_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct PeerWarnings {
-    said: BTreeMap<NodeId, (String, Monotonic)>,
+    logged: BTreeMap<NodeId, (String, Monotonic)>,
 }
 
 impl PeerWarnings {
     /// Whether this is news of the node.
     pub(super) fn is_new(&mut self, now: Monotonic, node: NodeId, complaint: &str) -> bool {
-        if self.said.get(&node).is_some_and(|(said, at)| said == complaint && now.since(*at) < AGAIN) {
+        if self.logged.get(&node).is_some_and(|(logged, at)| logged == complaint && now.since(*at) < LOG_INTERVAL) {
             return false;
         }
-        if self.said.len() >= NODES_MAX {
-            self.said.clear();
+        if self.logged.len() >= NODES_MAX {
+            self.logged.clear();
         }
-        self.said.insert(node, (complaint.to_owned(), now));
+        self.logged.insert(node, (complaint.to_owned(), now));
         true
     }
 }

@@ -108,7 +108,7 @@ pub(crate) struct ControllerHandle {
     pub(super) published_index: Arc<AtomicI64>,
     is_stopped: Arc<AtomicBool>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
-    /// The configuration lists nobody else, and the metadata log named nobody else when it was opened.
+    /// Neither the configuration nor the metadata log named another node when the log was opened.
     started_alone: bool,
 }
 
@@ -118,10 +118,10 @@ impl ControllerHandle {
     /// # Errors
     /// NOT_CONTROLLER when another node leads; REQUEST_TIMED_OUT when the mailbox is full.
     pub(crate) async fn decide(&self, command: Command) -> Result<Decided, ErrorCode> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(Event::Command { command: Box::new(command), reply })?;
-        // The thread drops what it has not answered when it stops.
-        answer.await.unwrap_or(Err(ErrorCode::NotController))
+        // A stopping thread drops the commands that it has not completed.
+        response.await.unwrap_or(Err(ErrorCode::NotController))
     }
 
     /// Begins a change of the voters, as the leader of the quorum.
@@ -129,9 +129,9 @@ impl ControllerHandle {
     /// # Errors
     /// NOT_CONTROLLER where it may be tried again, here or at another node.
     pub(crate) async fn propose_members(&self, change: MemberChange) -> Result<(), ErrorCode> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(Event::Members { change, reply })?;
-        answer.await.unwrap_or(Err(ErrorCode::NotController))
+        response.await.unwrap_or(Err(ErrorCode::NotController))
     }
 
     /// The latest status of the quorum.
@@ -144,7 +144,7 @@ impl ControllerHandle {
         self.status().leader == Some(self.peers.node_id())
     }
 
-    /// Who votes in the quorum, and where its controller listener is.
+    /// The voters, and the addresses of their controller listeners.
     pub(crate) fn voters(&self) -> BTreeMap<NodeId, Option<String>> {
         let status = self.status();
         status.voters.iter().map(|voter| (voter.replica.node, self.peers.address_of(voter.replica.node))).collect()
@@ -166,7 +166,7 @@ impl ControllerHandle {
         self.started_alone && self.peers.is_empty()
     }
 
-    /// Whether the thread was told to end.
+    /// Whether the thread was told to stop.
     pub(super) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Acquire)
     }
@@ -431,7 +431,7 @@ impl Driver {
         self.status.store(Arc::new(status));
     }
 
-    /// Says once that the cluster has lost its controller. Before there was one, the broker's start says for whom it waits.
+    /// Logs once that the cluster has lost its controller. Before the first election, the broker's start logs what it waits for.
     fn warn_without_leader(&mut self, status: &QuorumStatus) {
         let now = self.clock.monotonic();
         let mut since = self.leaderless_since.lock();

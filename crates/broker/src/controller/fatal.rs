@@ -1,4 +1,4 @@
-//! How the process ends when its metadata log cannot go on.
+//! Ends the process after a fatal error of its metadata log.
 
 use stream_controller::ControllerError;
 use stream_host::{Exit, Host};

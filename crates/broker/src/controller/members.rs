@@ -1,4 +1,4 @@
-//! Changing who decides in the metadata quorum.
+//! Adds and removes voters of the metadata quorum (KIP-853).
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use stream_wire::node_message::MessageKind;
 
 use super::driver::ControllerHandle;
 
-/// How long a change may wait, whatever a client says: a new voter first copies the metadata log.
+/// The longest wait for a change, whatever the client's timeout: a new voter first replicates the metadata log.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// A voter that the leader does not hear for so long counts as gone.
+/// A voter that has not fetched for this long counts as down.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// Before the quorum is looked at again.
+/// Between two checks of the quorum.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// What is left to do for a change, as far as the quorum's leader knows.
@@ -27,7 +27,7 @@ enum Left {
 }
 
 impl ControllerHandle {
-    /// Has a node vote from now on, as soon as it has the whole metadata log. A zero directory id stands for whichever it has.
+    /// Adds a voter, once it has caught up with the metadata log. A zero directory id matches any.
     ///
     /// # Errors
     /// DUPLICATE_VOTER if it votes already, REQUEST_TIMED_OUT if it did not come in time.
@@ -56,14 +56,14 @@ impl ControllerHandle {
         .await
     }
 
-    /// Takes a node's vote away. It goes on following the metadata log for as long as it runs.
+    /// Removes a voter. It keeps following the metadata log as an observer.
     ///
     /// # Errors
-    /// VOTER_NOT_FOUND if it is none, INVALID_REQUEST if it is the last, or if too many of the others do not answer.
+    /// VOTER_NOT_FOUND if it is not a voter. INVALID_REQUEST if it is the last, or if too many of the others do not respond.
     pub(crate) async fn remove_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> Result<(), ApiError> {
         let mut is_asked = false;
         let patience = self.clock.deadline(SILENCE_MAX);
-        // Who has died just now was heard a moment ago: what counts is who is heard from here on.
+        // A voter that has just died has fetched recently, so only fetches from now on count.
         let mut begun: Option<(Option<NodeId>, Monotonic)> = None;
         self.change_members(wait, |status| {
             let Some(voter) = find(&status.voters, node, directory) else {
@@ -115,7 +115,7 @@ impl ControllerHandle {
         Ok(is_asked)
     }
 
-    /// Looks at the quorum and proposes, until nothing is left to do.
+    /// Checks the quorum and proposes the next step, until the change is complete.
     async fn change_members(
         &self,
         wait: Duration,
@@ -164,12 +164,12 @@ impl ControllerHandle {
     }
 }
 
-/// Who does not answer, if the voters that do are no majority without this one: `node 3 does`.
+/// The unresponsive voters, as `node 3 does`, if the others are no majority without this one.
 fn lost_majority(voters: &[ReplicaStatus], without: Replica, since: Monotonic) -> Option<String> {
     let others: Vec<&ReplicaStatus> = voters.iter().filter(|voter| voter.replica != without).collect();
-    let answers = |voter: &ReplicaStatus| voter.last_fetch.is_some_and(|heard| heard.monotonic > since);
+    let responds = |voter: &ReplicaStatus| voter.last_fetch.is_some_and(|heard| heard.monotonic > since);
     let silent: Vec<String> =
-        others.iter().filter(|voter| !answers(voter)).map(|voter| voter.replica.node.to_string()).collect();
+        others.iter().filter(|voter| !responds(voter)).map(|voter| voter.replica.node.to_string()).collect();
     let (noun, verb) = if silent.len() == 1 { ("node", "does") } else { ("nodes", "do") };
     (!others.is_empty() && (others.len() - silent.len()) * 2 <= others.len())
         .then(|| format!("{noun} {} {verb}", silent.join(" and ")))

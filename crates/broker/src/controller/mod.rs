@@ -1,8 +1,7 @@
 //! The metadata quorum's driver: one thread that owns the Raft node and the controller.
 //!
-//! Commands become records, records become Raft entries, committed entries become the next image.
-//! A reply leaves when the newest entry that its answer depends on is committed and this broker
-//! works with the image that holds it.
+//! Commands become records, records become Raft entries, and committed entries become the next image. A reply is sent once the newest
+//! entry that it depends on is committed, and this broker has published the image that contains it.
 
 mod catch_up;
 mod complaints;

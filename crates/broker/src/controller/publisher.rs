@@ -18,7 +18,7 @@ pub(crate) struct Published {
 }
 
 impl Published {
-    /// Answers everybody who waited for this image.
+    /// Sends the replies that waited for this image.
     pub(crate) fn release(self) {
         for Parked { reply, token, index } in self.replies {
             // The caller's connection may be gone; the change stands.

@@ -1,4 +1,4 @@
-//! Asking the active controller, wherever it is.
+//! Sends commands to the active controller, on this node or another.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::driver::{ControllerHandle, Decided};
 
 /// How long a change may wait for a controller, as Kafka's brokers wait for theirs.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a client's change waits where nobody leads the quorum: longer than an election takes, and less than clients wait.
+/// How long a client's change waits while the quorum has no leader: longer than an election, and shorter than a client's timeout.
 pub(crate) const LEADERLESS_MAX: Duration = Duration::from_millis(2_500);
 /// How long the leader of the quorum may take to describe it.
 const STATUS_MAX: Duration = Duration::from_secs(5);
@@ -23,7 +23,7 @@ const SIGN_OF_LIFE_MAX: Duration = Duration::from_secs(1);
 const REPLACED_MAX: Duration = Duration::from_secs(1);
 /// How often a pending request checks that its controller is still the active one.
 const LEADER_CHECK: Duration = Duration::from_millis(100);
-/// Before a controller is asked again that was not there, or not yet.
+/// The backoff after the controller was unavailable.
 const PAUSE: Duration = Duration::from_millis(20);
 
 impl ControllerHandle {
@@ -35,7 +35,7 @@ impl ControllerHandle {
         self.submit_within(command, REQUEST_TIMEOUT).await
     }
 
-    /// As [`ControllerHandle::submit`], for somebody who gives up sooner where nobody leads the quorum.
+    /// As [`ControllerHandle::submit`], with another limit for the wait while the quorum has no leader.
     ///
     /// # Errors
     /// The same.
@@ -44,11 +44,11 @@ impl ControllerHandle {
         loop {
             let leader = self.status().leader;
             let decided = match leader {
-                // At start everybody may wait for the first leader.
+                // During the start, every caller may wait for the first leader.
                 _ if self.is_alone() || leader == Some(self.peers.node_id()) => self.decide(command.clone()).await,
                 Some(leader) => self.forward(leader, &command).await,
                 None if self.leaderless_for() >= leaderless => {
-                    // Whoever asks again and again is not to keep a processor busy.
+                    // A caller that retries in a loop must not spin.
                     tokio::time::sleep(PAUSE).await;
                     return Err(ErrorCode::RequestTimedOut);
                 }
@@ -76,16 +76,16 @@ impl ControllerHandle {
     /// The quorum as its leader sees it, which alone knows how far the others are.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER while there is no leader, or none that answers.
+    /// NOT_LEADER_OR_FOLLOWER while there is no leader, or it does not respond.
     pub(crate) async fn status_of_leader(&self) -> Result<Arc<QuorumStatus>, ErrorCode> {
         let own = self.status();
         if own.leader == Some(self.peers.node_id()) {
             return Ok(own);
         }
         let leader = own.leader.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let answer = self.call_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_MAX).await;
-        let answer = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-        let status: QuorumStatus = serde_json::from_slice(&answer).map_err(|error| {
+        let response = self.call_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_MAX).await;
+        let response = response.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+        let status: QuorumStatus = serde_json::from_slice(&response).map_err(|error| {
             tracing::error!(
                 "cannot decode the controller's quorum description: {error}; does node {leader} run another version?"
             );
@@ -109,17 +109,17 @@ impl ControllerHandle {
     }
 
     /// The voters that are there, this node included.
-    pub(crate) async fn answering_voters(&self) -> Vec<NodeId> {
+    pub(crate) async fn responding_voters(&self) -> Vec<NodeId> {
         let status = self.status();
         let voters = status.voters.iter().map(|voter| voter.replica.node);
         let (own, others): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| *node == self.peers.node_id());
-        let mut answering = self.peers.responding(others.into_iter(), SIGN_OF_LIFE_MAX).await;
-        answering.extend(own);
-        answering.sort_unstable();
-        answering
+        let mut responding = self.peers.responding(others.into_iter(), SIGN_OF_LIFE_MAX).await;
+        responding.extend(own);
+        responding.sort_unstable();
+        responding
     }
 
-    /// Sends a request to the active controller. A frozen one keeps its connections open, so only the quorum can tell that it is gone.
+    /// Sends a request to the active controller. A frozen one keeps its connections open, so only a new election shows that it is gone.
     ///
     /// # Errors
     /// NOT_CONTROLLER once it has been replaced; otherwise as `Peers::call`.
@@ -149,8 +149,8 @@ impl ControllerHandle {
             tracing::error!("cannot send a metadata change to the controller: {error}");
             ErrorCode::UnknownServerError
         })?;
-        let answer = self.call_leader(leader, MessageKind::Command, Bytes::from(content), REQUEST_TIMEOUT).await?;
-        serde_json::from_slice(&answer).map_err(|error| {
+        let response = self.call_leader(leader, MessageKind::Command, Bytes::from(content), REQUEST_TIMEOUT).await?;
+        serde_json::from_slice(&response).map_err(|error| {
             tracing::error!(
                 "cannot decode the controller's response: {error}; does node {leader} run another version?"
             );

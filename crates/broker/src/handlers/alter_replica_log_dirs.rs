@@ -85,7 +85,7 @@ fn relocate(broker: &Broker, topic: &str, index: i32, to: &Path) -> Result<(), E
     if reader.dir().parent() != Some(to) && !has_room(broker, &partition, to, reader.size().bytes) {
         return Err(ErrorCode::KafkaStorageError);
     }
-    broker.log_dirs.relocations.ask(Arc::clone(&partition), to);
+    broker.log_dirs.relocations.request(Arc::clone(&partition), to);
     Ok(())
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             _ if !is_quorum => failed(ErrorCode::UnknownTopicOrPartition),
             Ok(status) => led(status, broker.clock.wall()),
             Err(ErrorCode::NotLeaderOrFollower) => {
-                let answering = broker.controller.answering_voters().await;
+                let answering = broker.controller.responding_voters().await;
                 leaderless(&broker.controller.status(), &answering, broker.clock.wall())
             }
             Err(error) => failed(*error),

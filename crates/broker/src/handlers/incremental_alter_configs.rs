@@ -157,10 +157,10 @@ async fn give_up(
     broker: &Arc<Broker>,
     session: &Session,
     dir: PathBuf,
-    only_asked: bool,
+    validate_only: bool,
 ) -> (ErrorCode, Option<String>) {
-    match broker.give_up_log_dir(dir.clone(), only_asked).await {
-        Ok(()) if only_asked => (ErrorCode::None, None),
+    match broker.give_up_log_dir(dir.clone(), validate_only).await {
+        Ok(()) if validate_only => (ErrorCode::None, None),
         Ok(()) => {
             let what = format!("log directory {} given up", dir.display());
             broker.audit.changed(session, "IncrementalAlterConfigs", what);

@@ -63,7 +63,7 @@ async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(Partiti
     proposer.responded();
 }
 
-/// Only the leader knows why a follower has to leave. It says so before the request, which fails while there is no controller.
+/// Only the leader knows why a follower leaves the ISR. It logs that before the request, which fails while there is no controller.
 fn log_removals(broker: &Broker, request: &[(PartitionKey, IsrProposal)]) {
     let mut lagging = BTreeMap::<_, PartitionNames>::new();
     for ((topic_id, index), proposal) in request {

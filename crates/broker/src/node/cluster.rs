@@ -41,7 +41,7 @@ pub(super) fn router_settings(config: &ServerConfig) -> RouterSettings {
     RouterSettings { node_id: config.node_id, listener, security }
 }
 
-/// Following others, with the partitions whose in-sync replicas are to be looked at.
+/// Creates the replication, and the queue of partitions whose ISR needs a review.
 pub(super) fn replication(
     config: &ServerConfig,
     cluster_id: &str,

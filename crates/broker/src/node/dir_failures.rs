@@ -1,6 +1,6 @@
-//! A log directory that failed: everybody learns of it, and nothing is tried again before a restart.
+//! Handles a failed log directory, which stays offline until a restart.
 //!
-//! - Its logs refuse everything with KAFKA_STORAGE_ERROR; whoever waits for one of its syncs is told now.
+//! - Its logs reject everything with KAFKA_STORAGE_ERROR. Requests that wait for one of its syncs fail at once.
 //! - The controller takes the leadership of its partitions away, so that clients are not sent here for them.
 //! - The groups and transactional ids that it stores have no coordinator any more.
 //! - With the directory of the metadata log, or the last one, the process ends with status 4, as Kafka halts.
@@ -16,7 +16,7 @@ use stream_partition::FailedDir;
 use crate::broker::Broker;
 use crate::tasks;
 
-/// Before the controller is told again, which did not take it.
+/// The backoff after the controller has not accepted the report.
 const REPORT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Waits for failures until the broker stops.
@@ -67,7 +67,7 @@ fn give_up(broker: &Broker) {
     broker.share_state.coordinator.lose(&partitions);
 }
 
-/// Tells the controller until it has taken it: while the broker is not registered yet, or there is no controller, it does not.
+/// Retries until the controller accepts the report, which needs a leader and this broker's registration.
 async fn report_to_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
     loop {
         let all = broker.partitions.all();

@@ -1,7 +1,7 @@
 //! A full log directory: others lead and acknowledge what this broker has no room for, as long as there are any.
 //!
-//! Replicas there fetch nothing before there is room again (`replication`), and then catch up and are in sync by themselves.
-//! Meanwhile they ask for their leaders' log starts, so that retention makes room.
+//! Replicas there fetch no records until space is free (`replication`), and then catch up and rejoin the ISR. Meanwhile they fetch their
+//! leaders' log starts, so that retention frees space.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::replication::leader_logs::{self, Query};
 use crate::storage::partitions::Partition;
 
-/// The file systems are asked as often.
+/// Free space is measured as often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Has others take over, until the broker stops.

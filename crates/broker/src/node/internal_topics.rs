@@ -1,4 +1,5 @@
-//! Sends the controller what `InternalTopicGrowth` asks for. Brokers do this, because the replication factor is in their configuration.
+//! Sends the controller the changes that `InternalTopicGrowth` plans. Brokers do this, because the replication factor is in their
+//! configuration.
 
 use std::sync::Arc;
 use std::time::Duration;

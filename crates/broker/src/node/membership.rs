@@ -15,12 +15,12 @@ use stream_types::{PartitionIndex, Uuid};
 
 use crate::broker::Broker;
 
-/// Between two looks at whether this broker is fenced, where no news of the metadata come.
+/// How often the broker checks whether it is fenced, if the metadata does not change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a controller may take to move what this broker leads, before it stops all the same.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Tells the controller that this broker serves, now and whenever it was taken for dead, until the broker stops.
+/// Unfences this broker, now and whenever the controller has fenced it, until the broker stops.
 pub(super) async fn stay_registered(broker: Arc<Broker>, registration: RegisterBroker) {
     let mut applied = broker.controller.follow_applied();
     loop {
@@ -40,11 +40,11 @@ pub(super) async fn stay_registered(broker: Arc<Broker>, registration: RegisterB
     }
 }
 
-/// Somebody has unregistered this broker although it runs.
+/// An operator has unregistered this broker although it runs.
 async fn register_again(broker: &Broker, registration: RegisterBroker) {
-    let answer = broker.controller.submit(Command::RegisterBroker(registration)).await;
+    let response = broker.controller.submit(Command::RegisterBroker(registration)).await;
     // What fails is tried again.
-    if let Ok(Reply::RegisterBroker(Ok(epoch))) = answer {
+    if let Ok(Reply::RegisterBroker(Ok(epoch))) = response {
         broker.current_epoch.store(epoch, Ordering::Relaxed);
         broker.replication.set_registered(epoch);
         tracing::info!("this broker was unregistered while running, and has registered again: stop it first");
@@ -70,8 +70,8 @@ pub(super) fn is_fenced(broker: &Broker) -> bool {
     image.broker(broker.node_id()).is_some_and(|known| known.fenced && known.epoch == broker.broker_epoch())
 }
 
-/// Has others lead these partitions, and acknowledge without this broker. `has_records`: what it holds of them is sound. What cannot be
-/// done now is asked for again.
+/// Gives up the leadership and the ISR membership of these partitions. `has_records`: the local records are intact. What fails now is
+/// retried.
 pub(super) async fn step_aside(broker: &Broker, has_records: bool, partitions: Vec<(Uuid, PartitionIndex)>) {
     let (broker_id, broker_epoch) = (broker.node_id(), broker.broker_epoch());
     let command = StepAside { broker_id, broker_epoch, has_records, partitions };

@@ -89,7 +89,7 @@ impl Publisher {
         Some((partition, opened))
     }
 
-    /// Nothing is missing any more: partitions that were offline for it begin anew.
+    /// No directory is missing any more, so the partitions that were offline for one restart empty.
     pub(super) async fn open_given_up(&self) {
         let image = self.broker.image();
         let mut partitions = self.broker.partitions.all();
@@ -118,7 +118,7 @@ impl Publisher {
                 Ok(Err(error @ LogError::TopicIdMismatch { .. })) => {
                     tracing::error!(partition = %partition.id, "cannot open the log, its partition is offline: {error}");
                 }
-                // The worker has said it, and tries again.
+                // The worker has logged it, and retries.
                 Ok(Err(_)) => {}
                 Err(_) => tracing::error!(partition = %partition.id, "the log's writer ended before it was opened"),
             }

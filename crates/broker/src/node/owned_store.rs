@@ -82,13 +82,14 @@ async fn has_cluster(config: &ServerConfig) -> bool {
             NodeIdentity { cluster_id: cluster_id.as_deref().unwrap_or_default().into(), node_id: voter.node_id };
         requests.spawn(async move {
             let (cluster_id, mut is_logged) = (Bytes::from(cluster_id.unwrap_or_default()), false);
-            let ask = async || {
+            let request = async || {
                 let connection = stream_rpc::connect(&address, &voter, ClientId::Node, &security, REQUEST_MAX).await?;
                 let peer = Peer { connection: &connection, sender: node, timeout: REQUEST_MAX };
                 peer.node_message(MessageKind::Voters, cluster_id.clone()).await
             };
             loop {
-                match Box::pin(ask()).await.map(|content| serde_json::from_slice::<Vec<(NodeId, String)>>(&content)) {
+                match Box::pin(request()).await.map(|content| serde_json::from_slice::<Vec<(NodeId, String)>>(&content))
+                {
                     Ok(Ok(voters)) => return !voters.is_empty(),
                     Err(CallError::Unreachable(error)) if error.is_nobody_there() => {}
                     Err(error) if !std::mem::replace(&mut is_logged, true) => {

@@ -1,8 +1,8 @@
 //! Committed images become what this broker works with.
 //!
-//! For each image in order: partitions that it assigns here are opened, those it took away are
-//! removed, changed configurations reach their logs; then handlers see the image; then the replies
-//! that waited for it leave. So nobody is told of a topic that this broker cannot serve yet.
+//! For each image, in order: newly assigned partitions are opened, reassigned ones are removed, and changed configurations reach their
+//! logs. Then handlers see the image, and then the replies that waited for it are sent. So no client learns of a topic that this broker
+//! cannot serve yet.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -197,7 +197,7 @@ impl Publisher {
         let _ = tokio::task::spawn_blocking(remove).await;
     }
 
-    /// The partitions of a topic that were reassigned to others. Whoever waits for them here is told so first.
+    /// The partitions of a topic that were reassigned to other brokers. Requests that wait for them here fail first.
     fn moved_away(&self, metadata: &MetadataImage, topic: &TopicImage) -> Vec<Arc<Partition>> {
         let elsewhere = topic.partitions.iter().filter(|(_, image)| !image.replicas.contains(&self.broker.node_id()));
         let held = elsewhere.filter_map(|(index, _)| {
@@ -236,7 +236,7 @@ impl Publisher {
         opening
     }
 
-    /// Tells the partitions that are here already what they are to do now.
+    /// Applies the new assignment to the partitions that are open already.
     fn assign(&self, image: &MetadataImage, topic: &TopicImage) {
         for index in topic.partitions.keys() {
             if let Some(partition) = self.broker.partitions.get(topic.id, *index) {
@@ -309,7 +309,7 @@ impl Publisher {
         }
     }
 
-    /// Says which other brokers have gone or come back.
+    /// Logs which other brokers were fenced or unfenced.
     fn log_fencing(&self, before: &MetadataImage, image: &MetadataImage) {
         for broker in image.brokers().filter(|broker| broker.id != self.broker.node_id()) {
             match (before.broker(broker.id).map(|before| before.fenced), broker.fenced) {

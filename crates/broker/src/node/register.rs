@@ -1,4 +1,4 @@
-//! Registers the broker with the controller, and looks at what the metadata then say of its disks.
+//! Registers the broker with the controller, and then compares its disks with the metadata.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,13 +15,13 @@ use crate::broker::Broker;
 use crate::monitoring::health::duplicate_broker;
 use crate::storage::data_dir::{DataDir, LOCK, boot_id};
 
-/// How long there may be no controller before somebody wants to know why.
+/// The wait for a controller is logged after this time.
 const WARN_AFTER: Duration = Duration::from_secs(5);
 /// How long the client listeners wait for the controller to unfence this broker.
 const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// Tells the controller where this broker is to be reached; then all that was in the metadata log is known. What was told, if this node is
-/// a broker.
+/// Registers this broker's endpoints. Afterwards the image has everything that was in the metadata log. Returns the registration, if this
+/// node is a broker.
 pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<RegisterBroker>, NodeError> {
     let config = &broker.config;
     if !config.roles.broker {
@@ -65,7 +65,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         }
         Ok(Reply::RegisterBroker(Ok(epoch))) => {
             broker.current_epoch.store(epoch, Ordering::Relaxed);
-            // Not before: what a power loss took is told until the controller has heard it.
+            // Not earlier: every registration must report what a power loss took, until the controller has recorded it.
             if command.fenced {
                 let log_dirs = Arc::clone(&broker.log_dirs);
                 tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch))
@@ -100,7 +100,7 @@ pub(super) async fn wait_until_unfenced(broker: &Broker) {
     let _ = tokio::time::timeout(UNFENCE_WAIT_MAX, unfenced).await;
 }
 
-/// Asks for as long as there is no controller: the others may not have started yet.
+/// Retries while there is no controller, because the other nodes may not have started yet.
 async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Result<Reply, ErrorCode> {
     let mut has_warned = false;
     loop {
@@ -123,7 +123,7 @@ async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Resul
                     .submit(Command::FenceBroker(FenceBroker { broker_id: command.broker_id, broker_epoch }))
                     .await;
             }
-            answer => return answer,
+            response => return response,
         }
     }
 }
@@ -149,8 +149,7 @@ fn awaited(broker: &Broker) -> String {
     )
 }
 
-/// Looks after directories that belong to no topic. The registration was the last record of the metadata log, and so the image holds
-/// every topic that there is.
+/// Handles directories that belong to no topic. The registration was the last record of the metadata log, so the image has every topic.
 async fn set_unknown_aside(broker: &Arc<Broker>) -> Result<(), NodeError> {
     const NAMES_MAX: usize = 5;
     let of_task = Arc::clone(broker);
@@ -170,8 +169,8 @@ async fn set_unknown_aside(broker: &Arc<Broker>) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Says which partitions are offline because their log directory is missing. One that was taken off `log.dirs` and is missed by no
-/// partition was retired.
+/// Logs which partitions are offline because their log directory is missing. A directory that was removed from `log.dirs`, and that no
+/// partition needs, is retired.
 fn report_missing_dirs(broker: &Broker) {
     let offline = broker.partitions.all().iter().filter(|partition| partition.misses_log_dir()).count();
     for dir in broker.log_dirs.missing() {

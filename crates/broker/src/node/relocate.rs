@@ -11,12 +11,12 @@ use crate::broker::Broker;
 use crate::clock;
 use crate::storage::partitions::Moving;
 
-/// When no more than this is left to copy (bytes), whoever writes can wait for it.
+/// Appends can wait for the copy of this many remaining bytes.
 const LAST_BYTES_MAX: u64 = 4 * 1024 * 1024;
-/// Before the next look at a limit, or at a compaction that is under way.
+/// The wait for the throttle, or for a compaction to end.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Moves what is asked for, until the broker stops.
+/// Runs the requested moves until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
     loop {
         let moving = tokio::select! {
@@ -40,7 +40,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     }
 }
 
-/// Moves a partition; whether it has, and was not told otherwise.
+/// Moves a partition. Returns false if the move has failed or was cancelled.
 fn relocate(broker: &Broker, moving: &Moving) -> Result<bool, String> {
     let mut id = [0; 16];
     clock::fill_random(&mut id);
@@ -56,7 +56,7 @@ fn relocate(broker: &Broker, moving: &Moving) -> Result<bool, String> {
 
 fn copy(broker: &Broker, moving: &Moving, relocation: &mut Relocation) -> Result<bool, String> {
     let Some(reader) = moving.partition.reader() else { return Ok(false) };
-    let goes_on = || !(moving.is_taken_back() || broker.stopping.is_requested() || moving.partition.is_deleted());
+    let goes_on = || !(moving.is_cancelled() || broker.stopping.is_requested() || moving.partition.is_deleted());
     let throttle = &broker.replication.relocation_throttle;
     let dir = relocation.copy.dir().to_owned();
     while goes_on() {

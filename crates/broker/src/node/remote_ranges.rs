@@ -1,4 +1,4 @@
-//! Tells each replica which of its offsets are in tiered storage.
+//! Gives each replica the range of its offsets that is in tiered storage.
 //!
 //! A starting broker may publish images that are older than its logs, and a log that believed one would give up its remote records. So
 //! only images with this process's registration count.

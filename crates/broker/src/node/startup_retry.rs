@@ -23,7 +23,7 @@ impl StartupRetry {
         StartupRetry { clock, most, deadline: clock.deadline(most), pause: PAUSE }
     }
 
-    /// Repeats what fails for a reason that may pass, and says so once.
+    /// Retries after a transient error, which is logged once.
     ///
     /// # Errors
     /// The last one, when the time is over; every other one at once.

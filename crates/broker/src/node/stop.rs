@@ -1,4 +1,4 @@
-//! Controlled shutdown: nothing new is read, what was read is answered, logs are closed cleanly.
+//! Controlled shutdown: no new request is read, those in flight complete, and the logs are closed cleanly.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use super::{Node, NodeError, membership};
 use crate::broker::Broker;
 use crate::storage::maintenance::Maintenance;
 
-/// How long connections may take to get their last answers.
+/// How long connections may take to send their last responses.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
 /// How long the last backup may delay the stop.
 const LAST_BACKUP_MAX: Duration = Duration::from_secs(5);

@@ -1,5 +1,5 @@
-//! What a follower has asked its leader for, and what is to be asked next: the leader remembers it too (KIP-227), so that each request
-//! names only what has changed.
+//! The follower's side of an incremental fetch session (KIP-227). The leader keeps the same state, so each request names only what has
+//! changed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopi
 use super::{FetchSettings, Key};
 use crate::storage::partitions::Partition;
 
-/// How soon a partition is looked at again that is to be synced first, or to learn whom it follows.
+/// The backoff of a partition that has to sync first, or does not know its leader yet.
 const NOT_READY_BACKOFF: Duration = Duration::from_millis(2);
-/// When a partition is looked at again whose log is not open.
+/// The backoff of a partition whose log is not open.
 const UNOPENED_BACKOFF: Duration = Duration::from_millis(500);
 
 /// What is known on both sides of one connection.
@@ -24,14 +24,14 @@ pub(super) struct FetchSession {
     session_id: i32,
     epoch: i32,
     positions: HashMap<Key, FetchPosition>,
-    /// To be looked at before the next request.
+    /// To be checked before the next request.
     due: BTreeSet<Key>,
-    /// Not to be asked for before this moment.
+    /// Not to be fetched before this time.
     backoffs: BTreeMap<Key, Monotonic>,
 }
 
 impl FetchSession {
-    /// Nothing is known: all is asked for.
+    /// A new session, whose first request is a full Fetch.
     pub(super) fn begin(partitions: &BTreeMap<Key, Arc<Partition>>) -> FetchSession {
         FetchSession { due: partitions.keys().copied().collect(), ..FetchSession::default() }
     }
@@ -46,7 +46,7 @@ impl FetchSession {
         self.positions.get(&key).copied()
     }
 
-    /// The partition is to be asked for again: at once, or after a rest.
+    /// Schedules the partition's next fetch: at once, or after a backoff.
     pub(super) fn schedule(&mut self, key: Key, after: Option<Monotonic>) {
         match after {
             None => drop(self.due.insert(key)),
@@ -57,10 +57,10 @@ impl FetchSession {
         }
     }
 
-    /// The leader answered, and has this session for what comes next.
-    pub(super) fn answered(&mut self, session_id: i32, partitions: &BTreeMap<Key, Arc<Partition>>) {
+    /// Records a response, with the session id for the next request.
+    pub(super) fn record_response(&mut self, session_id: i32, partitions: &BTreeMap<Key, Arc<Partition>>) {
         if session_id == 0 {
-            // It remembers nothing: all is said again.
+            // The leader has no session, so the next request is a full Fetch.
             let backoffs = std::mem::take(&mut self.backoffs);
             *self = FetchSession { backoffs, ..FetchSession::begin(partitions) };
             return;
@@ -151,7 +151,7 @@ impl FetchSession {
         }
     }
 
-    /// Whether the leader is asked for anything at all.
+    /// Whether the session has no partitions.
     pub(super) fn is_empty(&self) -> bool {
         self.positions.is_empty()
     }
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn a_session_that_was_not_told_to_forget_is_replaced() {
         let mut session = FetchSession::default();
-        session.answered(7, &BTreeMap::new());
+        session.record_response(7, &BTreeMap::new());
         session.not_sent(&FetchRequest::default(), &BTreeMap::new());
         assert_eq!((session.session_id, session.epoch), (7, 1));
         let forgetting =

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_client::{ClientError, Connection};
 use stream_log::{LogError, SampleAge};
-use stream_partition::{FetchedPartition, FollowError, Pace};
+use stream_partition::{FetchedPartition, FollowError, NextFetch};
 use stream_replica::{EpochEnd, FetchPosition, FetchResult};
 use stream_rpc::{ClientId, NodeIdentity};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, planted};
@@ -26,11 +26,11 @@ const VERSION: i16 = 17;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// One failed connection that the next attempt replaces needs no operator.
 const FAILURES_BEFORE_WARNING: u32 = 2;
-/// How much longer than it was asked to wait a leader may take (`replica.socket.timeout.ms`).
+/// How much longer than `max_wait_ms` a leader may take (`replica.socket.timeout.ms`).
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Before a leader is asked again that does not answer.
+/// The backoff after a leader has not responded.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
-/// Before a partition is asked for again whose answer was of no use.
+/// The backoff of a partition whose response could not be applied.
 const PARTITION_BACKOFF: Duration = Duration::from_millis(100);
 
 type Partitions = Arc<BTreeMap<Key, Arc<Partition>>>;
@@ -40,7 +40,7 @@ struct FetcherState {
     partitions: Partitions,
     /// Grows with every change.
     version: u64,
-    /// Partitions have come since somebody asked.
+    /// Partitions were added since the last check.
     has_new: bool,
     address: Option<String>,
     is_stopped: bool,
@@ -63,15 +63,15 @@ impl Fetcher {
         Fetcher { leader, clock, settings, log_dirs, state: Mutex::default(), changed: Notify::new() }
     }
 
-    /// Follows the leader in this partition too, or goes on in a newer epoch.
-    pub(super) fn take(&self, key: Key, partition: Arc<Partition>) {
+    /// Adds a partition, or updates its leader epoch.
+    pub(super) fn add_partition(&self, key: Key, partition: Arc<Partition>) {
         let mut state = self.state.lock();
         state.version += 1;
         state.has_new |= Arc::make_mut(&mut state.partitions).insert(key, partition).is_none();
     }
 
     /// The leader leads this partition no more.
-    pub(super) fn leave(&self, key: Key) {
+    pub(super) fn remove_partition(&self, key: Key) {
         let mut state = self.state.lock();
         state.version += 1;
         Arc::make_mut(&mut state.partitions).remove(&key);
@@ -85,7 +85,7 @@ impl Fetcher {
         }
     }
 
-    /// Has changes looked at that cannot wait for the leader's next answer.
+    /// Wakes the fetcher for changes that cannot wait for the leader's next response.
     pub(super) fn wake(&self) {
         if self.state.lock().has_new {
             self.changed.notify_one();
@@ -136,7 +136,7 @@ impl Fetcher {
         }
     }
 
-    /// Fetches on one connection, until it ends or there are partitions that cannot wait for its next answer.
+    /// Fetches on one connection, until it closes or some partitions cannot wait for its next response.
     async fn fetch_from(&self, address: &str) -> Result<(), ClientError> {
         let leader = NodeIdentity { cluster_id: Arc::clone(&self.settings.cluster_id), node_id: self.leader };
         let connection =
@@ -160,7 +160,7 @@ impl Fetcher {
             }
             let request = session.next(self.clock.monotonic(), self.leader, &self.settings, &partitions);
             if session.is_empty() {
-                // Everything rests, or is about to follow.
+                // Every partition is in a backoff, or not ready to follow.
                 session.not_sent(&request, &partitions);
                 tokio::time::sleep(Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).clamp(1, 50)))
                     .await;
@@ -169,10 +169,10 @@ impl Fetcher {
                 }
                 continue;
             }
-            let mut answer = std::pin::pin!(call(&connection, &request));
+            let mut in_flight = std::pin::pin!(call(&connection, &request));
             let response = loop {
                 tokio::select! {
-                    response = &mut answer => break response?,
+                    response = &mut in_flight => break response?,
                     () = self.changed.notified() => {
                         if self.must_reconnect() {
                             return Ok(());
@@ -198,7 +198,7 @@ impl Fetcher {
             planted::panic_at("panic-in-a-fetcher");
             let session_id = response.session_id;
             self.process_response(&mut session, &partitions, response).await;
-            session.answered(session_id, &partitions);
+            session.record_response(session_id, &partitions);
         }
     }
 
@@ -212,7 +212,7 @@ impl Fetcher {
         state.has_new || state.is_stopped
     }
 
-    /// Has each partition take in what was answered for it, all at the same time.
+    /// Applies each partition's part of the response, concurrently.
     async fn process_response(&self, session: &mut FetchSession, partitions: &Partitions, response: FetchResponse) {
         let mut under_way = Vec::new();
         for topic in response.responses {
@@ -224,25 +224,25 @@ impl Fetcher {
                     session.schedule(key, Some(self.clock.monotonic().plus(PARTITION_BACKOFF)));
                     continue;
                 }
-                let (answer, samples) = (answer(&data), samples(&data));
+                let (result, samples) = (fetch_result(&data), samples(&data));
                 let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
                 if self.settings.is_throttled(partition) {
                     self.settings.throttle.copied(self.clock.monotonic(), records.len());
                 }
-                let answered = Box::new(FetchedPartition { position, answer, records, samples });
+                let fetched = Box::new(FetchedPartition { position, result, records, samples });
                 let (reply, done) = oneshot::channel();
                 let (partition, log_dirs) = (Arc::clone(partition), Arc::clone(&self.log_dirs));
                 let worker = partition.worker.clone();
                 // A stopping worker drops the reply.
-                let _ = worker.send(WorkerEvent::Follow { partition, answered, log_dirs, reply });
+                let _ = worker.send(WorkerEvent::Follow { partition, fetched, log_dirs, reply });
                 under_way.push((key, done));
             }
         }
         let mut unsaved = Vec::new();
         for (key, done) in under_way {
             let backoff = match done.await {
-                Ok(Pace::On) => None,
-                Ok(Pace::Wait) | Err(_) => Some(self.clock.monotonic().plus(PARTITION_BACKOFF)),
+                Ok(NextFetch::Now) => None,
+                Ok(NextFetch::AfterBackoff) | Err(_) => Some(self.clock.monotonic().plus(PARTITION_BACKOFF)),
             };
             session.schedule(key, backoff);
             unsaved.extend(partitions.get(&key).filter(|partition| partition.has_unsaved_log_start()).cloned());
@@ -288,7 +288,7 @@ fn samples(data: &PartitionData) -> Vec<SampleAge> {
     data.append_times.iter().map(|time| SampleAge { offset: Offset(time.offset), age_ms: time.age_ms }).collect()
 }
 
-fn answer(data: &PartitionData) -> FetchResult {
+fn fetch_result(data: &PartitionData) -> FetchResult {
     let (high_watermark, log_start) = (Offset(data.high_watermark), Offset(data.log_start_offset));
     let diverging = &data.diverging_epoch;
     match ErrorCode::from_code(data.error_code) {

@@ -1,6 +1,6 @@
 //! Following the partitions that other brokers lead: one task for each of those brokers fetches from all that it leads.
 //!
-//! What an answer means is decided in `stream_partition`; each partition takes it in on its log's own thread.
+//! `stream_partition` interprets the responses. Each partition applies its part on its log's own thread.
 
 mod fetch_session;
 mod fetcher;
@@ -29,13 +29,13 @@ use fetcher::Fetcher;
 pub(crate) use remote_starts::{RemoteStarts, StartRequest};
 pub(crate) use throttle::Throttle;
 
-/// Partitions whose in-sync replicas may wait to be looked at.
+/// The most partitions that may wait for a review of their ISR.
 const REVIEWS_MAX: usize = 1024;
 
 /// When a partition is looked at again that is about to be copied, or for which there is no room on its disk.
 const STORAGE_BACKOFF: Duration = Duration::from_millis(500);
 
-/// A partition wherever its topic is renamed or made anew.
+/// A partition by topic id, so that a recreated topic is a different one.
 type Key = (Uuid, PartitionIndex);
 
 /// A leader, and what follows it.
@@ -60,7 +60,7 @@ pub(crate) struct FetchSettings {
     pub(crate) partition_bytes_max: i32,
     /// `replica.fetch.response.max.bytes`
     pub(crate) response_bytes_max: i32,
-    /// What is full follows nobody.
+    /// Replicas in a full directory do not fetch.
     pub(crate) disk_space: Arc<DiskSpace>,
     /// `follower.replication.throttled.rate`
     pub(crate) throttle: Arc<Throttle>,
@@ -77,7 +77,7 @@ impl FetchSettings {
             return Some(STORAGE_BACKOFF);
         }
         let is_held_back = self.is_throttled(partition) && !self.throttle.has_room(now);
-        // No less than a moment, as a fetch is asked to wait in milliseconds.
+        // At least a millisecond, the unit of a Fetch's wait.
         is_held_back.then(|| self.throttle.room_after(now).max(Duration::from_millis(1)))
     }
 
@@ -87,7 +87,7 @@ impl FetchSettings {
     }
 }
 
-/// Whom this broker follows, and whose in-sync replicas are to be looked at.
+/// The fetchers of this broker, and the queue of partitions whose ISR needs a review.
 #[derive(Debug)]
 pub(crate) struct Replication {
     settings: Arc<FetchSettings>,
@@ -111,7 +111,7 @@ struct State {
 }
 
 impl Replication {
-    /// Follows nobody yet. With the partitions whose in-sync replicas are to be looked at.
+    /// Without fetchers. Also returns the queue of partitions whose ISR needs a review.
     pub(crate) fn new(
         clock: Clock,
         settings: FetchSettings,
@@ -136,7 +136,7 @@ impl Replication {
         self.settings.remote_starts.as_deref()
     }
 
-    /// Has somebody look at who is in sync. What is lost here is looked at with all others.
+    /// Requests a review of the ISR. If the queue is full, the periodic review of all partitions covers it.
     pub(crate) fn review(&self, partition: &Arc<Partition>) {
         let _ = self.reviews.try_send(Arc::clone(partition));
     }
@@ -162,13 +162,13 @@ impl Replication {
             if let Some(before) = before.filter(|before| follows.as_ref().is_none_or(|(leader, _)| leader != before)) {
                 state.leaders.remove(&key);
                 if let Some(fetcher) = state.fetchers.get(&before) {
-                    fetcher.leave(key);
+                    fetcher.remove_partition(key);
                 }
             }
             if let Some((leader, partition)) = follows {
                 state.leaders.insert(key, leader);
                 let fetcher = state.fetchers.entry(leader).or_insert_with(|| self.start(leader));
-                fetcher.take(key, partition);
+                fetcher.add_partition(key, partition);
             }
         }
         for (leader, fetcher) in &state.fetchers {
@@ -185,12 +185,12 @@ impl Replication {
         self.settings.throttle.set_rate(rate("follower.replication.throttled.rate"));
     }
 
-    /// Asks every leader again for everything: logs have begun anew.
+    /// Starts a full Fetch from every leader, after logs were reset.
     pub(crate) fn reconnect(&self) {
         self.state.lock().fetchers.values().for_each(|fetcher| fetcher.reconnect());
     }
 
-    /// This broker is registered: leaders believe what it says.
+    /// Sets this broker's epoch, without which leaders ignore its fetch offsets.
     pub(crate) fn set_registered(&self, epoch: i64) {
         self.settings.broker_epoch.store(epoch, Ordering::Release);
         self.reconnect();

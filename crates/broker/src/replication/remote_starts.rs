@@ -1,6 +1,6 @@
 //! Followers that wait for their epochs and producers from the object store, after OFFSET_MOVED_TO_TIERED_STORAGE.
 //!
-//! A fetcher only leaves a request here and goes on with its other partitions. It repeats the fetch after a backoff, and with it the
+//! A fetcher only leaves a request here, and continues with its other partitions. It repeats the fetch after a backoff, and with it the
 //! request, until the log has restarted.
 
 use std::collections::HashSet;

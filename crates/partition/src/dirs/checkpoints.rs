@@ -15,8 +15,7 @@ pub(super) enum Update {
 }
 
 impl LogDirs {
-    /// Notes how far each log is durable and where it starts, so that the next start has less to read. Files that
-    /// would say what they say already are left alone.
+    /// Records each log's recovery point and log start, so that the next start has less to read. Unchanged files are not written.
     ///
     /// # Errors
     /// When the disk refuses; the notes of last time then stand.
@@ -38,7 +37,7 @@ impl LogDirs {
         }))
     }
 
-    /// Notes where logs are about to start. One directory may fail alone: [`LogDirs::log_start`] says what is noted.
+    /// Records the new log starts. One directory may fail alone: [`LogDirs::log_start`] returns what is recorded.
     ///
     /// # Errors
     /// As [`LogDirs::write_checkpoints`].
@@ -77,7 +76,7 @@ impl LogDirs {
         self.note_with_extent(partition, [Update::Offset(Noted::FirstDirty, first_dirty)])
     }
 
-    /// Notes that the partition's log is about to be cut off at `end`: a start that comes after that must not miss what was behind it.
+    /// Records that the log is about to be truncated to `end`, so that a later start does not report the rest as missing.
     ///
     /// # Errors
     /// As [`LogDirs::write_checkpoints`].
@@ -106,7 +105,7 @@ impl LogDirs {
             let places = self.places.lock();
             (places.found.clone(), places.removed.clone())
         };
-        // An iterator that asks logs does it here, while the lock is held: it says nothing older than what another has written.
+        // An iterator that reads the logs runs here, under the lock, so it cannot overwrite another writer's values with older ones.
         for (id, topic_id, update) in updates {
             if let Some(here) = found.get(id).filter(|found| found.topic_id == Some(topic_id)) {
                 match update {

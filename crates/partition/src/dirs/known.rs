@@ -1,8 +1,8 @@
 //! The log directories that this node has had, but for those that were given up.
 //!
-//! A disk that is not mounted leaves an empty directory, and one that was taken off `log.dirs` leaves nothing: without this list the
-//! partitions that are on it would begin anew. It stands beside the metadata log, as lines of `directory.id` and path, after the version
-//! and the number of lines as in Kafka's checkpoint files. f9cd4f0 wrote none: the first start after it learns what is there.
+//! An unmounted disk leaves an empty directory, and one that was removed from `log.dirs` leaves nothing. Without this list, its partitions
+//! would restart empty. The file is beside the metadata log. As in Kafka's checkpoint files, it has a version and a count, and then one
+//! line of `directory.id` and path for each directory. f9cd4f0 wrote none, so the first start after it lists what it finds.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ fn parse(line: &str) -> Option<KnownDir> {
     Some(KnownDir { id: id.parse().ok()?, path: path.into() })
 }
 
-/// Makes the list in `dir` say `known`, durably.
+/// Writes the list in `dir`, durably.
 pub fn write(disk: &dyn Disk, dir: &Path, known: &[KnownDir]) -> Result<(), io::Error> {
     let lines = known.iter().map(|known| format!("{} {}\n", known.id, known.path.display()));
     let text = format!("0\n{}\n{}", known.len(), lines.collect::<String>());

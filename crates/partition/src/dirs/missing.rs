@@ -38,20 +38,20 @@ pub enum GiveUpError {
     /// It is no missing one.
     #[error("log directory {} is present: only a missing one can be abandoned; missing: {missing}", dir.display())]
     IsThere {
-        /// Which one was asked for.
+        /// The requested directory.
         dir: PathBuf,
         /// Those that are missing.
         missing: String,
     },
-    /// Nobody knows it.
+    /// It is not in the list of known directories.
     #[error("there is no missing log directory {}; missing: {missing}", dir.display())]
     Unknown {
-        /// Which one was asked for.
+        /// The requested directory.
         dir: PathBuf,
         /// Those that are missing.
         missing: String,
     },
-    /// Groups that read its partitions cannot be asked now.
+    /// The groups that read its partitions cannot be queried now.
     #[error("groups that read its partitions cannot be reset to offset 0 now ({}); nothing was changed, retry", .0.name())]
     Groups(ErrorCode),
     /// The disk refused.
@@ -70,7 +70,7 @@ impl MissingDirs {
         self.state.lock().missing.iter().map(|dir| dir.path.clone()).collect()
     }
 
-    /// Why a partition that is in none of the directories that are there must not begin anew; `None` if it may.
+    /// Why a partition that no present directory has must not restart empty; `None` if it may.
     pub(super) fn may_hold(&self) -> Option<Arc<str>> {
         let state = self.state.lock();
         if state.has_all_old || state.missing.is_empty() {
@@ -84,8 +84,8 @@ impl MissingDirs {
         self.state.lock().has_all_old = true;
     }
 
-    /// Forgets the directory that was at `dir`; whether it would, if `only_asked`.
-    pub(super) fn give_up(&self, disk: &dyn Disk, dir: &Path, only_asked: bool) -> Result<(), GiveUpError> {
+    /// Forgets the directory that was at `dir`; whether it would, if `validate_only`.
+    pub(super) fn give_up(&self, disk: &dyn Disk, dir: &Path, validate_only: bool) -> Result<(), GiveUpError> {
         let mut state = self.state.lock();
         let is_it = |known: &KnownDir| known.path == dir;
         if state.missing.is_empty() {
@@ -101,7 +101,7 @@ impl MissingDirs {
                 GiveUpError::Unknown { dir, missing }
             });
         }
-        if only_asked {
+        if validate_only {
             return Ok(());
         }
         let left: Vec<KnownDir> = state.missing.iter().filter(|known| !is_it(known)).cloned().collect();

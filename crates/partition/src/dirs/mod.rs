@@ -1,8 +1,8 @@
 //! Which log directory holds which partition, and what is noted of them for the next start.
 //!
-//! Where partitions are is behind a short lock. The notes have another, which is held while they are written, so that
-//! of two who write at once the later one's files hold what both know. A directory has the name of a partition, and belongs to the
-//! topic with one id: whoever asks says which he means.
+//! A short lock guards the partitions' locations. The checkpoints have another, which is held while they are written, so that the later of
+//! two concurrent writers stores the changes of both. A directory has a partition's name and belongs to one topic id, so every caller
+//! passes both.
 
 pub mod known;
 
@@ -68,7 +68,7 @@ pub struct Place {
     pub journal: Arc<Journal>,
 }
 
-/// Whoever has threads: what log directories want done, and cannot wait for.
+/// Does the work that log directories need and cannot wait for, on threads of its own.
 pub trait LogDirListener: fmt::Debug + Send + Sync {
     /// A directory has failed.
     fn dir_failed(&self);
@@ -105,7 +105,7 @@ struct OneDir {
 #[derive(Debug, Clone, Copy)]
 struct Found {
     dir: usize,
-    /// Whose partition it is; `None` until a topic of the image asks for it.
+    /// The partition's topic; `None` until a topic of the image claims it.
     topic_id: Option<Uuid>,
 }
 
@@ -116,7 +116,7 @@ struct LeftOver {
     dir: usize,
     /// The partition has moved to another directory.
     is_old: bool,
-    /// No topic has asked for a partition of this name.
+    /// No topic has claimed a partition of this name.
     is_unassigned: bool,
 }
 
@@ -202,8 +202,8 @@ impl LogDirs {
                 path: path.clone(),
                 source: Arc::new(source),
             })?;
-            let told = Arc::clone(&listener);
-            let health = Arc::new(DirHealth::new(move || told.dir_failed()));
+            let notified = Arc::clone(&listener);
+            let health = Arc::new(DirHealth::new(move || notified.dir_failed()));
             let clean = log_dir::take_clean_shutdown(&**disk, path)?;
             let journal = Arc::new(Journal::new(disk, path, &health));
             dirs.push(OneDir { held, clean, previous, volume, health, journal, replayed });
@@ -321,13 +321,13 @@ impl LogDirs {
         self.missing.paths()
     }
 
-    /// Gives up what was in the missing directory `dir`: with the last one, its partitions begin anew. Only says whether it could, if
-    /// `only_asked`.
+    /// Gives up the partitions of the missing directory `dir`. Once no directory is missing, they restart empty. With `validate_only`, it
+    /// only checks that it could.
     ///
     /// # Errors
     /// When it is not missing, or the disk refuses.
-    pub fn give_up(&self, dir: &Path, only_asked: bool) -> Result<(), GiveUpError> {
-        self.missing.give_up(&*self.disk, dir, only_asked)
+    pub fn give_up(&self, dir: &Path, validate_only: bool) -> Result<(), GiveUpError> {
+        self.missing.give_up(&*self.disk, dir, validate_only)
     }
 
     /// Syncs logs that were opened together, each directory's at once, and has them take part.
@@ -387,8 +387,9 @@ impl LogDirs {
         Ok(Some(marked))
     }
 
-    /// Takes the directories away that no topic has asked for, once all have: those of deleted topics are removed, those of partitions
-    /// that `exist` on other brokers wait for a confirmation, and the others are kept under names that say that they are stray, which are returned. Topics that ask from now on are new.
+    /// Handles the directories that no topic has claimed, after all topics have. Those of deleted topics are removed. Those of partitions
+    /// that `exist` on other brokers wait for a confirmation. The others are renamed as stray, and returned. A topic that claims a
+    /// partition later is new.
     ///
     /// # Errors
     /// When the disk refuses.
@@ -414,7 +415,7 @@ impl LogDirs {
         let (mut deleted, mut stray) = (Vec::new(), Vec::new());
         for LeftOver { id, dir, is_old, is_unassigned } in unknown {
             let dir = self.partition_dir(dir, &id);
-            // One that cannot be read is kept for whoever can.
+            // One that cannot be read is kept for the operator.
             let topic_id = read_topic_id(&*self.disk, &dir).ok().flatten();
             self.places.lock().removed.extend(topic_id.map(|topic_id| (id.clone(), topic_id)));
             let topic_id = topic_id.unwrap_or(Uuid::ZERO);

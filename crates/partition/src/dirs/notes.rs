@@ -1,10 +1,10 @@
 //! What is noted of a log directory's partitions for the next start: offsets in Kafka's checkpoint files, and in a file of our own
 //! which topics they are of.
 //!
-//! Kafka's files name a partition by its topic's name, which another topic may have by the next start. So an offset counts only for
-//! the topic whose id stands beside it. One without an id counts for whoever has the name: Apache Kafka and f9cd4f0 write no ids.
-//! At every moment, whatever crash may come next, the files say the id of a partition only where its offsets are of that topic:
-//! offsets of another topic go before the id changes, and new ones come after it.
+//! Kafka's files name a partition by its topic's name, which another topic may have by the next start. So an offset applies only to the
+//! topic whose id is stored beside it. One without an id applies to any topic of that name: Apache Kafka and f9cd4f0 write no ids. After
+//! any crash, the files have a partition's id only if its offsets belong to that topic: another topic's offsets are removed before the id
+//! changes, and new ones are written after it.
 //!
 //! `extents_file` is written before all of them, and decides where they differ from it.
 
@@ -39,7 +39,7 @@ pub(super) enum Noted {
     FirstDirty,
 }
 
-/// What the files of one directory say.
+/// The content of one directory's checkpoint files.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub(super) struct Notes {
     /// In the order of [`Noted`].
@@ -48,17 +48,17 @@ pub(super) struct Notes {
     pub(super) extents: BTreeMap<TopicPartition, Extent>,
     /// Grows when log starts or topic ids change: an older `hanzo-extents` would bring back deleted records.
     pub(super) generation: i64,
-    /// The files that do not say this, and have to be written.
+    /// The files that differ from this, and have to be written.
     outdated: BTreeSet<&'static str>,
-    /// `hanzo-extents` may say something newer, because writing the other files has failed.
+    /// `hanzo-extents` may be newer, because writing the other files has failed.
     is_ahead: bool,
     /// This release has crashed. After a clean shutdown, a log without an entry is one that the operator has put there.
     may_lack_new_logs: bool,
 }
 
 impl Notes {
-    /// Reads the files, and says which are damaged. Without `hanzo-extents` those count as empty: a log is then read further, and less of
-    /// it is deleted.
+    /// Reads the files, and returns which are damaged. Without `hanzo-extents` those count as empty: recovery then reads more of a log,
+    /// and less of it is deleted.
     pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Result<(Notes, Vec<LogError>), LogError> {
         let mut damaged = Vec::new();
         let own = unless_damaged(extents_file::read(disk, dir), &mut damaged)?.flatten();
@@ -138,12 +138,12 @@ impl Notes {
                 Ok(Some(topic_id)) => drop(settled.topic_ids.insert(id.clone(), topic_id)),
                 // Its topic was deleted.
                 _ if disk.list(&path).is_err() => settled.forget(id),
-                // Whoever opens the log gives it one, or says what is wrong.
+                // Opening the log writes the id, or reports the error.
                 _ => {}
             }
         }
         match notes.write(disk, dir, settled) {
-            // What has no id goes on counting for everybody.
+            // An offset without an id still applies to any topic.
             Err(error) if !error.is_no_space() => Err(error),
             _ => Ok((notes, damaged)),
         }
@@ -219,7 +219,7 @@ impl Notes {
         self.extents.remove(id);
     }
 
-    /// Makes the files say `after`, durably; those that say it already are left alone. After an error `self` is what they say.
+    /// Writes `after` durably, skipping unchanged files. After an error, `self` is what the files contain.
     pub(super) fn write(&mut self, disk: &dyn Disk, dir: &Path, mut after: Notes) -> Result<(), LogError> {
         let starts = Noted::LogStart as usize;
         if self.topic_ids != after.topic_ids || self.offsets[starts] != after.offsets[starts] || self.generation == 0 {

@@ -169,7 +169,7 @@ impl LogDirs {
     }
 }
 
-/// Without the marker, the next claim says that the directory may have lost writes.
+/// Without the marker, the next claim reports that the directory may have lost writes.
 pub(super) fn remove_run_marker(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
     let path = dir.join(RUN_MARKER);
     remove_auxiliary(disk, &path)?;

@@ -32,7 +32,7 @@ pub struct ReassignedLog {
 /// How far the confirmation of a [`ReassignedLog`] has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReassignedState {
-    /// No leader was asked yet.
+    /// No request was sent to a leader yet.
     New,
     /// No leader has confirmed it so far.
     Unconfirmed,
@@ -47,7 +47,7 @@ pub enum Confirmation {
     Holds,
     /// It has other records at these offsets, or none.
     Lacks,
-    /// It cannot tell now.
+    /// It does not know yet.
     Unknown,
 }
 
@@ -90,7 +90,7 @@ impl LogDirs {
                 let Some(index) = self.index_of(&replica.id, replica.topic_id) else { return Ok(None) };
                 let dir = self.partition_dir(index, &replica.id);
                 if read_topic_id(&*self.disk, &dir).map_or(true, |id| id.is_some_and(|id| id != replica.topic_id)) {
-                    // It could not be opened because it may be another topic's: the next start looks after it.
+                    // It could not be opened because it may be another topic's. The next start handles it.
                     return Ok(None);
                 }
                 // It may never have been created.

@@ -1,4 +1,4 @@
-//! A partition moves to another log directory of this broker (KIP-113): first a copy grows there, then its log goes on in the copy.
+//! Moves a partition to another log directory of this broker (KIP-113): a copy grows there, and then the log switches to it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,16 +17,16 @@ pub struct Relocation {
     /// What is there already. It grows by [`LogCopy::catch_up`].
     pub copy: LogCopy,
     to: usize,
-    /// Tells the directories of this move from those of others.
+    /// Distinguishes this move's directories from those of other moves.
     id: Uuid,
 }
 
 /// What a directory that has a partition's name is to the partition, the better the further down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Whose {
-    Others,
-    Nobodys,
-    Its,
+enum Owner {
+    OtherTopic,
+    Unknown,
+    ThisTopic,
 }
 
 impl LogDirs {
@@ -51,11 +51,10 @@ impl LogDirs {
         Ok(Relocation { copy: LogCopy::begin(&self.disk, dir, progress)?, to: place, id })
     }
 
-    /// Lets the partition's log go on in the copy; whoever writes waits meanwhile. `None` if it cannot now: its log is not open, or is
-    /// being compacted.
+    /// Switches the partition's log to the copy; appends wait meanwhile. `None` if the log is not open, or is being compacted.
     ///
     /// # Errors
-    /// When a disk refuses: the log goes on where it is.
+    /// When a disk operation fails. The log stays where it is.
     pub fn finish_relocation<T>(
         &self,
         replica: &Replica<T>,
@@ -68,7 +67,7 @@ impl LogDirs {
         // The partition may have been in that directory a moment ago.
         self.dirs[*to].journal.release(replica.topic_id, replica.id.partition)?;
         copy.complete(log)?;
-        // Until the partition has its new place, nobody may forget what is noted of it there.
+        // Held until the partition has its new location, so that a concurrent checkpoint cannot drop its entry there.
         let mut notes = self.notes.lock();
         let reader = log.reader();
         let mut after = notes[*to].clone();
@@ -123,21 +122,21 @@ impl LogDirs {
         let Some(copies) = places.copies.remove(id) else { return };
         let value = |index: usize| {
             let dir = self.partition_dir(index, id);
-            let whose = match read_topic_id(&*self.disk, &dir) {
-                Ok(Some(found)) if found == topic_id => Whose::Its,
+            let owner = match read_topic_id(&*self.disk, &dir) {
+                Ok(Some(found)) if found == topic_id => Owner::ThisTopic,
                 // A crash came right after it was created.
-                Ok(None) => Whose::Nobodys,
-                _ => Whose::Others,
+                Ok(None) => Owner::Unknown,
+                _ => Owner::OtherTopic,
             };
             let moves = if planted::is("any-copy-is-the-partition") { 0 } else { moves(&*self.disk, &dir) };
-            (whose, self.dirs[index].held.is_known, moves)
+            (owner, self.dirs[index].held.is_known, moves)
         };
         let mut copies: Vec<_> = copies.into_iter().map(|index| (value(index), index)).collect();
         copies.sort_unstable();
         let Some((best, chosen)) = copies.pop() else { return };
         places.found.insert(id.clone(), Found { dir: chosen, topic_id: None });
-        let left_over = copies.into_iter().map(|((whose, is_known, moves), dir)| {
-            let is_old = (whose, is_known) == (Whose::Its, true) && moves < best.2;
+        let left_over = copies.into_iter().map(|((owner, is_known, moves), dir)| {
+            let is_old = (owner, is_known) == (Owner::ThisTopic, true) && moves < best.2;
             LeftOver { id: id.clone(), dir, is_old, is_unassigned: false }
         });
         places.left_over.extend(left_over);

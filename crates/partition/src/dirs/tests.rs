@@ -24,7 +24,7 @@ fn id(topic: &str) -> TopicPartition {
     TopicPartition::new(topic, PartitionIndex(0))
 }
 
-/// Removes what it is told to at once.
+/// Removes directories at once.
 #[derive(Debug)]
 struct Removing(Arc<dyn Disk>);
 
@@ -134,7 +134,7 @@ struct Known {
     topic_id: Uuid,
     /// Records that were acknowledged.
     acknowledged: i64,
-    /// What DeleteRecords has answered.
+    /// The result of DeleteRecords.
     log_start: i64,
 }
 
@@ -178,7 +178,7 @@ fn work(dirs: &LogDirs, log: &mut Log, count: i32, log_start: i64, known: &mut K
         log.reader().topic_id(),
         Update::Offset(Noted::LogStart, log.start_without(Offset(log_start))?),
     )])?;
-    // Somebody else notes where the log starts before it has moved.
+    // Another thread checkpoints the log start before it has moved.
     note_all(dirs, log)?;
     log.advance_log_start(Offset(log_start))?;
     known.log_start = log_start;

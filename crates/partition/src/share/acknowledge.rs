@@ -8,7 +8,7 @@ use stream_types::{ErrorCode, Monotonic, Offset};
 use super::unfinished::{Span, State};
 use super::{Cause, SharePartition, Version, count, intersection};
 
-/// What a member says of records, with Kafka's codes.
+/// A member's acknowledgement of records, with Kafka's codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AcknowledgeType {
     /// The offsets have no records.

@@ -19,7 +19,7 @@ pub struct LogBatch {
     pub is_deliverable: bool,
 }
 
-/// What a member asks for.
+/// A member's request for records.
 #[derive(Clone, Debug)]
 pub struct Demand {
     /// The member.

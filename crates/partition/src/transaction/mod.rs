@@ -12,7 +12,7 @@ use stream_types::{ErrorCode, LeaderEpoch};
 
 use crate::replica::Replica;
 
-/// What the version of a Produce request says about its producer.
+/// The transaction protocol that a Produce request's version implies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionProtocol {
     /// Before version 11: the producer has added the partition to its transaction.
@@ -70,7 +70,8 @@ impl<Token> Replica<Token> {
         let is_version_2 = protocol == TransactionProtocol::Version2;
         let is_void = || self.reader().is_some_and(|reader| !reader.is_guard_valid(header.producer_id, guard));
         Verification::Reject(match response {
-            // The add may have waited for the previous transaction's marker. If that marker ended this one, the coordinator says so.
+            // The add may have waited for the previous transaction's marker. If that marker ended this one, the coordinator rejects the
+            // retry.
             ErrorCode::None if is_version_2 && is_void() => return self.begin_verification(header, protocol),
             ErrorCode::None => return Verification::Append(guard),
             ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,

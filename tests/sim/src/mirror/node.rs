@@ -134,14 +134,14 @@ impl Node {
         };
         let (log_start, high_watermark) = (leader.log().log_start(), leader.log().high_watermark());
         let records = leader.read(position.fetch_offset, ReadBound::LogEnd);
-        let answer = match (diverging, &records) {
+        let result = match (diverging, &records) {
             (Some(end), _) => FetchResult::Diverging { end, log_start },
             (None, Some(_)) => FetchResult::Records { high_watermark, log_start, tombstone_horizon: Offset::ZERO },
             (None, None) => FetchResult::OutOfRange { log_start, log_end: high_watermark },
         };
         let followed = self.replica.writer().follow(
             now,
-            &FetchedPartition { position, answer, records: records.unwrap_or_default(), samples: Vec::new() },
+            &FetchedPartition { position, result, records: records.unwrap_or_default(), samples: Vec::new() },
             |_| Ok(()),
         );
         self.sync(followed.map_err(failed)?.1);

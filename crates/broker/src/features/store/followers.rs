@@ -74,7 +74,7 @@ async fn restart(context: &Arc<Context>, request: &StartRequest, state: LogState
             ),
             Ok(false) => {}
             Err(error) => {
-                partition.report_replication_error(context.clock.monotonic(), &FollowError::Cut(error.clone()))
+                partition.report_replication_error(context.clock.monotonic(), &FollowError::Truncate(error.clone()))
             }
         }
         restarted.map(drop)

@@ -1,4 +1,4 @@
-//! Consumers read from a replica in their own rack (KIP-392), where `replica.selector.class` says so.
+//! Consumers read from a replica in their own rack (KIP-392), if `replica.selector.class` is set.
 
 use stream_metadata::MetadataImage;
 use stream_types::{NodeId, Offset};
@@ -9,7 +9,7 @@ use crate::broker::Broker;
 /// The first version in which a client may be sent to another replica.
 pub(super) const CLOSEST_VERSION: i16 = 11;
 
-/// Whom a consumer in `rack` is to ask; `None` for this broker, which leads.
+/// The preferred read replica for a consumer in `rack`; `None` for this broker, the leader.
 pub(super) fn closest(broker: &Broker, image: &MetadataImage, fetch: &PartitionFetch, rack: &str) -> Option<NodeId> {
     let partition = fetch.partition.as_ref().ok()?;
     if rack.is_empty() || broker.config.rack.as_deref() == Some(rack) {

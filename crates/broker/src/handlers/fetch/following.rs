@@ -1,4 +1,4 @@
-//! What a follower says by its Fetch, and how fast it may copy.
+//! What the leader learns from a follower's Fetch, and the replication throttle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::broker::Broker;
 use crate::handlers::request::Request;
 use crate::storage::partitions::Partition;
 
-/// The controller tells all brokers of a start at about the same time.
+/// All brokers learn of a registration at about the same time.
 const UNKNOWN_WAIT_MAX: Duration = Duration::from_millis(50);
 
-/// A broker that fetches, with the epoch of its registration as it says it, and as this broker knows it.
+/// A follower, with the broker epoch in its request and the one in this broker's metadata.
 #[derive(Clone, Copy)]
 pub(super) struct Follower {
     origin: FetchOrigin,
@@ -35,7 +35,7 @@ impl Follower {
         (self.origin.broker_epoch == self.registered).then_some(self.registered)
     }
 
-    /// How long its Fetch may wait. Until its start is known here, what it says it holds counts for nothing, so it is to say it again soon.
+    /// How long its Fetch may wait. Until its registration is known here its fetch offset is ignored, so it has to fetch again soon.
     pub(super) fn wait_max(self) -> Duration {
         if self.origin.broker_epoch > self.registered { UNKNOWN_WAIT_MAX } else { Duration::MAX }
     }
@@ -60,7 +60,7 @@ impl FetchPlan {
         }
     }
 
-    /// Tells a follower the ages of the records of deduplicating partitions. Called after the read, so that they cover it.
+    /// Adds the append times of deduplicating partitions for a follower. Called after the read, so that they cover it.
     pub(super) fn add_append_times(&self, broker: &Broker, pass: &mut ReadPass) {
         let Some(follower) = self.follower.filter(|_| broker.memory.budget().indexed() > 0) else { return };
         let now = broker.clock.monotonic();
@@ -80,7 +80,7 @@ impl FetchPlan {
             && (self.fetches.iter().any(PartitionFetch::has_old_log_start) || self.has_committed_more())
     }
 
-    /// Whether a follower that answers consumers does not know yet how far they may read.
+    /// Whether a follower that serves consumers has an outdated high watermark.
     fn has_committed_more(&self) -> bool {
         if !self.is_spread || self.follower.is_none() {
             return false;
@@ -101,7 +101,7 @@ impl PartitionFetch {
         !self.is_over_quota && reader.is_some_and(|reader| (0..reader.log_start().get()).contains(&reported))
     }
 
-    /// A follower says by what it asks for how far its log goes.
+    /// A follower's fetch offset is its log end offset.
     pub(super) fn record_fetch(&mut self, broker: &Broker, follower: Follower) {
         let Ok(partition) = &self.partition else { return };
         match record_fetch(broker, follower, partition, &self.requested.partition) {

@@ -5,13 +5,13 @@
 //! - Needs Read on each topic, a follower's Fetch ClusterAction; authorized again for every Fetch of a session.
 //! - The first batch found is returned whole even above the size limits (KIP-74); a fetch offset
 //!   inside a batch returns that whole batch.
-//! - `min_bytes` and `max_wait_ms` are honoured; an error in any partition answers at once, and so does a Fetch of no partition. A record
-//!   that was acknowledged before its sync is waited for.
-//! - v11: a consumer that names its rack is sent to an in-sync replica there, and followers answer consumers, where
-//!   `replica.selector.class` asks for it (KIP-392).
+//! - `min_bytes` and `max_wait_ms` are honoured. The response is immediate if any partition has an error, or there are no partitions. A
+//!   record that was acknowledged before its sync is waited for.
+//! - v11: with `replica.selector.class`, a consumer that names its rack is sent to an in-sync replica there, and followers serve consumers
+//!   (KIP-392).
 //! - v7: sessions (KIP-227); v9: leader epoch checks; v13: topics by id.
-//! - A follower reads to the end of the log, and its fetch offset is its log end. v12: where its log is another one, it is told
-//!   how far the two are the same (KIP-595's diverging epoch). So is a consumer that sends its last fetched epoch.
+//! - A follower reads to the end of the log, and its fetch offset is its log end. v12: if its log diverges, the response has the diverging
+//!   epoch (KIP-595). The same applies to a consumer that sends its last fetched epoch.
 //! - A client above `consumer_byte_rate` gets an empty response with a throttle time (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
 //! - Consumers read tiered records through `remote`; a follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
@@ -136,7 +136,7 @@ struct Read {
     slice: LogSlice,
     /// Only for read_committed.
     aborted: Option<Vec<AbortedTransaction>>,
-    /// An empty batch that does not count towards `min_bytes`: a client that cannot pass it would ask again without a pause.
+    /// An empty batch that does not count towards `min_bytes`: a client that cannot pass it would fetch again in a busy loop.
     is_padding: bool,
 }
 
@@ -195,7 +195,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if let Some(pass) = plan.pass_now(broker)
         && (plan.is_complete(&pass) || (has_no_time && !pass.awaits_download()))
     {
-        return Pending::Ready(plan.answer(broker, pass));
+        return Pending::Ready(plan.respond(broker, pass));
     }
     let deadline = broker.clock.deadline(plan.wait);
     let (broker, plan) = (Arc::clone(broker), Arc::new(plan));
@@ -403,7 +403,7 @@ impl FetchPlan {
         read.map(|read| (read, &**partition)).map_err(|failure| (failure, Some(&**partition)))
     }
 
-    /// Counts the bytes of an answer. `Err`: they are not given now, and the client is told how long to pause (KIP-219).
+    /// Charges the bytes of a response to the quota. `Err`: the records are withheld, and the client gets a throttle time (KIP-219).
     fn charge(&self, broker: &Broker, bytes: usize) -> Result<i32, ResponseAction> {
         let Some((session, client_id)) = &self.quota else { return Ok(0) };
         let (client_id, bytes) = (client_id.as_deref(), bytes as f64);
@@ -415,14 +415,14 @@ impl FetchPlan {
         broker.quotas.unrecord(QuotaType::Fetch, session, client_id, bytes);
         let session_id = match &self.session {
             SessionContext::Incremental(session) => session.lock().id,
-            // The client asks for everything again.
+            // The client's next request is a full Fetch.
             SessionContext::Sessionless | SessionContext::Full(_) => 0,
         };
         let response = FetchResponse { throttle_time_ms, session_id, ..Default::default() };
         Err(self.responder.respond(&response))
     }
 
-    fn answer(&self, broker: &Broker, mut pass: ReadPass) -> ResponseAction {
+    fn respond(&self, broker: &Broker, mut pass: ReadPass) -> ResponseAction {
         self.withhold_from_offline(broker, &mut pass);
         self.add_append_times(broker, &mut pass);
         let throttle_time_ms = match self.charge(broker, pass.bytes) {

@@ -12,7 +12,7 @@ use crate::broker::Broker;
 use crate::net::ResponseAction;
 use crate::storage::partitions::{FetchWaiter, FetchWaiters, Partition, SYNC_WAIT_MAX};
 
-/// How often a Fetch that waits for bytes, and is large itself, looks whether others need its memory.
+/// How often a large Fetch that waits for bytes checks whether other requests need its memory.
 const MEMORY_CHECK: Duration = Duration::from_secs(1);
 
 impl FetchPlan {
@@ -30,7 +30,7 @@ impl FetchPlan {
             let counts_bytes = self.follower.is_none() && self.bytes_min > 1 && !broker.clock.has_passed(deadline);
             let registered = Registered::new(&self, &waiter, counts_bytes, &broker.metrics.waiting_fetches);
             let is_owed = self.is_owed();
-            // Read again after registering: news between the last pass and now wakes nobody.
+            // Read again after registering, because an append since the last pass has woken no waiter.
             let pass = self.pass_in_time(broker).await;
             let (deadline, remote) = (pass.deadline(broker, began, deadline), pass.remote);
             let is_in_the_way = self.is_large && broker.memory.is_full();
@@ -38,7 +38,7 @@ impl FetchPlan {
             let until = if is_owed { deadline + SYNC_WAIT_MAX } else { deadline };
             let over = broker.clock.has_passed(until) || broker.stopping.is_requested() || is_in_the_way;
             if self.is_complete(&pass) || over || self.has_news_for_follower() {
-                return self.answer(broker, pass);
+                return self.respond(broker, pass);
             }
             // With `min_bytes` 0, counting would wake this at once.
             if pass.available_bytes < self.bytes_min {
@@ -63,7 +63,7 @@ impl FetchPlan {
         self.fetches.is_empty() && self.idle.is_none() || self.wait.is_zero() && !self.is_owed()
     }
 
-    /// Whether a record that is asked for was acknowledged, and will be there with the next sync.
+    /// Whether a requested record is acknowledged, and becomes readable with the next sync.
     fn is_owed(&self) -> bool {
         let owes = |fetch: &PartitionFetch| {
             fetch
@@ -78,8 +78,7 @@ impl FetchPlan {
         self.fetches.iter().filter_map(|fetch| fetch.partition.as_ref().ok())
     }
 
-    /// Where this Fetch waits for news: followers want records before they are committed, and those that answer consumers also want to know
-    /// when they are.
+    /// The events that this Fetch waits for. Followers need appends, and those that serve consumers also need commits.
     fn waiters(&self) -> impl Iterator<Item = &FetchWaiters> {
         let (is_follower, is_spread) = (self.follower.is_some(), self.is_spread);
         self.partitions().flat_map(move |partition| {
@@ -90,7 +89,7 @@ impl FetchPlan {
     }
 }
 
-/// A waiting Fetch at its partitions, until it is answered or its connection is gone.
+/// Registers a waiting Fetch with its partitions, until it completes or its connection closes.
 struct Registered<'a> {
     plan: &'a FetchPlan,
     waiter: &'a Arc<FetchWaiter>,

@@ -108,7 +108,7 @@ impl Maintainer {
                     Task::Space => {
                         self.open_again();
                         pruner.run(&self.broker);
-                        if self.broker.disk_space.look() {
+                        if self.broker.disk_space.refresh() {
                             schedule.hasten(Task::Retention, clock.monotonic(), RETENTION_WHILE_FULL);
                         }
                         if self.broker.retention_groups.is_check_urgent() | self.broker.store.scrub.take_progress() {
@@ -234,7 +234,7 @@ impl Maintainer {
         let is_first = self.last.replace(now).is_none();
         if !(jumped && is_first) && expire(&self.broker, &self.broker.partitions.all()) {
             self.write_checkpoints();
-            self.broker.disk_space.look();
+            self.broker.disk_space.refresh();
         }
         self.broker.retention_groups.release_for_disks();
     }

@@ -53,7 +53,7 @@ pub(super) fn append(
     partition.carry_out(effects)
 }
 
-/// Somebody whose batch is being appended.
+/// The producer of a batch that is being appended.
 #[derive(Debug)]
 pub(crate) struct Producing {
     partition: Arc<Partition>,
@@ -88,7 +88,7 @@ impl Producing {
         Append { batch, origin, acks, leader_epoch, token: Producing { partition, reply, closer, records, bytes } }
     }
 
-    /// Tells how the append ended.
+    /// Reports the outcome of the append.
     pub(super) fn complete(self, outcome: Outcome) {
         let outcome = match outcome {
             Ok(appended) => AppendOutcome {
@@ -113,7 +113,7 @@ impl Partition {
                 if let AppendError::Damaged { reason } = error {
                     self.found_damaged(reason);
                 }
-                // That the directory is offline was said once.
+                // An offline directory was logged when it failed.
                 if refusal.is_no_space() {
                     tracing::error!(partition = %self.id, "cannot write records to this partition's log: {error}");
                 }

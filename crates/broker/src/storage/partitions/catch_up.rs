@@ -1,7 +1,7 @@
-//! Whoever asks where a log ends hears of every record that was acknowledged before.
+//! A request for a log's end offset sees every record that was acknowledged before it.
 //!
-//! With acks=1 a record is acknowledged before its sync, and nobody may read it until then: so the question waits for the sync, which
-//! is on its way.
+//! With acks=1 a record is acknowledged before its sync, and is not readable until then. So the request waits for the sync, which has been
+//! started.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl Partition {
         let waiter = Arc::new(FetchWaiter::default());
         loop {
             let _registered = Registered::new(&self.fetch_waiters, &waiter);
-            // Looked at after registering: news before that would wake nobody.
+            // Checked after registering, because an earlier commit would wake no waiter.
             if reader.high_watermark() >= acknowledged || self.is_deleted() || self.is_offline() {
                 return Ok(());
             }
@@ -54,7 +54,7 @@ impl Partition {
     }
 }
 
-/// One who waits, until he is answered or gone.
+/// Registers a waiting request, until it completes or is dropped.
 struct Registered<'a> {
     waiters: &'a FetchWaiters,
     waiter: &'a Arc<FetchWaiter>,

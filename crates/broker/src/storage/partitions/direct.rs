@@ -50,7 +50,7 @@ impl DirectPath {
         for (partition, requests) in gathered {
             // Taking out repeats can mean compressing a batch again.
             let writer = if rest.is_empty() && !partition.deduplicates() { partition.try_writer() } else { None };
-            // Looked at while nobody else can write: a worker takes batches from the queue only to append them.
+            // Checked while this thread is the only writer: a worker takes batches from the queue only to append them.
             match writer.filter(|_| !partition.route.has_queued()) {
                 Some(writer) => {
                     planted::panic_at("panic-in-a-direct-append");

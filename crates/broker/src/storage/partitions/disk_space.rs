@@ -1,7 +1,7 @@
 //! How much room the log directories have.
 //!
-//! When no more than `hanzo.disk.reserve.bytes` is free, producers are refused in that directory: what is left is for
-//! the metadata log and for what the broker itself writes. It goes on by itself when there is more.
+//! When no more than `hanzo.disk.reserve.bytes` is free, producers are refused in that directory. The reserve is for the metadata log and
+//! the broker's own writes. Appends resume once more is free.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use stream_log::set_aside::Kept;
 struct Dir {
     path: PathBuf,
     is_full: AtomicBool,
-    /// Bytes that may be taken before the file system is asked again.
+    /// Bytes that may be appended before the next measurement.
     budget: AtomicI64,
-    /// What the file system said last; zeros before that.
+    /// From the last measurement; zeros before the first.
     total_bytes: AtomicU64,
     free_bytes: AtomicU64,
     set_aside: Mutex<Vec<Kept>>,
@@ -32,7 +32,7 @@ pub(crate) struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Nothing is known before the first [`DiskSpace::look`] or the first batch.
+    /// Nothing is known before the first [`DiskSpace::refresh`] or the first batch.
     pub(crate) fn new(host: Arc<dyn Host>, log_dirs: &[PathBuf], reserve_bytes: u64) -> DiskSpace {
         let dir = |path: &PathBuf| Dir {
             path: path.clone(),
@@ -45,12 +45,12 @@ impl DiskSpace {
         DiskSpace { host, reserve_bytes, dirs: log_dirs.iter().map(dir).collect() }
     }
 
-    /// Whether the directory that this partition's is in was full when it was looked at last.
+    /// Whether this partition's log directory was full at the last measurement.
     pub(crate) fn is_full_at(&self, partition_dir: &Path) -> bool {
         self.dir_of(partition_dir).is_some_and(|dir| dir.is_full.load(Ordering::Relaxed))
     }
 
-    /// Whether any directory was full when it was looked at last.
+    /// Whether any directory was full at the last measurement.
     pub(crate) fn is_any_full(&self) -> bool {
         self.dirs.iter().any(|dir| dir.is_full.load(Ordering::Relaxed))
     }
@@ -62,8 +62,8 @@ impl DiskSpace {
         }
     }
 
-    /// Whether a producer's batch of this size may go to the partition in this directory. Mostly one subtraction; asks
-    /// the file system when enough was written since the last time that the answer may be another.
+    /// Whether a producer's batch of this size may go to the partition in this directory. Usually one subtraction; it measures again once
+    /// enough was written that the result may have changed.
     pub(crate) fn admits(&self, partition_dir: &Path, bytes: usize) -> bool {
         let Some(dir) = self.dir_of(partition_dir) else { return true };
         if dir.is_full.load(Ordering::Relaxed) {
@@ -77,13 +77,13 @@ impl DiskSpace {
         !dir.is_full.load(Ordering::Relaxed)
     }
 
-    /// Asks every file system anew; whether one of the directories is full.
-    pub(crate) fn look(&self) -> bool {
+    /// Measures every file system. Returns whether any directory is full.
+    pub(crate) fn refresh(&self) -> bool {
         self.dirs.iter().for_each(|dir| self.refresh_dir(dir));
         self.is_any_full()
     }
 
-    /// What the file systems said when they were asked last: path, room, and whether producers are refused. Asks nothing.
+    /// The last measurements: path, space, and whether producers are refused. Does no I/O.
     pub(crate) fn known(&self) -> impl Iterator<Item = (&Path, Space, bool)> {
         self.dirs.iter().map(|dir| {
             let total_bytes = dir.total_bytes.load(Ordering::Relaxed);
@@ -111,7 +111,7 @@ impl DiskSpace {
     fn refresh_dir(&self, dir: &Dir) {
         let space = match self.host.space(&dir.path) {
             Ok(Some(space)) => space,
-            // Without a number there is no reserve to keep: the disk is full when a write says so.
+            // Without a measurement there is no reserve: the disk is full when a write fails.
             Ok(None) => {
                 dir.budget.store(i64::MAX, Ordering::Relaxed);
                 return;
@@ -174,10 +174,10 @@ mod tests {
         let partition = here[0].join("t-0");
         let roomy = DiskSpace::new(crate::linux_host(), &here, 0);
         assert!(roomy.admits(&partition, 1000));
-        assert!(!roomy.look());
+        assert!(!roomy.refresh());
         let full = DiskSpace::new(crate::linux_host(), &here, u64::MAX);
         assert!(!full.admits(&partition, 1));
-        assert!(full.look());
+        assert!(full.refresh());
         // Other directories are not its business.
         let two = DiskSpace::new(crate::linux_host(), &[here[0].clone(), "/nowhere".into()], u64::MAX);
         assert!(!two.admits(&partition, 1));

@@ -7,7 +7,7 @@ use stream_types::{ErrorCode, TopicPartition};
 
 use super::AppendOutcome;
 
-/// What a producer is told of a batch that was not appended.
+/// The error code for a batch that was not appended.
 pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::NoSpace(_)
@@ -26,7 +26,7 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
     }
 }
 
-/// What a producer is told of a batch that is not valid, with the records at fault where they are known (KIP-467).
+/// The error for an invalid batch, with the records at fault if they are known (KIP-467).
 pub(crate) fn check_error(error: &CheckError) -> AppendOutcome {
     let (code, records): (ErrorCode, &[i32]) = match error {
         CheckError::Batch(error) => (batch_error(error), &[]),
@@ -65,7 +65,7 @@ fn batch_error(error: &BatchError) -> ErrorCode {
     }
 }
 
-/// What somebody is told whose work on a log failed.
+/// The error code for a failed operation on a log.
 pub(crate) fn log_error(error: &LogError) -> ErrorCode {
     match error {
         LogError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
@@ -73,7 +73,7 @@ pub(crate) fn log_error(error: &LogError) -> ErrorCode {
     }
 }
 
-/// What a consumer is told when its read failed.
+/// The error code for a failed read.
 pub(crate) fn read_error(partition: &TopicPartition, error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,

@@ -60,7 +60,7 @@ impl FetchWaiter {
         self.notify.notified().await;
     }
 
-    /// Says that a partition has news.
+    /// Wakes the Fetch, because a partition has changed.
     pub(crate) fn wake(&self) {
         let Some((changed, number)) = &self.session else { return self.notify.notify_one() };
         changed.numbers.lock().push(*number);
@@ -92,7 +92,7 @@ impl FetchWaiters {
         self.waiting.lock().push((Arc::clone(waiter), progress));
     }
 
-    /// Forgets `waiter`: its Fetch was answered.
+    /// Removes `waiter`, whose Fetch is complete.
     pub(crate) fn remove(&self, waiter: &Arc<FetchWaiter>) {
         self.waiting.lock().retain(|(other, _)| !Arc::ptr_eq(other, waiter));
     }

@@ -78,7 +78,7 @@ impl Drop for Arriving {
 }
 
 impl Flusher {
-    /// Starts with one thread; `latency` is told how long each sync took.
+    /// Starts with one thread. `latency` records the duration of each sync.
     ///
     /// # Errors
     /// When the operating system gives no thread.

@@ -1,4 +1,4 @@
-//! The log directories of this broker, and what they need of it: a thread that removes files, and somebody who hears of failures.
+//! The log directories of this broker, with the thread that removes their files and the listener for their failures.
 
 use std::collections::HashSet;
 use std::ops::Deref;
@@ -31,7 +31,7 @@ pub(crate) struct LogDirs {
     events: Arc<DirEvents>,
     /// Nothing is missing any more.
     all_given_up: Notify,
-    /// Of who gives a directory up.
+    /// Held while a directory is given up.
     turn: Semaphore,
     strays: Mutex<Vec<PathBuf>>,
 }
@@ -61,7 +61,7 @@ impl Deref for LogDirs {
 }
 
 impl LogDirs {
-    /// Looks into every log directory, and takes away the mark of a clean shutdown: from now on a crash is known as one.
+    /// Scans every log directory, and removes the clean shutdown marker, so that a later crash is recognized.
     ///
     /// # Errors
     /// When one cannot be read, or the mark cannot be removed.
@@ -108,20 +108,20 @@ impl LogDirs {
         self.events.failed.notified().await;
     }
 
-    /// Gives up what was in the missing directory `dir`: with the last one, its partitions begin anew. Only says whether it could, if
-    /// `only_asked`.
+    /// Gives up the partitions of the missing directory `dir`. Once no directory is missing, they restart empty. With `validate_only`, it
+    /// only checks that it could.
     ///
     /// # Errors
     /// When it is not missing, or the disk refuses.
-    pub(crate) fn give_up(&self, dir: &Path, only_asked: bool) -> Result<(), GiveUpError> {
-        self.dirs.give_up(dir, only_asked)?;
+    pub(crate) fn give_up(&self, dir: &Path, validate_only: bool) -> Result<(), GiveUpError> {
+        self.dirs.give_up(dir, validate_only)?;
         if self.missing().is_empty() {
             self.all_given_up.notify_one();
         }
         Ok(())
     }
 
-    /// Waits until nobody else gives a directory up.
+    /// Waits until no other directory is being given up.
     pub(crate) async fn turn_to_give_up(&self) -> SemaphorePermit<'_> {
         self.turn.acquire().await.expect("the semaphore is never closed")
     }
@@ -136,7 +136,7 @@ impl LogDirs {
         let partitions: Vec<Arc<Partition>> = opened.iter().map(|(partition, _)| Arc::clone(partition)).collect();
         let works = opened.into_iter().map(|(_, unsynced)| unsynced);
         self.dirs.sync_opened(now, partitions.iter().map(|partition| &***partition).zip(works));
-        // Somebody may wait for the logs to open.
+        // Requests may be waiting for the logs to open.
         partitions.iter().for_each(|partition| partition.fetch_waiters.wake_all());
     }
 
@@ -156,7 +156,7 @@ impl LogDirs {
         Ok(kept)
     }
 
-    /// Takes the directories away that no topic of the image has asked for, once all have; those that are kept.
+    /// Handles the directories that no topic of the image has claimed, after all topics have. Returns those that are kept.
     ///
     /// # Errors
     /// When the disk refuses.

@@ -45,7 +45,7 @@ impl Partition {
         let _ = self.worker.send(WorkerEvent::Mirror { partition: Arc::clone(self), work: Box::new(work) });
     }
 
-    /// Returns what is to be synced. Nobody waits for the reply when the broker stops.
+    /// Returns what is to be synced. The reply has no receiver when the broker stops.
     pub(super) fn run_mirror_work(self: &Arc<Self>, now: Now, work: MirrorWork) -> Option<SyncWork> {
         match work {
             MirrorWork::Append(append, reply) => {

@@ -1,9 +1,8 @@
-//! The partitions this broker holds: who writes their logs, who syncs them, and who waits for them.
+//! The partitions of this broker: the threads that write and sync their logs, and the requests that wait for them.
 //!
-//! What a partition does is decided in `stream_partition::Replica`. Here it gets its threads: one writes at a time, its worker,
-//! its journal's thread or, without fsyncs, the thread of a connection that produces. Everybody else reads through the `LogReader` and
-//! learns of progress through the high watermark, so that a write(2) or a sync that takes half a second is felt by nobody but its
-//! own producer.
+//! `stream_partition::Replica` decides what a partition does. Here it gets its threads. One writes at a time: its worker, its journal's
+//! thread or, without fsyncs, the thread of a producer's connection. All others read through the `LogReader` and follow the high
+//! watermark, so a write(2) or a sync that takes half a second delays only its own producer.
 
 mod append;
 mod append_route;

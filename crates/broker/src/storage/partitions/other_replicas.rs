@@ -1,7 +1,7 @@
 //! How long a Produce request with acks=all waits for other brokers.
 //!
-//! `timeout_ms` is for them alone: what this broker's own disk takes its time for will be stored, and a client that heard otherwise
-//! would send it twice.
+//! `timeout_ms` applies only to them. A batch that waits for this broker's own disk will be stored, and a client that got a timeout would
+//! send it twice.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::worker::AppendRequest;
 #[derive(Debug)]
 pub(crate) struct OtherReplicas {
     wait: Duration,
-    /// Weak, so that the request learns when nobody is left who could fill its slots.
+    /// Weak, so that the request notices when nothing is left that could complete its slots.
     job: Weak<ProduceJob>,
     slots: Vec<(usize, Arc<Partition>)>,
 }
@@ -37,7 +37,7 @@ impl OtherReplicas {
         }
     }
 
-    /// Waits for all outcomes; REQUEST_TIMED_OUT where another broker took too long. `None` when nobody is left who could tell.
+    /// Waits for all outcomes; REQUEST_TIMED_OUT where another broker took too long. `None` if the workers have dropped the request.
     pub(crate) async fn outcomes(self, mut done: oneshot::Receiver<Vec<AppendOutcome>>) -> Option<Vec<AppendOutcome>> {
         if !self.slots.is_empty() {
             match tokio::time::timeout(self.wait, &mut done).await {

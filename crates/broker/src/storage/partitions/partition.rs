@@ -1,4 +1,4 @@
-//! One partition replica on this broker: the machine, and who works for it and waits for it here.
+//! One partition replica on this broker: its state machine, its worker, and the requests that wait for it.
 
 use std::io;
 use std::ops::Deref;
@@ -9,7 +9,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
 use stream_partition::{
-    Assignment, Effects, FetchedPartition, FollowError, OpenPlan, Pace, Relocation, RemoteStart, Replica, Unsynced,
+    Assignment, Effects, FetchedPartition, FollowError, NextFetch, OpenPlan, Relocation, RemoteStart, Replica, Unsynced,
 };
 use stream_replica::{EpochEnd, FetchOrigin, FetchPosition, FetchResult};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, TopicPartition, Uuid};
@@ -119,7 +119,7 @@ impl Partition {
         Some((leader_epoch, position))
     }
 
-    /// Answers whoever is to be answered, and wakes whoever waits; what is to be synced.
+    /// Completes the appends and wakes the fetches that `effects` names. Returns what is to be synced.
     pub(super) fn carry_out(self: &Arc<Self>, effects: Effects<Producing>) -> Option<SyncWork> {
         for (producing, outcome) in effects.replies {
             producing.complete(outcome);
@@ -151,7 +151,7 @@ impl Partition {
         }
     }
 
-    /// Has everything that is written synced now, because somebody waits for it after all.
+    /// Syncs everything that is written now, because a request waits for it.
     pub(crate) fn sync_at_once(self: &Arc<Self>) {
         self.with_log(|_, _| {});
     }
@@ -236,12 +236,12 @@ impl Partition {
         }
         self.report_missing(self.writer().log());
         self.report_set_aside(self.writer().log());
-        // Somebody may wait for the log to open.
+        // Requests may be waiting for the log to open.
         self.fetch_waiters.wake_all();
         Ok(opened.unsynced)
     }
 
-    /// Takes over what a newer image assigns: here, or on the log's own thread while somebody writes.
+    /// Applies a newer image's assignment: on this thread, or on the log's own if that is writing.
     pub(crate) fn assign(self: &Arc<Self>, now: Monotonic, assignment: Assignment) {
         let Some(mut writer) = self.try_writer() else {
             // A stopping worker takes no part any more.
@@ -260,25 +260,25 @@ impl Partition {
         self.follower_waiters.wake_all();
     }
 
-    /// Takes in what the leader answered; what is to be synced then.
+    /// Applies the leader's response. Also returns what is to be synced.
     ///
     /// # Errors
     /// When the log or the disk refuses.
     pub(super) fn follow(
         self: &Arc<Self>,
         context: &WorkerContext,
-        answered: &FetchedPartition,
+        fetched: &FetchedPartition,
         log_dirs: &LogDirs,
-    ) -> Result<(Pace, Option<SyncWork>), FollowError> {
+    ) -> Result<(NextFetch, Option<SyncWork>), FollowError> {
         let mut writer = self.writer();
-        let followed = writer.follow(context.clock.now(), answered, |end| log_dirs.write_end(self, end));
+        let followed = writer.follow(context.clock.now(), fetched, |end| log_dirs.write_end(self, end));
         self.report_set_aside(writer.log());
         drop(writer);
-        if let FetchResult::Records { high_watermark, .. } = answered.answer {
+        if let FetchResult::Records { high_watermark, .. } = fetched.result {
             self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
         }
-        let (pace, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
-        Ok((pace, self.carry_out(effects)))
+        let (next_fetch, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
+        Ok((next_fetch, self.carry_out(effects)))
     }
 
     /// The committed offsets that this replica lacks, if it is a follower.
@@ -333,11 +333,11 @@ impl Partition {
         }
     }
 
-    /// Lets the log go on in another log directory, where its copy is complete but for the last records. Whoever writes waits meanwhile.
-    /// `false` if it cannot now.
+    /// Switches the log to its copy in another log directory, which lacks only the last records. Appends wait meanwhile. `false` if that
+    /// is not possible now.
     ///
     /// # Errors
-    /// When a disk refuses: the log goes on where it is.
+    /// When a disk operation fails. The log stays where it is.
     pub(crate) fn finish_relocation(
         self: &Arc<Self>,
         log_dirs: &LogDirs,
@@ -348,18 +348,18 @@ impl Partition {
         Ok(true)
     }
 
-    /// A follower asks for records (see [`stream_partition::Replica::record_follower_fetch`]).
+    /// Records a follower's Fetch (see [`stream_partition::Replica::record_follower_fetch`]).
     ///
     /// # Errors
-    /// Why it is not answered.
+    /// The error code of the response.
     pub(crate) fn record_fetch(
         self: &Arc<Self>,
         now: Monotonic,
         origin: FetchOrigin,
         registered: i64,
-        asked: FetchPosition,
+        position: FetchPosition,
     ) -> Result<Option<EpochEnd>, ErrorCode> {
-        let (diverging, effects) = self.record_follower_fetch(now, origin, registered, asked)?;
+        let (diverging, effects) = self.record_follower_fetch(now, origin, registered, position)?;
         self.carry_out(effects);
         Ok(diverging)
     }

@@ -1,4 +1,4 @@
-//! Who is told how an append ended; and one Produce request's answer in the making: one slot a partition.
+//! The outcome of an append, and the slots of a Produce response: one for each partition.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub(crate) struct AppendOutcome {
     pub(crate) message: Option<String>,
     /// Offset of the batch's first record.
     pub(crate) base_offset: Offset,
-    /// The broker's timestamp, where the topic asks for LogAppendTime; else -1.
+    /// The broker's timestamp if the topic has LogAppendTime; otherwise -1.
     pub(crate) log_append_time: WallMillis,
     /// First offset of the partition.
     pub(crate) log_start_offset: Offset,
@@ -51,7 +51,7 @@ pub(crate) trait AppendListener: Send + Sync + fmt::Debug {
     fn completed(&self, outcome: AppendOutcome);
 }
 
-/// Who is told how an append ended.
+/// The receiver of an append's outcome.
 #[derive(Debug, Clone)]
 pub(crate) enum AppendReply {
     /// A producer's request, of which this is one slot.
@@ -100,7 +100,7 @@ struct Slots {
     done: Option<oneshot::Sender<Vec<AppendOutcome>>>,
 }
 
-/// Collects the outcomes of one request; the last one releases the answer.
+/// Collects the outcomes of one request. The last one releases the response.
 #[derive(Debug)]
 pub(crate) struct ProduceJob {
     slots: Mutex<Slots>,

@@ -1,5 +1,5 @@
-//! Partitions that are to move to another log directory of this broker. What was asked for is forgotten with the process: the next start
-//! removes what was copied, and the partition stays where it is.
+//! The requested moves of partitions to another log directory of this broker. They are not stored: the next start removes the copies, and
+//! the partitions stay where they are.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use super::partition::Partition;
 /// All that are to move.
 #[derive(Debug, Default)]
 pub(crate) struct Relocations {
-    asked: Mutex<BTreeMap<(Uuid, PartitionIndex), Arc<Moving>>>,
+    requested: Mutex<BTreeMap<(Uuid, PartitionIndex), Arc<Moving>>>,
     news: Notify,
 }
 
@@ -27,44 +27,44 @@ pub(crate) struct Moving {
     /// The log directory.
     pub(crate) to: PathBuf,
     pub(crate) progress: Arc<CopyProgress>,
-    is_taken_back: AtomicBool,
+    is_cancelled: AtomicBool,
 }
 
 impl Moving {
     /// Whether it is to go elsewhere by now, or to stay.
-    pub(crate) fn is_taken_back(&self) -> bool {
-        self.is_taken_back.load(Ordering::Relaxed)
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
     }
 }
 
 impl Relocations {
     /// Has a partition moved to the log directory `to`, and nowhere else. One that is there already stays.
-    pub(crate) fn ask(&self, partition: Arc<Partition>, to: &Path) {
+    pub(crate) fn request(&self, partition: Arc<Partition>, to: &Path) {
         let key = (partition.topic_id, partition.id.partition);
-        let mut asked = self.asked.lock();
-        if asked.get(&key).is_some_and(|moving| moving.to == to) {
+        let mut requested = self.requested.lock();
+        if requested.get(&key).is_some_and(|moving| moving.to == to) {
             return;
         }
-        if let Some(before) = asked.remove(&key) {
-            before.is_taken_back.store(true, Ordering::Relaxed);
+        if let Some(before) = requested.remove(&key) {
+            before.is_cancelled.store(true, Ordering::Relaxed);
         }
         if partition.reader().is_some_and(|reader| reader.dir().parent() != Some(to)) {
-            let (progress, is_taken_back) = (Arc::default(), AtomicBool::new(false));
-            asked.insert(key, Arc::new(Moving { partition, to: to.to_owned(), progress, is_taken_back }));
+            let (progress, is_cancelled) = (Arc::default(), AtomicBool::new(false));
+            requested.insert(key, Arc::new(Moving { partition, to: to.to_owned(), progress, is_cancelled }));
             self.news.notify_one();
         }
     }
 
     /// All that are to move, or are being moved.
     pub(crate) fn all(&self) -> Vec<Arc<Moving>> {
-        self.asked.lock().values().cloned().collect()
+        self.requested.lock().values().cloned().collect()
     }
 
     /// Waits for one to move.
     pub(crate) async fn next(&self) -> Arc<Moving> {
         loop {
             let news = self.news.notified();
-            if let Some(moving) = self.asked.lock().first_entry() {
+            if let Some(moving) = self.requested.lock().first_entry() {
                 return Arc::clone(moving.get());
             }
             news.await;
@@ -74,9 +74,9 @@ impl Relocations {
     /// It has moved, or cannot.
     pub(crate) fn ended(&self, moving: &Arc<Moving>) {
         let key = (moving.partition.topic_id, moving.partition.id.partition);
-        let mut asked = self.asked.lock();
-        if asked.get(&key).is_some_and(|other| Arc::ptr_eq(other, moving)) {
-            asked.remove(&key);
+        let mut requested = self.requested.lock();
+        if requested.get(&key).is_some_and(|other| Arc::ptr_eq(other, moving)) {
+            requested.remove(&key);
         }
     }
 }

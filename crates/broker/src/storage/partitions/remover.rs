@@ -1,4 +1,4 @@
-//! Removing the files of deleted topics, on a thread that nobody waits for.
+//! Removes the files of deleted topics, on a background thread.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use stream_host::{Host, spawn_thread};
 use stream_log::delete;
 use stream_log::disk::Disk;
 
-/// Before a directory is removed again in which somebody still wrote.
+/// The backoff before a directory that was still being written is removed again.
 const PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]

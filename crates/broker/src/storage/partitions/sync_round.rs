@@ -1,6 +1,6 @@
-//! Logs that are synced together though nobody waits for it, because other brokers have the same records.
+//! Logs that are synced together in the background. No request waits for that, because other brokers have the same records.
 //!
-//! A sync makes those wait who write to the same file, so there are few: one for all that was written in [`SYNC_WITHIN`].
+//! A sync blocks writes to the same file, so there are few: one for everything that was written in [`SYNC_WITHIN`].
 
 use std::sync::Arc;
 use std::time::Duration;

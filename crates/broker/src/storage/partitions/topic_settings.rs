@@ -21,7 +21,7 @@ pub struct TopicSettings {
     pub log: LogConfig,
     /// For batches from producers.
     pub(crate) rules: CheckRules,
-    /// For whoever syncs the log.
+    /// For the thread that syncs the log.
     pub(crate) flush: FlushSettings,
     /// `min.insync.replicas`.
     pub(crate) min_insync_replicas: usize,

@@ -1,7 +1,7 @@
 //! Partitions that this broker is to lead and whose log is not open: why, and when it is tried again.
 //!
-//! - To clients such a partition is offline, as one in a failed log directory is to Apache Kafka's: it has no leader, and
-//!   who asks for it nevertheless is told KAFKA_STORAGE_ERROR. Nothing is written to the metadata log: it ends when the log opens.
+//! - To clients such a partition is offline, like one in a failed log directory of Apache Kafka: it has no leader, and requests for it get
+//!   KAFKA_STORAGE_ERROR. Nothing is written to the metadata log, and the state ends when the log opens.
 //! - It is tried again by itself: after a second at first, then less and less often.
 //! - What many have in common, too little space or too few descriptors, is logged once until every log is open again.
 
@@ -22,11 +22,11 @@ use super::worker::WorkerEvent;
 
 /// Before the second attempt; each pause after it is twice as long as the one before.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Space and descriptors may be there again at any moment, and looking for them costs little.
+/// Space and descriptors may be free again at any moment, and a retry costs little.
 const PAUSE_FOR_ROOM_MAX: Duration = Duration::from_secs(8);
-/// Everything else waits for somebody who repairs it, and may read a whole log each time.
+/// Any other error needs an operator, and each retry may read a whole log.
 const PAUSE_MAX: Duration = Duration::from_secs(256);
-/// With a longer pause than this, nobody has brought back files that are missing: others may have their records.
+/// Once the backoff exceeds this, missing files count as lost, and other replicas may have their records.
 const LOST_AFTER: Duration = Duration::from_secs(4);
 /// `EMFILE` and `ENFILE`.
 const OPEN_FILES_OF_PROCESS: i32 = 24;
@@ -37,7 +37,7 @@ const OPEN_FILES_OF_SYSTEM: i32 = 23;
 pub(super) struct Unopened {
     /// For people, in one line.
     reason: Arc<str>,
-    /// `None` while it is being tried, and where trying is of no use.
+    /// `None` during an attempt, and if a retry cannot help.
     retry: Option<Retry>,
     pause: Duration,
     misses_log_dir: bool,
@@ -53,10 +53,10 @@ struct Retry {
 #[derive(Debug, Default)]
 pub(crate) struct UnopenedLogs {
     count: AtomicUsize,
-    /// A log was found damaged since somebody looked, open or not.
+    /// A log, open or not, was found damaged since the last check.
     has_damaged: AtomicBool,
-    /// What was said to be lacking since the last time that every log was open.
-    said: Mutex<Vec<Lack>>,
+    /// The shortages that were logged since every log was last open.
+    logged: Mutex<Vec<Lack>>,
 }
 
 /// What many logs lack together.
@@ -67,30 +67,30 @@ enum Lack {
 }
 
 impl UnopenedLogs {
-    /// How many there are. Mostly 0, which spares everybody to look for them.
+    /// Their number. It is usually 0, which saves a scan of all partitions.
     pub(crate) fn count(&self) -> usize {
         self.count.load(Ordering::Acquire)
     }
 
-    /// Has the next check for damaged logs look at all of them.
+    /// Makes the next check for damaged logs scan all of them.
     pub(crate) fn note_damaged(&self) {
         self.has_damaged.store(true, Ordering::Release);
     }
 
-    /// Whether a log was found damaged since this was asked last.
+    /// Whether a log was found damaged since the last call.
     pub(crate) fn take_damaged(&self) -> bool {
         self.has_damaged.swap(false, Ordering::AcqRel)
     }
 
-    /// Says once what the partition has in common with others, and each time what is wrong with it alone.
-    fn say(&self, partition: &Partition, lack: Option<Lack>, reason: &str) {
+    /// Logs a shortage that many partitions share once, and a partition's own error each time.
+    fn log(&self, partition: &Partition, lack: Option<Lack>, reason: &str) {
         let Some(lack) = lack else {
             tracing::error!(partition = %partition.id, "cannot open the log, its partition is offline: {reason}");
             return;
         };
-        let mut said = self.said.lock();
-        if !said.contains(&lack) {
-            said.push(lack);
+        let mut logged = self.logged.lock();
+        if !logged.contains(&lack) {
+            logged.push(lack);
             tracing::error!(
                 partition = %partition.id,
                 "cannot open the log, its partition is offline (further partitions are not logged) until a retry succeeds: {reason}"
@@ -101,7 +101,7 @@ impl UnopenedLogs {
     fn one_less(&self) {
         let before = self.count.fetch_sub(1, Ordering::AcqRel);
         assert!(before > 0, "a partition is counted once");
-        if before == 1 && !std::mem::take(&mut *self.said.lock()).is_empty() {
+        if before == 1 && !std::mem::take(&mut *self.logged.lock()).is_empty() {
             tracing::info!("every log is open again");
         }
     }
@@ -113,12 +113,12 @@ impl Partition {
         self.unopened.lock().as_ref().map(|unopened| Arc::clone(&unopened.reason))
     }
 
-    /// What somebody is told who needs the log while there is none.
+    /// The error code for a request that needs the log while it is not open.
     pub(crate) fn not_open(&self) -> ErrorCode {
         if self.unopened.lock().is_some() { ErrorCode::KafkaStorageError } else { ErrorCode::NotLeaderOrFollower }
     }
 
-    /// Leaves the partition offline, because its log directory is missing: nobody tries to open it by himself.
+    /// Leaves the partition offline without retries, because its log directory is missing.
     pub(crate) fn miss_log_dir(&self, reason: Arc<str>) {
         self.set_unopened(Unopened { reason, retry: None, pause: PAUSE_MIN, misses_log_dir: true });
     }
@@ -138,10 +138,10 @@ impl Partition {
         let before = self.unopened.lock().as_ref().map(|unopened| (unopened.pause, Arc::clone(&unopened.reason)));
         let pause_max = if lack.is_some() { PAUSE_FOR_ROOM_MAX } else { PAUSE_MAX };
         let pause = before.as_ref().map_or(PAUSE_MIN, |(pause, _)| (*pause * 2).min(pause_max));
-        // A directory that has failed is somebody else's to report, and so is one that belongs to another topic.
-        let is_told = matches!(error, LogError::Offline { .. } | LogError::TopicIdMismatch { .. });
-        if !is_told && before.is_none_or(|(_, known)| *known != *reason) {
-            self.worker.unopened.say(self, lack, &reason);
+        // A failed directory is reported elsewhere, and so is one that belongs to another topic.
+        let is_reported = matches!(error, LogError::Offline { .. } | LogError::TopicIdMismatch { .. });
+        if !is_reported && before.is_none_or(|(_, known)| *known != *reason) {
+            self.worker.unopened.log(self, lack, &reason);
         }
         let is_lost = matches!(error, LogError::EndsBelowRecoveryPoint { .. }) && pause > LOST_AFTER;
         if is_lost || error.is_damage() {

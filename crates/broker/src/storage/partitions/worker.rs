@@ -1,7 +1,6 @@
 //! The I/O threads that own the logs: a partition belongs to one of them for life.
 //!
-//! A worker takes all events that gathered since it last looked, writes each partition's batches
-//! with one call, and hands the written files to the flusher.
+//! A worker drains its mailbox, writes each partition's batches with one call, and passes the written files to the flusher.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stream_host::{Host, spawn_thread};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogError};
-use stream_partition::{Assignment, FetchedPartition, OpenPlan, Pace, Shared, Unsynced};
+use stream_partition::{Assignment, FetchedPartition, NextFetch, OpenPlan, Shared, Unsynced};
 use stream_replica::FlushPolicy;
 use stream_types::{ErrorCode, Monotonic, Offset, limits};
 use tokio::sync::oneshot;
@@ -57,7 +56,7 @@ impl AppendRequest {
     }
 }
 
-/// When a producer wants its answer.
+/// When a producer gets its response.
 #[derive(Debug, Clone)]
 pub(crate) enum Acks {
     /// Never; an error closes the connection.
@@ -75,7 +74,7 @@ pub(crate) type Opened = Result<Option<Unsynced>, LogError>;
 #[derive(Debug)]
 pub(crate) struct Routed(Vec<AppendRequest>);
 
-/// What a worker is asked to do.
+/// The work in a worker's mailbox.
 #[derive(Debug)]
 pub(crate) enum WorkerEvent {
     /// Open or create the partition's log and take part with it, or give back what has to be synced before that.
@@ -84,12 +83,12 @@ pub(crate) enum WorkerEvent {
     Append(Routed),
     /// Take over what a newer metadata image assigns.
     Assign { partition: Arc<Partition>, assignment: Box<Assignment> },
-    /// Take in what the partition's leader answered; how to go on.
+    /// Applies the leader's response, and replies when to fetch next.
     Follow {
         partition: Arc<Partition>,
-        answered: Box<FetchedPartition>,
+        fetched: Box<FetchedPartition>,
         log_dirs: Arc<LogDirs>,
-        reply: oneshot::Sender<Pace>,
+        reply: oneshot::Sender<NextFetch>,
     },
     /// Give up a damaged log, to copy the leader's from its start; whether it could be done now.
     DiscardDamaged { partition: Arc<Partition>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
@@ -179,8 +178,8 @@ impl WorkerHandle {
         is_queued
     }
 
-    /// Gives `event` to the worker. Appends are refused while the mailbox is full; what the broker
-    /// itself asks for is always taken. Nothing is taken once the worker stops.
+    /// Gives `event` to the worker. Appends are refused while the mailbox is full, and the broker's own events never are. A stopping
+    /// worker accepts nothing.
     pub(crate) fn send(&self, event: WorkerEvent) -> Result<(), WorkerEvent> {
         let mut state = self.mailbox.state.lock();
         let full = state.events.len() >= limits::WORKER_MAILBOX_EVENTS_MAX;
@@ -379,16 +378,16 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
                 }
                 Err(error) => partition.report_open_error(error, again, context.clock.monotonic()),
             }
-            // Nobody listens when it was tried again.
+            // A retry has no receiver.
             let _ = reply.send(result);
         }
         WorkerEvent::Assign { partition, assignment } => {
             let effects = partition.writer().assign(context.clock.monotonic(), *assignment);
             partition.after_assignment(effects);
         }
-        WorkerEvent::Follow { partition, answered, log_dirs, reply } => {
-            // A stopping broker follows nobody any more.
-            let _ = reply.send(follow(context, partition, &answered, &log_dirs));
+        WorkerEvent::Follow { partition, fetched, log_dirs, reply } => {
+            // The fetcher is gone when the broker stops.
+            let _ = reply.send(follow(context, partition, &fetched, &log_dirs));
         }
         WorkerEvent::DiscardDamaged { partition, log_dirs, reply } => {
             // A stopping broker repairs nothing any more.
@@ -399,7 +398,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
         WorkerEvent::Delete { partition, reply } => {
             let log = partition.retire();
             drop(partition.clear_unopened());
-            // Nobody listens when the broker stops.
+            // The receiver is gone when the broker stops.
             let _ = reply.send(log);
         }
         WorkerEvent::LoadIds { partition } => load_ids(context, partition),
@@ -446,15 +445,20 @@ fn mirror(context: &WorkerContext, partition: Arc<Partition>, work: MirrorWork) 
     context.flusher.submit(sync.map(|work| (partition, work)));
 }
 
-fn follow(context: &WorkerContext, partition: Arc<Partition>, answered: &FetchedPartition, log_dirs: &LogDirs) -> Pace {
-    match partition.follow(context, answered, log_dirs) {
-        Ok((pace, sync)) => {
+fn follow(
+    context: &WorkerContext,
+    partition: Arc<Partition>,
+    fetched: &FetchedPartition,
+    log_dirs: &LogDirs,
+) -> NextFetch {
+    match partition.follow(context, fetched, log_dirs) {
+        Ok((next_fetch, sync)) => {
             context.flusher.submit(sync.map(|work| (partition, work)));
-            pace
+            next_fetch
         }
         Err(error) => {
             partition.report_replication_error(context.clock.monotonic(), &error);
-            Pace::Wait
+            NextFetch::AfterBackoff
         }
     }
 }
