@@ -22,7 +22,6 @@ use parking_lot::Mutex;
 
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
 use dir::MemoryDir;
-use faults::SyncFailure;
 use volume::MemoryVolume;
 
 /// What a torn write is torn into (bytes).
@@ -99,7 +98,6 @@ struct World {
     operations: u64,
     faults: BTreeMap<u64, Fault>,
     has_power: bool,
-    sync_failure: SyncFailure,
     generation: u64,
     random: u64,
 }
@@ -130,7 +128,6 @@ impl MemoryDisk {
             operations: 0,
             faults: BTreeMap::new(),
             has_power: true,
-            sync_failure: SyncFailure::None,
             generation: 0,
             random: seed,
         };
@@ -171,7 +168,6 @@ impl MemoryDisk {
         world.locks.clear();
         world.open_dirs.clear();
         world.faults.clear();
-        world.sync_failure = SyncFailure::None;
         world.has_power = true;
         world.generation += 1;
         world.has_descriptors = true;
@@ -525,7 +521,7 @@ impl DiskFile for MemoryFile {
         self.with(|world, inode| {
             let fault = world.begin()?;
             let pending = std::mem::take(&mut inode.pending);
-            if fault == Some(Fault::Io) || (!pending.is_empty() && world.sync_failure.strikes()) {
+            if fault == Some(Fault::Io) {
                 return Err(io::Error::other("injected sync error"));
             }
             for change in &pending {

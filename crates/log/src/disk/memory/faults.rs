@@ -1,4 +1,4 @@
-//! Faults of the medium: bad sectors, damage at rest, and a sync that fails.
+//! Faults of the medium: bad sectors, and damage at rest.
 
 use std::io;
 use std::ops::Range;
@@ -7,23 +7,6 @@ use std::path::Path;
 use super::{Inode, MemoryDisk};
 
 const EIO: i32 = 5;
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum SyncFailure {
-    None,
-    Pending,
-    Happened,
-}
-
-impl SyncFailure {
-    pub(super) fn strikes(&mut self) -> bool {
-        let is_due = *self == SyncFailure::Pending;
-        if is_due {
-            *self = SyncFailure::Happened;
-        }
-        is_due
-    }
-}
 
 impl Inode {
     pub(super) fn check_readable(&self, range: Range<usize>) -> io::Result<()> {
@@ -35,21 +18,6 @@ impl Inode {
 }
 
 impl MemoryDisk {
-    /// Makes the next sync of a changed file fail. Its pages stay in the cache, and count as written.
-    pub fn fail_next_sync(&self) {
-        self.world.lock().sync_failure = SyncFailure::Pending;
-    }
-
-    /// Whether that sync has failed. One that is still pending is called off.
-    pub fn take_sync_failure(&self) -> bool {
-        std::mem::replace(&mut self.world.lock().sync_failure, SyncFailure::None) == SyncFailure::Happened
-    }
-
-    /// Whether that sync has failed.
-    pub fn has_failed_sync(&self) -> bool {
-        self.world.lock().sync_failure == SyncFailure::Happened
-    }
-
     /// Changes the stored bytes of a file.
     pub fn damage(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         self.with_inode(path, |inode| {
