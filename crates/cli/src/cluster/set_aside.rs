@@ -12,7 +12,8 @@ use crate::output::{Rows, bytes, print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream cluster set-aside
-  hanzo-stream cluster set-aside --delete orders-0.kD3m1QfTSlWc0b7xH2pZ9g.1.committed
+  hanzo-stream cluster set-aside --delete \\
+      orders-0.kD3m1QfTSlWc0b7xH2pZ9g.1.committed
   hanzo-stream cluster set-aside --broker 1 --delete-all
       they may be the only copy of their records: read them with `dump --records` first";
 
