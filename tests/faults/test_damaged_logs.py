@@ -10,12 +10,13 @@ import time
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 
 from lib import strace
 from lib.batch import Batch, read_batches
 from lib.broker import wait_for
 from lib.committed import read_committed
-from lib.file_faults import FAULTS, failing_reads
+from lib.file_faults import FAULTS, failing_reads, flip_bit
 from lib.health import status
 from lib.metrics import samples
 from lib.produce import EARLIEST, delete_records, end_offset, fetch, offset_for, produce
@@ -111,6 +112,30 @@ def test_a_stopped_node_is_repaired_after_a_dry_run(node):
     assert write(node, b"after") == 100
     assert read_committed(node.client(), ORDERS) == [*VALUES[:20], *VALUES[30:], b"after"]
     node.command("cluster", "status", "--check")
+
+
+@pytest.mark.parametrize("is_commit", [False, True])
+def test_repair_log_names_a_transaction_that_has_lost_its_marker(node, is_commit):
+    broker = node.brokers[1]
+    node.create_topic("payments")
+    producer = Producer({**node.client(), "transactional.id": "payer", "log_level": 0})
+    producer.init_transactions(SECONDS)
+    for value, commits in ((b"first", is_commit), (b"second", True)):
+        producer.begin_transaction()
+        producer.produce("payments", value)
+        assert producer.flush(SECONDS) == 0
+        producer.commit_transaction(SECONDS) if commits else producer.abort_transaction(SECONDS)
+    with node.connect() as connection:
+        wait_for(lambda: end_offset(connection, "payments") == 4, SECONDS, "the markers are written")
+    broker.stop()
+    segment = broker.data / "payments-0" / f"{0:020}.log"
+    flip_bit(segment, 12 + int.from_bytes(segment.read_bytes()[8:12]) + 70)
+    outcome = "is aborted although it may have been committed" if is_commit else "was aborted, and stays so"
+    for flags in (["--dry-run"], []):
+        report = offline(broker.data, "repair-log", "payments-0", *flags)
+        assert re.search(f"^transaction .* from offset 0 .*{outcome}", report, re.MULTILINE), report
+    broker.start()
+    assert read_committed(node.client(), Partition("payments", 0)) == [b"second"]
 
 
 def test_accepting_a_loss_names_what_it_refuses(node):

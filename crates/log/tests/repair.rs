@@ -210,7 +210,7 @@ fn batches_of_another_leader_epoch_are_not_spliced_in() {
 }
 
 /// Producer 1 ends a transaction at offset 2, while one of producer 2 is open. Both commit what follows.
-fn with_damaged_marker(is_commit: bool, is_indexed: bool) -> Replica {
+fn with_damaged_marker(is_commit: bool, is_indexed: bool, back: u64) -> Replica {
     let mut replica = Replica::new(0);
     write(&mut replica.log, 1, "first", None)
         .and_then(|_| write(&mut replica.log, 2, "spanning", None))
@@ -221,7 +221,7 @@ fn with_damaged_marker(is_commit: bool, is_indexed: bool) -> Replica {
         replica.log.roll_now(WallMillis(0)).expect("rolls");
     }
     replica.commit();
-    replica.flip(2, 1);
+    replica.flip(2, back);
     replica
 }
 
@@ -233,7 +233,7 @@ fn keys(records: &[Record]) -> Vec<&str> {
 fn only_evidence_about_a_transaction_decides_it_offline() {
     use TransactionFate::{Aborted, StaysAborted};
     for (is_commit, is_indexed, fate) in [(false, true, StaysAborted), (false, false, Aborted), (true, true, Aborted)] {
-        let mut replica = with_damaged_marker(is_commit, is_indexed);
+        let mut replica = with_damaged_marker(is_commit, is_indexed, 1);
         let recovery = replica.recovery(true);
         let plan = RepairPlan::of(Arc::clone(&replica.disk), Path::new(DIR), recovery).expect("reads");
         let named: Vec<_> =
@@ -244,6 +244,23 @@ fn only_evidence_about_a_transaction_decides_it_offline() {
         for max_bytes in [1, 1 << 20] {
             assert_eq!(keys(&consume(&replica.log.reader(), Offset::ZERO, max_bytes)), ["spanning", "second"]);
         }
+    }
+}
+
+#[test]
+fn no_flipped_bit_in_a_marker_makes_it_that_of_another_transaction() {
+    const MARKER_BYTES: u64 = 78;
+    // The leader epoch is corrected, and costs no batch.
+    for back in (1..=MARKER_BYTES).filter(|back| !(12..16).contains(&(MARKER_BYTES - back))) {
+        let mut replica = with_damaged_marker(false, false, back);
+        let recovery = replica.recovery(true);
+        let plan = RepairPlan::of(Arc::clone(&replica.disk), Path::new(DIR), recovery).expect("reads");
+        let fates: Vec<_> =
+            plan.losses[0].transactions.iter().map(|it| (it.transaction.producer_id, it.fate)).collect();
+        assert_eq!(fates, [(ProducerId(1), TransactionFate::Aborted)], "{back} bytes before its end");
+        plan.run(TOPIC_ID, &NOTHING).expect("repairs");
+        replica.restart(recovery).expect("opens");
+        assert_eq!(keys(&consume(&replica.log.reader(), Offset::ZERO, 1)), ["spanning", "second"]);
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stream_codec::batch::{BatchHeader, HEADER_BYTES, check_checksum};
+use stream_codec::batch::{Attributes, BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, check_checksum};
 use stream_types::{LeaderEpoch, Offset, ProducerId, Sequence, WallMillis};
 
 use super::accept::{LostTransaction, TransactionFate, lost_transactions};
@@ -217,7 +217,9 @@ impl RepairPlan {
         let offsets = self.log_end..end.max(self.log_end);
         self.log_end = offsets.end;
         let listed = self.listed_before(offsets.end).filter(|hole| hole.offsets.start <= offsets.start);
-        let markers = segment.and_then(|segment| markers_in(segment, bytes.clone(), offsets.clone()));
+        let markers = segment.and_then(|segment| {
+            markers_in(segment, bytes.clone(), offsets.clone()).or_else(|| lone_marker(segment, &bytes, &offsets))
+        });
         let base = segment.map(|segment| segment.base_offset);
         self.losses.push(Loss {
             offsets,
@@ -448,6 +450,19 @@ fn markers_in(segment: &SegmentFile, bytes: Range<u64>, offsets: Range<Offset>) 
         (position, offset) = (position + header.size() as u64, header.next_offset());
     }
     (position == bytes.end && offset == offsets.end).then_some(markers)
+}
+
+/// The producer of a single marker whose offset, length, magic or counts have changed.
+fn lone_marker(segment: &SegmentFile, bytes: &Range<u64>, offsets: &Range<Offset>) -> Option<Vec<ProducerId>> {
+    const ATTRIBUTES_AT: usize = CHECKSUMMED_AT;
+    const PRODUCER_ID_AT: usize = 43;
+    let mut header = [0; HEADER_BYTES];
+    read_up_to(&*segment.file, &mut header, bytes.start).ok()?;
+    let attributes = Attributes(i16::from_be_bytes(*header[ATTRIBUTES_AT..].first_chunk()?));
+    let is_alone = offsets.end == offsets.start.plus(1)
+        && (HEADER_BYTES as u64..=MARKER_BYTES_MAX as u64).contains(&(bytes.end - bytes.start));
+    let is_marker = attributes == Attributes::default().with_transactional(true).with_control(true);
+    (is_alone && is_marker).then_some(vec![ProducerId(i64::from_be_bytes(*header[PRODUCER_ID_AT..].first_chunk()?))])
 }
 
 /// Producer ids are close to each other, so a changed bit could name another open transaction. The checksum tells.
