@@ -242,11 +242,6 @@ impl<Token> Replica<Token> {
         self.state.lock().leader().is_some_and(|leader| leader.has_others_in_sync())
     }
 
-    /// Whether this broker leads, and no other replica is in sync.
-    pub fn leads_alone(&self) -> bool {
-        self.state.lock().leader().is_some_and(|leader| !leader.has_others_in_sync())
-    }
-
     /// Whether the high watermark is at least what it was when this leader was elected: until then clients would see it go back
     /// (KIP-207).
     pub fn is_settled(&self) -> bool {

@@ -14,7 +14,7 @@ use crate::handlers::request::FileRange;
 use crate::storage::partitions::Partition;
 
 impl FetchPlan {
-    /// Verifies the untrusted file ranges. Where another broker has the records that the disk has changed here, the client goes there.
+    /// Verifies the untrusted file ranges. A partition whose range is damaged gets an error.
     pub(super) fn verify_files(&self, pass: &mut ReadPass) {
         let ReadPass { results, files, failed, .. } = pass;
         for (fetch, data) in self.fetches.iter().zip(results) {

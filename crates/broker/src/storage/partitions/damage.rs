@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::DiskFile;
-use stream_log::{EmptyControlBatches, RangeError, ReadError};
+use stream_log::{EmptyControlBatches, ReadError};
 use stream_partition::FollowError;
 use stream_types::{Monotonic, Offset};
 
@@ -75,9 +75,8 @@ impl Partition {
             }
             Err(error) => self.found_damaged(&error.to_string()),
         }
-        // Where no other broker has the records, the client gets the batches before the damage, and finds that by its checksum.
-        let is_visible = !matches!(checked, Err(RangeError::Unreadable(_) | RangeError::WrongOffset { .. }));
-        (is_visible && self.leads_alone()).then(Vec::new)
+        // Many clients verify no checksum. Their retry gets the batches before the damage, once it is a hole.
+        None
     }
 
     /// Says why the partition's leader cannot be followed.
