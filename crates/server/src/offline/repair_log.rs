@@ -3,10 +3,13 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
+use stream_broker::offline::contents;
 use stream_config::ServerConfig;
 use stream_log::journal::needs_replay;
 use stream_log::{Loss, log_dir, read_topic_id};
+use stream_metadata::config_def::StaticConfig;
 use stream_partition::dirs;
+use stream_remote::backup::Contents;
 use stream_types::{NodeId, Offset, TopicPartition, Uuid};
 
 use super::error::OfflineError;
@@ -71,8 +74,10 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
 
 /// The offsets that the object store may have. Only a running broker asks it, so they are not given up here.
 fn stored_offsets(config: &ServerConfig, node: &StoppedNode, id: &TopicPartition, topic_id: Uuid) -> Range<Offset> {
+    let static_config = StaticConfig::new(config.node_id, config.static_config());
+    let is_backed_up = contents(&node.image, &static_config, &id.topic) != Contents::Bounds;
     match node.image.tiered(topic_id, id.partition) {
-        _ if config.backup_interval.is_some() => Offset::ZERO..Offset(i64::MAX),
+        _ if config.backup_interval.is_some() && is_backed_up => Offset::ZERO..Offset(i64::MAX),
         Some(tiered) if tiered.start < tiered.end => tiered.start..tiered.end,
         _ => Offset::ZERO..Offset::ZERO,
     }
