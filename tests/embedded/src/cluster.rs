@@ -248,6 +248,17 @@ impl Cluster {
         self.machine(node, |machine| machine.host.gate.set_jitter(jitter));
     }
 
+    /// While it is full, the running process can neither create nor extend a file, except for its metadata log.
+    pub fn set_disk_full(&self, node: i32, is_full: bool) {
+        self.note(format_args!("the disk of {node} {}", if is_full { "is full" } else { "has room" }));
+        self.machine(node, |machine| machine.host.gate.set_full(is_full));
+    }
+
+    /// Panics if a node has panicked or exited by itself.
+    pub(crate) fn assert_no_failure(&self) {
+        assert_eq!(self.trace.failure(), None);
+    }
+
     /// Adds a line of the test's own to the trace.
     pub fn note(&self, line: impl Display) {
         self.trace.add(format_args!("TEST {line}"));
@@ -290,7 +301,7 @@ impl Cluster {
 
     async fn wait_for(&self, nodes: &[i32], what: &str, holds: fn(&Process) -> bool) {
         eventually(what, async || {
-            assert_eq!(self.trace.failure(), None);
+            self.assert_no_failure();
             nodes.iter().all(|node| self.machine(*node, |machine| machine.process.as_ref().is_some_and(holds)))
         })
         .await;

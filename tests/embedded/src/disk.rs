@@ -39,6 +39,7 @@ pub(crate) struct Gate {
 #[derive(Debug, Default)]
 struct State {
     is_closed: bool,
+    is_full: bool,
     script: Option<Script>,
     /// How many operations the script holds.
     held: usize,
@@ -93,6 +94,16 @@ impl Gate {
 
     pub(crate) fn set_jitter(&self, jitter: Option<Jitter>) {
         self.state.lock().jitter = jitter;
+    }
+
+    pub(crate) fn set_full(&self, is_full: bool) {
+        self.state.lock().is_full = is_full;
+    }
+
+    /// For an operation that needs space. The metadata log has reserved its own, which the disk in memory does not model.
+    fn check_space(&self, path: &Path) -> io::Result<()> {
+        let is_refused = self.state.lock().is_full && !path.to_string_lossy().contains("hanzo-metadata");
+        if is_refused { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
     /// The process is dead. After this returns, it changes nothing on the disk.
@@ -159,6 +170,7 @@ impl Disk for Gated<dyn Disk> {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.gate.check_space(path)?;
         let inner = self.gate.run(Operation::Create, path, || self.inner.create(path))?;
         Ok(self.opened(path, inner))
     }
@@ -223,6 +235,7 @@ impl DiskDir for Gated<dyn DiskDir> {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.gate.check_space(&self.path)?;
         let inner = self.gate.run(Operation::Create, &self.path.join(name), || self.inner.create(name))?;
         Ok(self.opened(&self.path.join(name), inner))
     }
@@ -246,6 +259,10 @@ impl DiskFile for Gated<dyn DiskFile> {
     }
 
     fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        let end = position + buffers.iter().map(|buffer| buffer.len() as u64).sum::<u64>();
+        if self.inner.len().is_ok_and(|len| end > len) {
+            self.gate.check_space(&self.path)?;
+        }
         self.gate.run(Operation::Write, &self.path, || self.inner.write_vectored_at(buffers, position))
     }
 

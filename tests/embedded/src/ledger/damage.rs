@@ -41,11 +41,9 @@ impl Run {
     /// No file of the broker can grow for this long.
     pub(super) async fn fill_disk(&self, broker: Option<i32>, millis: u64) {
         let Some(broker) = broker else { return };
-        self.cluster.note(format_args!("the disk of {broker} is full"));
-        self.cluster.disk(broker).set_capacity(Some(0));
+        self.cluster.set_disk_full(broker, true);
         sleep(Duration::from_millis(millis)).await;
-        self.cluster.disk(broker).set_capacity(None);
-        self.cluster.note(format_args!("the disk of {broker} has room"));
+        self.cluster.set_disk_full(broker, false);
     }
 
     /// Flips a bit in the index of a tiered segment, which is derived and so has no last copy. The audit reads through it.

@@ -115,6 +115,7 @@ impl Run {
     /// Paces an actor; `false` when it is to end.
     async fn next_turn(&self, random: &mut Random, millis_max: u64) -> bool {
         tokio::time::sleep(Duration::from_millis(random.below(millis_max))).await;
+        self.cluster.assert_no_failure();
         !self.is_over.get()
     }
 }

@@ -31,7 +31,7 @@ async fn lose_power_on_both_replicas(bugs: &'static str) -> Cluster {
     let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
     sleep(Duration::from_secs(1)).await;
     let _no_syncs = cluster.pause_disk(1, |operation, path, _| {
-        operation == Operation::Sync && !path.to_string_lossy().contains("__cluster_metadata")
+        operation == Operation::Sync && !path.to_string_lossy().contains("hanzo-metadata")
     });
     cluster.produce("orders", 0, "second").await;
     // For broker 2's background sync.
