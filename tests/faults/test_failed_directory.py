@@ -238,7 +238,7 @@ def test_a_read_that_fails_fails_alone(own_broker, topic_name, tmp_path):
     """As with Kafka a read error takes nothing offline. The client is told KAFKA_STORAGE_ERROR, which it retries (Kafka: UNKNOWN_SERVER_ERROR)."""
     broker = own_broker()
     broker.expect_complaint("read failed: .*Input/output error")
-    broker.expect_complaint("Input/output error .*; if another replica is in sync")
+    broker.expect_complaint("Input/output error .*; the damaged records are fetched from another copy")
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         topic = create_topic(connection, topic_name(), partitions=2)
@@ -254,7 +254,8 @@ def test_a_read_that_fails_fails_alone(own_broker, topic_name, tmp_path):
             assert fetch(connection, topic, 2).error_code == KAFKA_STORAGE_ERROR
             assert len(read_batches(fetch(connection, topic, 2, 1).records)) == 1
         assert produce(connection, topic, GOOD).base_offset == 3
-        assert len(read_batches(fetch(connection, topic, 2).records)) == 2
+        # The repair may have closed the unreadable segment, and a Fetch ends with a segment.
+        assert [read_batches(fetch(connection, topic, offset).records)[0].base_offset for offset in (2, 3)] == [2, 3]
         assert metadata(connection, topic)[0].leader == 1
         assert metric(broker, "kafka_offline_log_directories") == 0
 
