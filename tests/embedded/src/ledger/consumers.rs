@@ -18,7 +18,8 @@ impl Run {
             let node =
                 if self.plan.has(Feature::FollowerFetching) { *random.pick(&state.replicas) } else { state.leader };
             let end = self.model.borrow_mut().partition(partition).end();
-            let offset = if random.chance(200) { random.between(0, end as u64) as i64 } else { (end - 3).max(0) };
+            let is_past = random.chance(200) && self.reads_the_past.get();
+            let offset = if is_past { random.between(0, end as u64) as i64 } else { (end - 3).max(0) };
             let Ok(data) = fetch(&client, node, &fetch_request(TOPIC, partition, offset)).await else { continue };
             for (offset, value) in data.records.iter().flat_map(batches).flat_map(|batch| values_of(&batch)) {
                 self.model.borrow_mut().observed(partition, offset, value);

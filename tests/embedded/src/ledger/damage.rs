@@ -11,6 +11,8 @@ use crate::{Files, eventually};
 
 /// More than a batch has records, so that each batch stays intact on the other replicas.
 const DAMAGE_DISTANCE: i64 = 4;
+/// At the ledger's rate of the scrub.
+const STORE_SCRUB_PERIOD_MAX: Duration = Duration::from_secs(20);
 
 impl Run {
     /// Flips a bit in another batch of each replica. Elections, a full disk and the plan's compaction go on during the repair.
@@ -47,7 +49,7 @@ impl Run {
     }
 
     /// Flips a bit in the index of a tiered segment, which is derived and so has no last copy. The audit reads through it.
-    pub(super) fn damage_tiered_index(&self, random: &mut Random) {
+    pub(super) async fn damage_tiered_index(&self, random: &mut Random) {
         let store = self.scratch.path("primary-store");
         let objects = Files::read(&FileDisk, &store);
         let indexes: Vec<_> = objects.with_extension("index").collect();
@@ -58,6 +60,13 @@ impl Run {
         let mut damaged = content.to_vec();
         damaged[random.below(content.len() as u64) as usize] ^= 1;
         self.cluster.note(format_args!("flip a bit in the object {}", path.display()));
-        std::fs::write(store.join(path), damaged).expect("the store is writable");
+        // A failed read stays in the status until its consumer retries, or for three minutes, and these consumers do not retry.
+        self.reads_the_past.set(false);
+        sleep(Duration::from_millis(100)).await;
+        std::fs::write(store.join(path), &damaged).expect("the store is writable");
+        let is_replaced = async || std::fs::read(store.join(path)).ok().as_ref() != Some(&damaged);
+        // The index of a segment that has expired is not repaired.
+        let _ = timeout(STORE_SCRUB_PERIOD_MAX, eventually("the index is rebuilt", is_replaced)).await;
+        self.reads_the_past.set(true);
     }
 }

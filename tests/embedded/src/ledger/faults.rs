@@ -152,7 +152,7 @@ impl Run {
                 cluster.restore_files(broker, &snapshot);
             }
             Fault::DamagedReplicas => return self.damage_replicas(random).await,
-            Fault::DamagedObject => return self.damage_tiered_index(random),
+            Fault::DamagedObject => return self.damage_tiered_index(random).await,
             Fault::FullDisk => return self.fill_disk(Some(broker), random.below(OUTAGE_MILLIS_MAX)).await,
             Fault::Freeze => {
                 cluster.freeze(down[0]);

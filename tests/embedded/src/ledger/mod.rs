@@ -66,6 +66,8 @@ struct Run {
     reached: RefCell<BTreeSet<&'static str>>,
     /// Producers pause while this is set: some races need a partition whose end stands still.
     is_quiet: Cell<bool>,
+    /// Whether consumers also fetch old offsets.
+    reads_the_past: Cell<bool>,
     is_over: Cell<bool>,
     /// Last, so that it outlives the brokers.
     scratch: Scratch,

@@ -82,6 +82,7 @@ impl Run {
             standby,
             reached: RefCell::default(),
             is_quiet: false.into(),
+            reads_the_past: true.into(),
             is_over: false.into(),
             scratch,
         }
