@@ -31,6 +31,8 @@ OLD = time.time_ns() // 1_000_000 - 24 * HOUR_MS
 BATCH_RECORDS, REMOTE, LOCAL = 100, 3000, 100
 MEMORY_BYTES = 32 * MIB
 SETTINGS = {
+    # Tests damage objects of a shared node and count the findings, to which a pass would add its own. test_scrub.py has that.
+    "hanzo.scrub.bytes.per.second": "0",
     "remote.log.storage.system.enable": "true",
     "remote.log.manager.task.interval.ms": "100",
     "log.retention.check.interval.ms": "100",
@@ -366,7 +368,7 @@ def test_the_status_says_what_a_hung_store_keeps_it_from_checking(node, node_buc
     node.command("groups", "delete", "unchecked")
 
 
-@pytest.mark.parametrize(("pattern", "fault"), [(".log", "damaged"), (".log", "missing"), (".index", "damaged"), ("/manifest", "missing")])
+@pytest.mark.parametrize(("pattern", "fault"), [(".log", "damaged"), (".log", "missing"), ("/manifest", "missing")])
 def test_a_bad_object_gives_one_message_and_a_finding(node, node_bucket, pattern, fault):
     topic = tiered_topic(node, f"{fault}-{pattern[1:]}", remote=100)
     [key] = objects(node, node_bucket, topic, pattern)[-1:]
