@@ -264,9 +264,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let (sasl, net) = (sasl_settings(&settings, &network, &declared)?, network_settings(reader, &network.listeners)?);
     let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
     let mut tls = ssl::resolve(&settings, &all_listeners, network.controllers.as_ref())?;
-    let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
-    let peers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
-    let cluster = cluster::resolve(&settings, &declared.users, may_be_alone, peers, network.controllers.as_ref())?;
+    let cluster = cluster_settings(&settings, &network, &declared)?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls, &sasl)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
@@ -328,6 +326,16 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         log_level: log_level(reader)?,
         settings,
     })
+}
+
+fn cluster_settings(
+    settings: &Settings,
+    network: &network::Network,
+    declared: &DeclaredAccess,
+) -> Result<cluster::ClusterSettings, ConfigError> {
+    let may_be_alone = network.quorum_voters.len() <= 1 && network.roles.controller;
+    let peers = network.listeners.iter().find(|listener| listener.name == network.inter_broker_listener_name);
+    cluster::resolve(settings, &declared.users, may_be_alone, peers, network.controllers.as_ref())
 }
 
 fn metrics_settings(reader: Reader<'_>) -> Result<MetricsSettings, ConfigError> {
