@@ -17,6 +17,7 @@ pub mod retention;
 pub mod share_config;
 pub mod text;
 pub mod time;
+pub mod undo;
 pub mod units;
 
 pub use error::AdminError;

@@ -123,7 +123,24 @@ impl ListBackupsArguments {
             rows.push(vec![format_moment(time), age, backup["generation"].to_string(), brokers.join(",")]);
             backup["time"] = format_moment(time).into();
         }
-        if self.connection.is_json() { print_json(&backups) } else { rows.print_or("the object store has no backups") }
+        if self.connection.is_json() {
+            return print_json(&backups);
+        }
+        rows.print_or("the object store has no backups")?;
+        let newest = backups.as_array().and_then(|backups| backups.last());
+        let empty: Vec<&str> = newest
+            .and_then(|it| it["empty_topics"].as_array())
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect();
+        if !empty.is_empty() {
+            eprintln!(
+                "note: a restore would return these topics empty: {}; see hanzo.backup.continuous",
+                crate::output::escaped(&empty.join(", "))
+            );
+        }
+        Ok(())
     }
 }
 

@@ -53,6 +53,9 @@ pub use admin::lost_records::LostRecords;
 pub use admin::offset_fetch::CommittedOffset;
 pub use admin::pending_offsets::PendingOffsets;
 pub use admin::producers::ActiveProducer;
+pub use admin::restore_topic::{
+    PLANNING_MAX, RestoreProgress, RestoreRefusal, RestoreReport, RestoreTopic, RestoredPartition,
+};
 pub use admin::scram_users::ScramUser;
 pub use admin::set_aside::SetAsideCopy;
 pub use admin::share_groups::ShareOffset;

@@ -37,6 +37,8 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.allow.unsecured",
     "hanzo.archive.url",
     "hanzo.audit.topic",
+    "hanzo.backup.continuous",
+    "hanzo.backup.continuous.interval.ms",
     "hanzo.backup.interval.ms",
     "hanzo.backup.retention.ms",
     "hanzo.capture.dead.letter.topic",

@@ -297,6 +297,8 @@ pub struct ServerConfig {
     pub start_wait: Duration,
     /// `hanzo.backup.interval.ms`; `None` if it is 0, or tiered storage is off.
     pub backup_interval: Option<Duration>,
+    /// `hanzo.backup.continuous.interval.ms`, if `hanzo.backup.continuous` is on.
+    pub backup_tail_interval: Option<Duration>,
     /// `hanzo.backup.retention.ms`.
     pub backup_retention: Duration,
     /// `hanzo.http.listener`; none for off.

@@ -308,6 +308,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         mirror_sync_interval: millis(reader, "hanzo.mirror.sync.interval.ms")?,
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
         backup_interval: backup_interval(reader)?,
+        backup_tail_interval: backup_tail_interval(reader)?,
         backup_retention: millis(reader, "hanzo.backup.retention.ms")?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
@@ -539,7 +540,28 @@ fn log_settings(reader: Reader<'_>) -> Result<LogSettings, ConfigError> {
 
 fn backup_interval(reader: Reader<'_>) -> Result<Option<Duration>, ConfigError> {
     let is_tiered = reader.text("remote.log.storage.system.enable").is_some_and(|on| on.eq_ignore_ascii_case("true"));
-    Ok(Some(millis(reader, "hanzo.backup.interval.ms")?).filter(|interval| is_tiered && !interval.is_zero()))
+    let is_on = is_tiered || reader.bool("hanzo.backup.continuous")?;
+    Ok(Some(millis(reader, "hanzo.backup.interval.ms")?).filter(|interval| is_on && !interval.is_zero()))
+}
+
+fn backup_tail_interval(reader: Reader<'_>) -> Result<Option<Duration>, ConfigError> {
+    const KEY: &str = "hanzo.backup.continuous";
+    if !reader.bool(KEY)? {
+        return Ok(None);
+    }
+    // A dedicated controller takes no backups, and may share the brokers' file.
+    let is_broker = reader.text("process.roles").is_none_or(|roles| roles.contains("broker"));
+    if is_broker && reader.text("hanzo.store.url").is_none() {
+        let problem = format!("{KEY}=true needs it; give s3://BUCKET/PREFIX or file:///DIRECTORY");
+        return Err(ConfigError::Missing { key: "hanzo.store.url", problem });
+    }
+    if backup_interval(reader)?.is_none() {
+        return Err(reader.invalid(
+            "hanzo.backup.interval.ms",
+            format!("0 turns backups off, and {KEY}=true needs their checkpoints"),
+        ));
+    }
+    millis(reader, "hanzo.backup.continuous.interval.ms").map(Some)
 }
 
 pub(super) fn millis(reader: Reader<'_>, key: &str) -> Result<Duration, ConfigError> {

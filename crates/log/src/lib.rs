@@ -8,6 +8,7 @@ pub mod delete;
 pub mod disk;
 pub mod hold;
 pub mod journal;
+pub mod linked;
 pub mod log_dir;
 pub mod set_aside;
 
@@ -81,7 +82,9 @@ pub use partition_metadata::read_topic_id;
 pub use producer::{ActiveProducer, VerificationGuard};
 pub use read::{LogSlice, SlicePart};
 pub use reader::{CommitPosition, LogReader, LogSize, ReadBound};
-pub use repair::{Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, TransactionFate, WrongEpoch};
+pub use repair::{
+    Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, StagedLog, TransactionFate, WrongEpoch,
+};
 pub use retain::{Removal, RetentionHold, RetentionRole};
 pub use scrub::{ClosedSegment, SegmentDamage};
 pub use set_aside::{SetAside, SetAsideReason};

@@ -33,8 +33,11 @@ const RECOVERY_LEVEL: i16 = 1;
 /// The level of [`HANZO_VERSION`] that enables the founding id, and the refusal of duplicate brokers.
 const IDENTITY_LEVEL: i16 = 2;
 
+/// The level of [`HANZO_VERSION`] that enables what release 0.4.0 cannot read or honour.
+const RESTORE_LEVEL: i16 = 3;
+
 /// The highest level of [`HANZO_VERSION`] that this release supports.
-pub const HANZO_VERSION_LATEST: i16 = IDENTITY_LEVEL;
+pub const HANZO_VERSION_LATEST: i16 = RESTORE_LEVEL;
 
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
@@ -74,6 +77,26 @@ pub(crate) fn require_version_2(
         }
         _ => Ok(()),
     }
+}
+
+/// Whether no node of release 0.4.0 can be in the cluster.
+pub fn has_version_3(image: &MetadataImage) -> bool {
+    image.features().get(HANZO_VERSION).is_some_and(|level| *level >= RESTORE_LEVEL)
+}
+
+/// Refuses `what` while a node of release 0.4.0 could not read it, or would ignore it.
+///
+/// # Errors
+/// One sentence that says what to do.
+pub fn require_version_3(image: &MetadataImage, what: &str) -> Result<(), String> {
+    let message =
+        || format!("{what} needs hanzo.version 3: upgrade every node, then run 'hanzo-stream cluster upgrade'");
+    if has_version_3(image) { Ok(()) } else { Err(message()) }
+}
+
+/// The record that raises [`HANZO_VERSION`] to 3.
+pub fn version_3_record() -> MetadataRecord {
+    FeatureLevelRecord { name: HANZO_VERSION.into(), feature_level: RESTORE_LEVEL }.into()
 }
 
 /// Whether every node knows mirror topics.
@@ -128,7 +151,7 @@ pub fn are_streams_groups_enabled(image: &MetadataImage) -> bool {
 /// The features that an upgraded cluster has not enabled yet, by name.
 pub fn disabled(image: &MetadataImage) -> Vec<&'static str> {
     let enabled = [
-        (HANZO_VERSION, are_identity_checks_enabled(image)),
+        (HANZO_VERSION, has_version_3(image)),
         (TRANSACTION_VERSION, are_transactions_enabled(image)),
         (GROUP_VERSION, are_consumer_groups_enabled(image)),
         (SHARE_VERSION, are_share_dead_letters_enabled(image)),

@@ -18,8 +18,8 @@ use stream_codec::stored::metadata::{
     RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord,
     RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreClaimRecord,
     StoreCloneRecord, StoreGenerationRecord, TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord,
-    UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord, UserScramCredentialRecord,
-    ZkMigrationStateRecord,
+    TopicRestoreRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
+    UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -114,6 +114,7 @@ metadata_records! {
     10600 StoreGeneration(StoreGenerationRecord)
     10601 StoreClaim(StoreClaimRecord)
     10602 StoreClone(StoreCloneRecord)
+    10603 TopicRestore(TopicRestoreRecord)
     10700 FoundingId(FoundingIdRecord)
     10800 MirrorSource(MirrorSourceRecord)
     10801 MirrorTopic(MirrorTopicRecord)

@@ -51,14 +51,14 @@ pub(crate) fn has_all_records(header: &BatchHeader) -> bool {
 }
 
 /// An empty batch that makes a log end at `end`. Unlike a change of the log start, it is replicated and committed.
-pub(crate) fn placeholder(end: Offset) -> Batch {
+pub fn placeholder(end: Offset) -> Batch {
     let marker =
         Marker { producer_id: ProducerId(0), producer_epoch: ProducerEpoch(0), is_commit: false, coordinator_epoch: 0 };
     parse(marker_at(marker, end.plus(-1), WallMillis(0)).header().to_placeholder().to_vec())
 }
 
 /// Markers that abort all open transactions, from the log's end on.
-pub(crate) fn abort_markers(log: &LogReader, now: WallMillis) -> Vec<Batch> {
+pub fn abort_markers(log: &LogReader, now: WallMillis) -> Vec<Batch> {
     let open =
         log.active_producers().into_iter().filter(|producer| producer.current_transaction_first_offset.is_some());
     let markers = open.map(|producer| Marker {

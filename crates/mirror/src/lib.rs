@@ -18,7 +18,7 @@ mod promotion;
 mod source_topics;
 mod survey;
 
-pub use batch::BatchSummary;
+pub use batch::{BatchSummary, abort_markers, placeholder};
 pub use groups::{DueOffsets, GroupCopier};
 pub use partition::{Fetched, PartitionMirror, Progress, Query, Request, Response, Step};
 pub use promotion::{PromotionGate, expired_promotions};

@@ -280,22 +280,36 @@ impl<Token> Replica<Token> {
 }
 
 impl<Token> Writer<'_, Token> {
-    /// Sets a damaged log aside, so that the leader's is replicated from its start. `note_end` first records the new end durably. Returns
-    /// whether that was possible now.
+    /// Sets a damaged log aside, and continues at `start`. `note_end` first records the new end durably. Returns whether that was
+    /// possible now.
     ///
     /// # Errors
     /// When the disk refuses.
     pub fn discard_damaged(
         &mut self,
         now: Now,
+        start: Offset,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
         match self.log.as_mut() {
             Some(log) if self.replica.is_following() => {
-                self.replica.reset_when_idle(log, Offset::ZERO, Some(SetAsideReason::Damaged), now, note_end)
+                self.replica.reset_when_idle(log, start, Some(SetAsideReason::Damaged), now, note_end)
             }
             _ => Ok(false),
         }
+    }
+
+    /// Appends committed batches of a staged copy, whose source had this tombstone horizon. `false` if the replica leads, or is closed.
+    ///
+    /// # Errors
+    /// When the log or the disk refuses.
+    pub fn append_staged(&mut self, now: Now, records: &Bytes, horizon: Offset) -> Result<bool, FollowError> {
+        let Some(log) = self.log.as_mut().filter(|_| !self.replica.is_leading()) else { return Ok(false) };
+        let appended = append(log, now, records, horizon, &[]);
+        if let Role::Following(follower) = &mut self.replica.state.lock().role {
+            follower.truncated(end_of(&log.reader()));
+        }
+        appended.map(|()| true)
     }
 
     /// Applies the leader's response. Before a truncation, `note_end` records the new log end durably.

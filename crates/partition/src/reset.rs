@@ -58,7 +58,7 @@ mod tests {
     const RESETS: [(Reset, Offset); 3] = [(repair, Offset(0)), (out_of_range, Offset(7)), (tiered, Offset(9))];
 
     fn repair(replica: &Replica<()>, hook: &dyn Fn(Offset) -> Result<(), LogError>) -> bool {
-        replica.writer().discard_damaged(Now::default(), hook).is_ok()
+        replica.writer().discard_damaged(Now::default(), Offset::ZERO, hook).is_ok()
     }
 
     fn out_of_range(replica: &Replica<()>, hook: &dyn Fn(Offset) -> Result<(), LogError>) -> bool {

@@ -60,6 +60,10 @@ pub enum Lane {
     SchemaChange,
     /// Requests for the end of `_schemas`, which must not wait behind a change.
     SchemaCatchUp,
+    /// Requests for the progress of a topic's restore.
+    RestoreProgress,
+    /// Its other requests, which wait for a backup or a commit.
+    TopicRestore,
     /// Requests for the progress of mirror partitions.
     MirrorProgress,
     /// The mirror coordinator's other requests, which wait for a disk or a commit.

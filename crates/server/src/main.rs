@@ -103,7 +103,7 @@ Examples:
   hanzo-stream restore --config server.properties
       fills the empty log.dirs from it; the old nodes can no longer write to the store
   hanzo-stream restore --config clone.properties --clone --at 30m
-      the cluster of 30 minutes ago, to rehearse or to read a deleted topic
+      the cluster of 30 minutes ago, to rehearse
   hanzo-stream restore --in-place --data-dir /var/lib/hanzo-stream
       after a volume snapshot of a single node was put there, and before the broker starts
 
@@ -164,7 +164,7 @@ struct RestoreCommand {
     #[arg(long, conflicts_with = "in_place")]
     skip_damaged: bool,
 
-    /// Restore the last backup up to this time, such as 2026-03-01T12:00:00Z, or 15m for 15 minutes ago
+    /// Restore the cluster as it was at this time, such as 2026-03-01T12:00:00Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "in_place")]
     at: Option<WallMillis>,
 

@@ -23,6 +23,8 @@ pub(crate) const OWNER_KEY: &str = "cluster";
 const CREATE_CHECK_KEY: &str = "check=create-if-absent";
 /// How long a successful check is reused.
 const CHECK_VALID: Duration = Duration::from_secs(1);
+/// How long it is reused for a write that publishes nothing by itself. Longer than the period of the broker's own checks.
+const CHECK_RECENT: Duration = Duration::from_secs(15);
 const CLUSTER_ID_BYTES_MAX: usize = 1024;
 
 /// The content of the `cluster` object.
@@ -69,6 +71,16 @@ impl Store {
     /// Succeeds if this cluster may write: it owns the store, its claim is the newest, and the store honours create-if-absent.
     pub async fn check_owner(&self) -> Result<(), StoreError> {
         Box::pin(self.check(false)).await
+    }
+
+    /// As [`Store::check_owner`], but usually without a request.
+    pub(crate) async fn check_owner_recently(&self) -> Result<(), StoreError> {
+        let is_recent = |last: &Check| last.result.is_ok() && last.began.elapsed() < CHECK_RECENT;
+        if self.shared.ownership.last.lock().as_ref().is_some_and(is_recent) {
+            Ok(())
+        } else {
+            self.check_owner().await
+        }
     }
 
     /// As [`Store::check_owner`], with a new claim. No copy of the metadata from before this call can write any more.

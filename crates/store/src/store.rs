@@ -136,6 +136,16 @@ impl Store {
         self.write(key, bytes.into(), PutMode::Overwrite).await.map(drop)
     }
 
+    /// Has the store copy an object of at most [`OBJECT_BYTES_MAX`].
+    pub(crate) async fn copy(&self, original: &str, key: &str) -> Result<(), StoreError> {
+        let (client, from, to) = (self.root.client().await?, self.path(original)?, self.path(key)?);
+        self.root.check_directory().await?;
+        self.restrict_modes(key).await?;
+        let copied = self.root.run(PART_BYTES as u64, async move { client.objects().copy(&from, &to).await }).await?;
+        self.found(original, copied).await?;
+        self.restrict_modes(key).await
+    }
+
     /// Reads a whole object of at most [`OBJECT_BYTES_MAX`].
     pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
         self.request(|| self.read(key, None)).await

@@ -205,12 +205,14 @@ async fn back_up(store: &Store, log: Arc<LogReader>) {
         leader: Leader::Local(EPOCH, Arc::clone(&log)),
     };
     let metadata = Metadata { cluster_id: "own".to_owned(), offset: 0, image: Bytes::new() };
-    let limits = Limits { piece_bytes: 3 * batch(0).len(), pack_bytes: 1, ..Limits::broker(0) };
+    let limits = Limits { piece_bytes: 3 * batch(0).len(), pack_bytes: 1, ..Limits::broker(0, 0) };
     let mut machine = Backup::new(backup::Writer { generation: 0, node: NodeId(1) }, limits, 0);
     machine.begin(Cut::take(Now::default().wall, metadata, vec![source]));
     while let backup::Action::Request(request) = machine.poll() {
         machine.respond(match request {
-            Request::Put(key, bytes) => store.put(&key, bytes).await.map(|()| Response::Done).expect("writes"),
+            Request::Put(key, bytes) | Request::Copy { key, bytes, .. } => {
+                store.put(&key, bytes).await.map(|()| Response::Done).expect("writes")
+            }
             Request::Get(_) => Response::Object(None),
             Request::List(_) | Request::Delete(_) => Response::Keys(Vec::new()),
         });

@@ -27,8 +27,8 @@ pub fn is(bug: &str) -> bool {
 
 fn is_turned_on(bug: &str) -> bool {
     // A destructor may ask while its thread ends.
-    let is_here = HERE.try_with(|here| !here.borrow().is_empty() && here.borrow().split(',').any(|name| name == bug));
-    is_here == Ok(true) || CHOSEN.get().is_some_and(|chosen| chosen == bug)
+    let names = |bugs: &str| !bugs.is_empty() && bugs.split(',').any(|name| name == bug);
+    HERE.try_with(|here| names(&here.borrow())) == Ok(true) || CHOSEN.get().is_some_and(|chosen| names(chosen))
 }
 
 /// Has the bug of this name happen on this thread while `work` runs, which does not panic.
@@ -45,10 +45,9 @@ pub fn on_this_thread(bugs: &str) {
     HERE.set(bugs.to_owned());
 }
 
-/// Has the bug of this name happen from now on. Only the first choice of a process counts.
-#[cfg(feature = "planted")]
-pub fn choose(bug: String) {
-    CHOSEN.get_or_init(|| bug);
+/// Has these bugs happen on every thread from now on, if this build has them. Only the first choice of a process counts.
+pub fn choose(bugs: String) {
+    CHOSEN.get_or_init(|| bugs);
 }
 
 /// Panics if the bug of this name is to happen.

@@ -163,6 +163,12 @@ kinds! {
     77 AcceptLoss: Broker, AlterCluster, Apply;
     /// A request for the coordinator of an archive's group.
     80 ArchiveGroup: Any, ClusterAction, Exempt;
+    /// Begins to restore a topic from the backups.
+    81 RestoreTopic: Broker, AlterCluster, Apply;
+    /// How far that has come. The request has the new topic's name.
+    82 RestoreProgress: Broker, AlterCluster, Apply;
+    /// For how long a deletion could be undone. The request has the topic's name.
+    83 UndoWindow: Broker, DescribeTopic, Apply;
     /// The kept backups. This request and the next three have their timeout, in decimal milliseconds.
     84 ListBackups: Broker, DescribeCluster, Apply;
     /// A backup of the receiver, at once.
@@ -171,6 +177,8 @@ kinds! {
     86 TakeOverStore: Broker, AlterCluster, Apply;
     /// Makes it the writer of its archive.
     87 TakeOverArchive: Broker, AlterCluster, Apply;
+    /// A request of a topic's restore, for leaders and group coordinators.
+    88 RestorePeer: Broker, ClusterAction, Exempt;
     /// A transactional batch that a leader has rejected, for the transaction's coordinator.
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.

@@ -75,7 +75,12 @@ pub struct Pause(Arc<Gate>);
 impl Pause {
     /// Waits until an operation is held.
     pub async fn reached(&self) {
-        eventually("a disk operation is paused", async || self.0.state.lock().held > 0).await;
+        eventually("a disk operation is paused", async || self.is_reached()).await;
+    }
+
+    /// Whether one is held now.
+    pub fn is_reached(&self) -> bool {
+        self.0.state.lock().held > 0
     }
 }
 
@@ -189,6 +194,10 @@ impl Disk for Gated<dyn Disk> {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.gate.run(Operation::Rename, from, || self.inner.rename(from, to))
+    }
+
+    fn link(&self, original: &Path, link: &Path) -> io::Result<()> {
+        self.gate.run(Operation::Create, link, || self.inner.link(original, link))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

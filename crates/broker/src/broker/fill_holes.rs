@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
-use stream_log::{Fill, FillError, Isolation, Log, LogError, LogReader, RepairPlan};
+use stream_log::{Fill, FillError, Isolation, LogError, LogReader, RepairPlan};
 use stream_remote::tier::PartitionKey;
 use stream_rpc::CallError;
 use stream_store::read::Stored;
@@ -14,7 +14,7 @@ use stream_types::{NodeId, Offset, planted};
 
 use super::Broker;
 use crate::replication::log_ranges::{self, Holding};
-use crate::storage::partitions::Partition;
+use crate::storage::partitions::{Partition, blocking};
 
 /// Reads that began before a repair can fail after it. Their reports are told from new damage by this.
 const LATE_REPORTS_END: Duration = Duration::from_secs(30);
@@ -28,6 +28,8 @@ pub(crate) struct Search {
     pub(crate) obstacles: Vec<String>,
     /// No range from the leader can repair this log, but its whole log would.
     pub(crate) needs_copy: bool,
+    /// The log has nothing to serve while that is copied.
+    pub(crate) is_unusable: bool,
 }
 
 /// Where batches can come from.
@@ -112,7 +114,7 @@ impl Pass<'_> {
         let replica = Arc::clone(partition);
         let has_failed_reset = blocking(move || Ok(replica.writer().has_failed_reset())).await?;
         if has_failed_reset {
-            self.search.needs_copy = true;
+            (self.search.needs_copy, self.search.is_unusable) = (true, true);
             return Ok(());
         }
         if partition.with_writer(move |log| log.isolate(&plan, now.wall)).await? == Isolation::Outdated {
@@ -276,38 +278,4 @@ impl std::fmt::Display for Source {
             Source::Store => f.write_str("the object store"),
         }
     }
-}
-
-impl Partition {
-    /// Runs slow work on the log. It holds up the partition's worker only if that needs this log meanwhile.
-    pub(crate) async fn with_writer<T: Send + 'static>(
-        self: &Arc<Self>,
-        work: impl FnOnce(&mut Log) -> Result<T, LogError> + Send + 'static,
-    ) -> Result<T, LogError> {
-        let partition = Arc::clone(self);
-        blocking(move || {
-            let mut writer = partition.writer();
-            let result = writer.log().ok_or_else(closed).and_then(work);
-            partition.report_set_aside(writer.log());
-            drop(writer);
-            // A segment may have begun, and readers may be able to go on.
-            partition.sync_at_once();
-            partition.fetch_waiters.wake_all();
-            partition.follower_waiters.wake_all();
-            result
-        })
-        .await
-    }
-}
-
-/// Runs `work` on a thread that may wait for the disk.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, LogError> + Send + 'static,
-) -> Result<T, LogError> {
-    // It ends early only with the runtime.
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err(closed()))
-}
-
-fn closed() -> LogError {
-    LogError::Offline { reason: "it is closed".to_owned() }
 }

@@ -28,6 +28,7 @@ use crate::features::registry::Schemas;
 use crate::features::retention_groups::RetentionGroups;
 use crate::features::share::Queues;
 use crate::features::store::StoreState;
+use crate::features::topic_restore::TopicRestores;
 use crate::features::validation::Validation;
 use crate::fetch_sessions::FetchSessions;
 use crate::monitoring::client_metrics::ClientMetrics;
@@ -78,6 +79,7 @@ pub(crate) struct Broker {
     pub(crate) validation: Arc<Validation>,
     pub(crate) queues: Arc<Queues>,
     pub(crate) store: Arc<StoreState>,
+    pub(crate) topic_restores: Arc<TopicRestores>,
     pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) forwarding: Forwarding,
     /// Set when capture starts.

@@ -5,4 +5,5 @@ pub(crate) mod registry;
 pub(crate) mod retention_groups;
 pub(crate) mod share;
 pub(crate) mod store;
+pub(crate) mod topic_restore;
 pub(crate) mod validation;

@@ -184,6 +184,7 @@ type Starts = Vec<(Arc<Partition>, Offset)>;
 /// segments that are to go make room first, and are gone whatever becomes of the rest.
 fn note(broker: &Broker, starts: Starts) -> (Starts, Starts) {
     let is_noted = |(partition, start): &(Arc<Partition>, Offset)| broker.log_dirs.log_start(partition) >= *start;
+    broker.store.keep(broker.store.purges(&starts));
     let mut written = broker.log_dirs.write_log_starts(&starts);
     if !starts.iter().all(is_noted) {
         for (partition, start) in starts.iter().filter(|start| !is_noted(start)) {

@@ -7,6 +7,8 @@
 //! - A partition without a leader is LEADER_NOT_AVAILABLE with leader -1 and its last epoch. Replicas are offline on a broker
 //!   that is gone, in a log directory that has failed (KIP-112), and where the log cannot be opened: here the broker says so of
 //!   its own partitions.
+//! - A topic that is being restored is LEADER_NOT_AVAILABLE without partitions, and is not among all topics. So no consumer is assigned
+//!   to it before its commits are back.
 //! - Needs Describe: a named topic without it is TOPIC_AUTHORIZATION_FAILED, whether it exists or not; of all topics those
 //!   are left out. Creation needs Create on the cluster or the topic.
 //! - Authorized operations are given when asked for, INT_MIN otherwise (KIP-430).
@@ -216,7 +218,7 @@ fn describe(broker: &Broker, session: &Session, version: i16, body: &MetadataReq
         Some(topics) => topics.iter().map(|topic| wanted_topic(&asker, topic)).collect(),
         None => {
             let seen = image.topics().iter().filter(|topic| asker.would_let(Operation::Describe, &topic.name));
-            seen.map(|topic| known_topic(&asker, topic)).collect()
+            seen.filter(|topic| !image.is_restoring(topic.id)).map(|topic| known_topic(&asker, topic)).collect()
         }
     };
     response
@@ -278,14 +280,16 @@ fn wanted_topic(asker: &Asker<'_>, wanted: &MetadataRequestTopic) -> MetadataRes
 }
 
 fn known_topic(asker: &Asker<'_>, topic: &TopicImage) -> MetadataResponseTopic {
+    let is_restoring = asker.image.is_restoring(topic.id);
     MetadataResponseTopic {
-        error_code: ErrorCode::None.code(),
+        error_code: if is_restoring { ErrorCode::LeaderNotAvailable } else { ErrorCode::None }.code(),
         name: Some((&*topic.name).into()),
         topic_id: topic.id,
         is_internal: topic.is_internal(),
         partitions: topic
             .partitions
             .iter()
+            .filter(|_| !is_restoring)
             .map(|(index, partition)| {
                 let cannot_lead = asker.broker.cannot_lead(topic.id, *index);
                 known_partition(asker.image, index.get(), partition, cannot_lead)

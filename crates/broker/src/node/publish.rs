@@ -86,7 +86,7 @@ impl Publisher {
             self.broker.metrics.partition_changes.count(&before, &changes, roles(&self.broker));
             partition_log::log_changes(&before, image, &changes, roles(&self.broker));
             // Before any log is opened: a recreated topic needs the name of its predecessor's directory.
-            self.remove_gone(image, &changes).await;
+            self.remove_gone(&before, image, &changes).await;
             // Before handlers see the image. Otherwise Metadata would name this broker as the leader while Produce still fails.
             let opening = self.change_partitions(image, &changes);
             let strays = self.opened(opening, true).await;
@@ -94,6 +94,8 @@ impl Publisher {
             self.opened(opening, false).await;
         }
         if !before.shares_configs_with(image) {
+            // Before the logs get a retention that keeps less.
+            self.keep_for_undo(&before, image).await;
             // After the logs are open, so that every partition's worker gets the change.
             self.change_configs(&before, image);
             self.warn_of_unused_keys(&before, image);
@@ -144,14 +146,23 @@ impl Publisher {
         self.broker.controller.set_applied(published.offset);
     }
 
+    async fn keep_for_undo(&self, before: &Arc<MetadataImage>, image: &MetadataImage) {
+        let (store, lowered) = (Arc::clone(&self.broker.store), self.broker.store.lowered_retentions(before, image));
+        if !lowered.is_empty() {
+            // It ends early only with the runtime.
+            let _ = tokio::task::spawn_blocking(move || store.keep(lowered)).await;
+        }
+    }
+
     /// Takes away what the image no longer has, or no longer assigns to this broker. A topic of the same name may come next: directories
     /// get other names now. Only those of deleted topics are removed without a confirmation (`reassigned`).
-    async fn remove_gone(&self, image: &MetadataImage, changes: &TopicChanges<'_>) {
+    async fn remove_gone(&self, before: &Arc<MetadataImage>, image: &MetadataImage, changes: &TopicChanges<'_>) {
         let broker = &self.broker;
         let moved = changes.changed.iter().flat_map(|topic| self.moved_away(image, topic)).collect::<Vec<_>>();
         if changes.gone.is_empty() && moved.is_empty() {
             return;
         }
+        let deletions = broker.store.deletions(before, &changes.gone);
         let mut gone: Vec<Arc<Partition>> = Vec::new();
         broker.partitions.update(|table| {
             let removed = changes.gone.iter().filter_map(|topic| table.remove(&topic.id));
@@ -192,7 +203,11 @@ impl Publisher {
             retired.extend(log.await.map(|log| (partition, log, mark)));
         }
         let broker = Arc::clone(broker);
-        let remove = move || retire(&broker, retired);
+        let remove = move || {
+            // When the logs take no more records, and before their files go.
+            broker.store.keep(deletions);
+            retire(&broker, retired);
+        };
         // It ends early only with the runtime.
         let _ = tokio::task::spawn_blocking(remove).await;
     }

@@ -11,14 +11,13 @@ use stream_log::Log;
 use stream_metadata::MetadataImage;
 use stream_remote::backup::{Contents, PartitionId, select};
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::{Backups, read_blob};
+use stream_store::backup::Backups;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError, Task};
 use stream_types::{LeaderEpoch, Offset};
 use tokio::sync::{OnceCell, oneshot};
 
 use crate::broker::Broker;
-use crate::features::store::backup::contents;
 use crate::features::store::restore_log::{
     RestoreError, TieredOutcomes, append_piece, end_open_transactions, tiered_state,
 };
@@ -55,10 +54,7 @@ impl Refills {
             return !refill.is_closed();
         }
         let is_empty = partition.reader().is_some_and(|reader| reader.log_end() == Offset::ZERO);
-        if !is_empty
-            || image.is_clone()
-            || contents(image, &broker.static_config, &partition.id.topic) == Contents::Bounds
-        {
+        if !is_empty || image.is_clone() || broker.store.contents(image, &partition.id.topic) == Contents::Bounds {
             return false;
         }
         let ((refill, running), backups) = (oneshot::channel(), self.backups.upgrade().unwrap_or_default());
@@ -111,10 +107,12 @@ impl Refill {
         } else {
             self.write(move |_, log| Ok(log.truncate_fully(first, now.wall)?)).await?;
         }
+        let cache = backups.tail_cache();
         let appended = async {
             for piece in pieces {
-                let bytes = self.read(|| read_blob(store, manifest.writer, &piece.blob)).await?;
-                self.write(move |partition, log| append_piece(log, &partition.id, &bytes, now)).await?;
+                let bytes = self.read(|| cache.read_blob(store, manifest.writer, &piece.blob)).await?;
+                let until = piece.end;
+                self.write(move |partition, log| append_piece(log, &partition.id, &bytes, until, now)).await?;
             }
             Ok(())
         }

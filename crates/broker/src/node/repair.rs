@@ -3,7 +3,7 @@
 //! 1. A leader yields to an intact replica that is in sync. Without one it goes on, and so does every follower.
 //! 2. The damaged ranges are fetched from any copy (`broker/fill_holes.rs`).
 //! 3. If none has the log's beginning, the leader's log start passes it. Other holes wait for the operator (`broker/accept_loss.rs`).
-//! 4. A log that no range can repair is copied from its leader, in the steps of [`Repair`], once that has verified its own.
+//! 4. A log that no range can repair is replaced by a staged copy of its leader's, in the steps of [`Repair`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,14 +13,15 @@ use stream_metadata::PartitionImage;
 use stream_metadata::features::is_recovery_enabled;
 use stream_replica::{PartitionKey, Repair, RepairStep};
 use stream_rpc::CallError;
-use stream_types::{NodeId, planted};
+use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
 use super::membership::step_aside;
 use crate::broker::Broker;
-use crate::broker::fill_holes::{Search, blocking};
+use crate::broker::fill_holes::Search;
+use crate::replication::staged_copy::{StagedCopy, StagingError};
 use crate::replication::{leader_logs, log_ranges};
-use crate::storage::partitions::{Partition, WorkerEvent};
+use crate::storage::partitions::{Partition, WorkerEvent, blocking};
 
 /// How soon a damaged log is looked after.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -43,7 +44,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
             tasks.entry((partition.topic_id, partition.id.partition)).or_insert_with(|| {
                 let (task, running) = oneshot::channel();
                 let (shared, partition) = (Arc::clone(&broker), Arc::clone(partition));
-                let repairer = Repairer { broker: shared, partition, copy: None, is_unopenable: false };
+                let repairer = Repairer { broker: shared, partition, copy: None, staged: None, is_unopenable: false };
                 broker.spawn("log repair", async move {
                     Box::pin(repairer.run()).await;
                     drop(running);
@@ -59,6 +60,7 @@ struct Repairer {
     partition: Arc<Partition>,
     /// Since the replica has stopped fetching, to be copied.
     copy: Option<Repair>,
+    staged: Option<StagedCopy>,
     /// The log does not open, and splitting its segments cannot change that.
     is_unopenable: bool,
 }
@@ -69,10 +71,10 @@ impl Repairer {
         while self.partition.is_damaged() {
             let Some(assigned) = self.assigned().filter(|_| !self.partition.is_deleted()) else { return };
             let has_yielded = assigned.leader == Some(self.broker.node_id()) && self.yield_leadership(&assigned).await;
-            let search = self.search().await;
+            let mut search = self.search().await;
             let is_copying = (search.needs_copy && self.partition.is_damaged()) || self.is_planted();
             if is_copying {
-                is_discarded = self.copy().await;
+                is_discarded = self.copy(&mut search).await;
             } else {
                 self.stop_copy();
             }
@@ -146,15 +148,15 @@ impl Repairer {
                 }
             }
         }
-        search.needs_copy = self.is_unopenable;
+        (search.needs_copy, search.is_unusable) = (self.is_unopenable, true);
         search
     }
 
-    /// Does the next step towards a copy of the leader's log; whether this log was discarded.
-    async fn copy(&mut self) -> bool {
+    /// Does the next step towards a copy of the leader's log; whether this log was replaced.
+    async fn copy(&mut self, search: &mut Search) -> bool {
         let (broker, partition) = (Arc::clone(&self.broker), Arc::clone(&self.partition));
         let leader = self.assigned().and_then(|assigned| assigned.leader);
-        if !self.is_leader_intact(leader, false).await {
+        if !self.is_leader_intact(leader, false).await || !self.stage(leader, search).await {
             self.stop_copy();
             return false;
         }
@@ -167,12 +169,14 @@ impl Repairer {
             RepairStep::Wait => {}
             RepairStep::StepAside => self.step_aside().await,
             RepairStep::Discard { leader } => {
-                // The survey takes long, and the decision holds only for the leader epoch in which it was made.
-                let is_safe = self.is_leader_intact(Some(leader), true).await
-                    && self.assigned().is_some_and(|now| now.leader_epoch == assigned.leader_epoch);
-                if is_safe && discard_damaged(&broker, &partition).await {
-                    tracing::info!(partition = %partition.id,
-                        "the damaged log is discarded, and replicated again from broker {leader}");
+                // A staged copy was verified as it came. It is brought up to date, since this replica has fetched since.
+                let is_verified = match self.staged {
+                    Some(_) => self.stage(Some(leader), search).await && self.staged.is_some(),
+                    None => self.is_leader_intact(Some(leader), true).await,
+                };
+                // Both take long, and the decision holds only for the leader epoch in which it was made.
+                let is_current = self.assigned().is_some_and(|now| now.leader_epoch == assigned.leader_epoch);
+                if is_verified && is_current && self.replace(leader).await {
                     self.is_unopenable = false;
                     self.stop_copy();
                     return true;
@@ -182,7 +186,42 @@ impl Repairer {
         false
     }
 
+    /// Stages the leader's log, unless that is of no use or impossible. `false` if the repair has to wait.
+    async fn stage(&mut self, leader: Option<NodeId>, search: &mut Search) -> bool {
+        let is_skipped = search.is_unusable || self.is_planted() || planted::is("a-whole-copy-is-not-staged");
+        let Some(leader) = leader.filter(|_| !is_skipped) else { return true };
+        match StagedCopy::complete(&self.broker, &self.partition, leader, self.staged.take()).await {
+            Ok(staged) => self.staged = Some(staged),
+            Err(StagingError::Unsupported) => {}
+            Err(error) => {
+                search.obstacles.push(format!("the log of broker {leader} cannot be copied: {error}"));
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Sets the log aside, and fills it from the staged copy if there is one.
+    async fn replace(&mut self, leader: NodeId) -> bool {
+        let (broker, partition) = (&self.broker, &self.partition);
+        // Before the reset, after which the replica would fetch and report its empty log.
+        partition.set_installing(self.staged.is_some());
+        let start = self.staged.as_ref().map_or(Offset::ZERO, StagedCopy::start);
+        let is_discarded = discard_damaged(broker, partition, start).await;
+        if is_discarded {
+            tracing::info!(partition = %partition.id, "the damaged log is discarded, and replicated again from broker {leader}");
+            if let Some(staged) = self.staged.take()
+                && let Err(error) = staged.install(broker, partition).await
+            {
+                tracing::warn!(partition = %partition.id, "the rest of the staged copy is fetched again: {error}");
+            }
+        }
+        partition.set_installing(false);
+        is_discarded
+    }
+
     fn stop_copy(&mut self) {
+        self.staged = None;
         self.partition.set_awaits_copy(false);
         if self.copy.take().is_some() {
             self.broker.replication.reconnect();
@@ -204,12 +243,12 @@ impl Repairer {
     }
 }
 
-async fn discard_damaged(broker: &Arc<Broker>, partition: &Arc<Partition>) -> bool {
+async fn discard_damaged(broker: &Arc<Broker>, partition: &Arc<Partition>, start: Offset) -> bool {
     let (partition, log_dirs) = (Arc::clone(partition), Arc::clone(&broker.log_dirs));
     if partition.reader().is_some() {
         let (reply, begun) = oneshot::channel();
         let worker = partition.worker.clone();
-        let _ = worker.send(WorkerEvent::DiscardDamaged { partition, log_dirs, reply });
+        let _ = worker.send(WorkerEvent::DiscardDamaged { partition, start, log_dirs, reply });
         return begun.await.unwrap_or(false);
     }
     let id = partition.id.clone();

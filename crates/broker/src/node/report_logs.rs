@@ -36,6 +36,7 @@ pub(super) async fn run(broker: Arc<Broker>) {
             broker
                 .partitions
                 .get(topic_id, index)
+                .filter(|partition| !partition.is_installing())
                 .filter(|partition| !refills.lock().delays_report(&broker, &image, partition))
                 .map(|partition| broker.log_dirs.local_log(&**partition, partition.is_damaged()))
         });

@@ -73,7 +73,8 @@ async fn start_writing(broker: &Arc<Broker>) -> Result<(), NodeError> {
     broker.mirrors.start();
     expired_tokens::start(broker);
     redundant_credentials::start(broker);
-    broker.store.start(broker.replication.remote_starts());
+    broker.store.start(broker.replication.remote_starts()).await;
+    broker.topic_restores.start();
     Ok(())
 }
 

@@ -37,6 +37,7 @@ use crate::features::registry::Schemas;
 use crate::features::retention_groups::RetentionGroups;
 use crate::features::share::Queues;
 use crate::features::store::StoreState;
+use crate::features::topic_restore::TopicRestores;
 use crate::features::validation::Validation;
 use crate::fetch_sessions::FetchSessions;
 use crate::http::{capture, registry, rest};
@@ -146,13 +147,13 @@ fn assemble(
     let (replication, to_review) =
         cluster::replication(config, &data_dir.cluster_id, clock, &context.log_dirs, &context.disk_space);
     let (metrics, memory) = (Metrics::new(), memory(config));
-    let workers = start_workers(&context.host, config, clock, disk, &metrics, memory.budget(), cores)?;
+    let workers = start_workers(&context.host, config, clock, Arc::clone(&disk), &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
     let share_state = ShareState::start(shared(), Arc::clone(&groups));
     let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));
-    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory));
+    let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory, disk));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
     let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
@@ -175,6 +176,7 @@ fn assemble(
             Arc::clone(&audit),
             Arc::clone(&retention_groups),
         )),
+        topic_restores: Arc::new(TopicRestores::new(shared(), Arc::clone(&store), Arc::clone(&groups))),
         transactions: Transactions::start(shared(), Arc::clone(&groups), cores),
         groups,
         group_metadata,

@@ -30,6 +30,8 @@ pub(crate) struct LogRangeRequest {
     high_watermark: Offset,
     /// Whether to verify the whole log first.
     surveys: bool,
+    /// The sender copies the whole log, so compaction and gaps do not matter.
+    is_copy: bool,
 }
 
 json_content!(LogRangeRequest);
@@ -45,6 +47,10 @@ pub(crate) struct LogRange {
     /// The log is open, and no damage is known.
     pub(crate) is_intact: bool,
     pub(crate) holding: Holding,
+    pub(crate) log_start: Offset,
+    pub(crate) high_watermark: Offset,
+    /// Read after the batches.
+    pub(crate) tombstone_horizon: Offset,
     #[serde(skip)]
     pub(crate) records: Bytes,
 }
@@ -85,6 +91,18 @@ pub(crate) async fn request(
     context.router.call(node, ROUTE, &LogRangeRequest { offsets, ..LogRangeRequest::new(partition) }).await
 }
 
+/// The next committed batches of the replica on `node`, for a copy of its log. None if there are no more.
+pub(crate) async fn request_copy(
+    context: &Context,
+    node: NodeId,
+    partition: &Partition,
+    from: Offset,
+) -> Result<LogRange, CallError> {
+    let (offsets, high_watermark) = (from..Offset(i64::MAX), Offset::ZERO);
+    let request = LogRangeRequest { offsets, high_watermark, is_copy: true, ..LogRangeRequest::new(partition) };
+    context.router.call(node, ROUTE, &request).await
+}
+
 /// Whether the replica on `node` knows of no damage; with `surveys`, after it has verified its whole log.
 pub(crate) async fn is_intact(
     context: &Context,
@@ -104,6 +122,7 @@ impl LogRangeRequest {
             offsets: Offset::ZERO..Offset::ZERO,
             high_watermark: partition.reader().map_or(Offset::ZERO, |reader| reader.high_watermark()),
             surveys: false,
+            is_copy: false,
         }
     }
 }
@@ -112,7 +131,9 @@ impl LogRangeRequest {
 pub(crate) fn serve(context: &Context, request: &LogRangeRequest) -> LogRange {
     let partition = context.partitions.get(request.topic_id, request.partition);
     let Some((partition, reader)) = partition.as_ref().and_then(|it| Some((it, it.online_reader().ok()?))) else {
-        return LogRange { is_intact: false, holding: Holding::Unknown, records: Bytes::new() };
+        let [log_start, high_watermark, tombstone_horizon] = [Offset::ZERO; 3];
+        let (holding, records) = (Holding::Unknown, Bytes::new());
+        return LogRange { is_intact: false, holding, log_start, high_watermark, tombstone_horizon, records };
     };
     let mut is_verified = true;
     if request.surveys {
@@ -126,7 +147,14 @@ pub(crate) fn serve(context: &Context, request: &LogRangeRequest) -> LogRange {
         Ok(records) => (Holding::Batches, records),
         Err(holding) => (holding, Bytes::new()),
     };
-    LogRange { is_intact: is_verified && !partition.is_damaged(), holding, records }
+    LogRange {
+        is_intact: is_verified && !partition.is_damaged(),
+        holding,
+        log_start: reader.log_start(),
+        high_watermark: reader.high_watermark(),
+        tombstone_horizon: reader.tombstone_horizon(),
+        records,
+    }
 }
 
 fn read(
@@ -136,7 +164,7 @@ fn read(
     request: &LogRangeRequest,
 ) -> Result<Bytes, Holding> {
     let Range { start, end } = request.offsets;
-    if start >= end || start >= reader.log_end() {
+    if !request.is_copy && (start >= end || start >= reader.log_end()) {
         return Err(Holding::Lacks(end));
     }
     let committed_end = reader.high_watermark().max(request.high_watermark);
@@ -149,6 +177,9 @@ fn read(
             _ => Holding::Unknown,
         }
     })?;
+    if request.is_copy {
+        return Ok(records);
+    }
     // After the read, so that a compaction in between is seen.
     if partition.has_cleaned(log_dirs, start) {
         return Err(Holding::Cleaned);

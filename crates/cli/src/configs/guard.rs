@@ -62,6 +62,7 @@ async fn warnings(
         if estimate.loss.records > 0 {
             let cause = if after.compacts && !before.compacts { "compaction" } else { "retention" };
             warnings.push(format!("topic '{name}': {cause} will delete {}", estimate.loss.text()));
+            warnings.push(format!("topic '{name}': {}", stream_admin::undo::clause(client, name, true).await));
         }
         warnings.extend(estimate.caveats().iter().map(|caveat| format!("topic '{name}': {caveat}")));
     }

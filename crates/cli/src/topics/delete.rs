@@ -4,11 +4,12 @@ use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
 use stream_admin::holds::topic_deletion_warning;
+use stream_admin::undo;
 use stream_types::ErrorCode;
 use stream_wire::ApiKey;
 
 use crate::completions;
-use crate::confirm::confirm;
+use crate::confirm::{can_ask, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::holds::Holds;
@@ -44,6 +45,9 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         let holds = Holds::of(client.topic_holds(name).await);
         if let Some(warning) = topic_deletion_warning(holds.groups()) {
             eprintln!("hanzo-stream: warning: topic '{name}': {warning}");
+        }
+        if !arguments.yes && can_ask() {
+            eprintln!("note: topic '{name}': {}", undo::clause(&client, name, false).await);
         }
     }
     if !arguments.yes {

@@ -9,6 +9,7 @@ pub(crate) mod names;
 mod offsets;
 mod problems;
 pub(crate) mod purge;
+mod restore;
 mod tiers;
 
 use clap::Subcommand;
@@ -30,6 +31,8 @@ pub enum TopicsCommand {
     Delete(delete::DeleteArguments),
     /// Delete all records of a topic, and keep the topic
     Purge(purge::PurgeArguments),
+    /// Bring back a deleted topic, or records that a purge or retention has deleted
+    Restore(restore::RestoreArguments),
     /// Show the earliest and latest offsets, or the offsets for a timestamp
     Offsets(offsets::OffsetsArguments),
     /// Show the topic's latest schema validation failures
@@ -44,6 +47,7 @@ pub(crate) async fn run(command: TopicsCommand) -> Result<(), CliError> {
         TopicsCommand::Alter(arguments) => alter::run(arguments).await,
         TopicsCommand::Delete(arguments) => delete::run(arguments).await,
         TopicsCommand::Purge(arguments) => purge::run(arguments).await,
+        TopicsCommand::Restore(arguments) => restore::run(arguments).await,
         TopicsCommand::Offsets(arguments) => offsets::run(arguments).await,
         TopicsCommand::Problems(arguments) => problems::run(arguments).await,
     }

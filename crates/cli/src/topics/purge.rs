@@ -48,6 +48,7 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
         let mut counter = LossCounter::new(&client);
         let estimate = counter.of(&topic, Retention::default(), Retention::NOTHING).await.tried(tried)?;
         estimate.caveats().iter().for_each(|caveat| eprintln!("hanzo-stream: warning: {caveat}"));
+        eprintln!("note: {}", stream_admin::undo::clause(&client, name, true).await);
         confirm(&format!("purge topic '{name}' and delete {}", estimate.loss.text()))?;
     }
     let starts = purge(&client, &topic).await?;

@@ -39,6 +39,7 @@ pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;
 pub(crate) mod pending_offsets;
 pub(crate) mod producers;
+pub(crate) mod restore_topic;
 pub(crate) mod scram_users;
 pub(crate) mod set_aside;
 pub(crate) mod share_groups;

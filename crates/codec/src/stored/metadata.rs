@@ -295,6 +295,14 @@ messages! {
     /// Ours: `restore --clone` made this cluster, which never changes its object store.
     StoreCloneRecord, versions 0..=0, flexible 0 {}
 
+    /// Ours: `topics restore` fills this topic by the plan in that object or, without a plan, has filled it up to these offsets.
+    TopicRestoreRecord, versions 0..=0, flexible 0 {
+        topic_id: Uuid;
+        plan: Str;
+        ends: Vec<i64>;
+        leader_epoch: i32;
+    }
+
     /// Ours: tells this cluster from another that was founded with the same cluster id.
     FoundingIdRecord, versions 0..=0, flexible 0 {
         founding_id: Uuid;
@@ -431,6 +439,7 @@ metadata_records! {
     10600 StoreGenerationRecord;
     10601 StoreClaimRecord;
     10602 StoreCloneRecord;
+    10603 TopicRestoreRecord;
     10700 FoundingIdRecord;
     10800 MirrorSourceRecord;
     10801 MirrorTopicRecord;

@@ -58,6 +58,8 @@ pub enum GroupCommand {
     ListMirrored(Arc<GroupScope>),
     /// Store offsets that a mirror has copied.
     CopyOffsets(Arc<GroupScope>, OffsetCopy),
+    /// Store the offsets that a group had in the source of the restored topic with this id.
+    RestoreOffsets(stream_types::Uuid, OffsetCopy),
 }
 
 impl GroupCommand {
@@ -90,6 +92,7 @@ impl GroupCommand {
             | GroupCommand::LogsTruncated(_)
             | GroupCommand::ListMirrored(_)
             | GroupCommand::CopyOffsets(..)
+            | GroupCommand::RestoreOffsets(..)
             | GroupCommand::PartitionsEmptied(_) => usize::MAX,
         }
     }

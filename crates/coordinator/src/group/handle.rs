@@ -124,6 +124,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 | GroupCommand::TopicsDeleted(_)
                 | GroupCommand::LogsTruncated(_)
                 | GroupCommand::CopyOffsets(..)
+                | GroupCommand::RestoreOffsets(..)
                 | GroupCommand::PartitionsEmptied(_)
         );
         let mut step = Step { is_atomic: !is_bulk, ..Step::new() };
@@ -195,6 +196,10 @@ impl<Token> Groups<Token> {
             GroupCommand::CopyOffsets(scope, copy) => {
                 let is_stored = self.copy_offsets(now, &scope, &copy, step);
                 step.replies.push((token, GroupReply::CopyOffsets(is_stored)));
+            }
+            GroupCommand::RestoreOffsets(topic_id, copy) => {
+                self.restore_offsets(now, topic_id, &copy, step);
+                step.replies.push((token, GroupReply::CopyOffsets(true)));
             }
             GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, step),
             GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, step),

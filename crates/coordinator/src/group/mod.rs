@@ -31,6 +31,7 @@ mod offsets;
 mod partitions_emptied;
 mod rebalances;
 mod replay;
+mod restore_offsets;
 mod rewind;
 mod timers;
 mod topics_deleted;

@@ -47,7 +47,7 @@ pub enum GroupReply {
     TopicsDeleted,
     /// To `ListMirrored`.
     ListMirrored(Vec<stream_types::mirror::LocalGroup>),
-    /// To `CopyOffsets`: whether they were stored.
+    /// To `CopyOffsets` and `RestoreOffsets`: whether they were stored.
     CopyOffsets(bool),
     /// To `PartitionsEmptied` and `LogsTruncated`.
     OffsetsRewound {

@@ -16,7 +16,7 @@ use crate::error::{Context, DiskError};
 use crate::held_dir::HeldDir;
 use crate::name;
 
-pub use dirs::{Mark, Marked, mark, marked, marked_as, remove_marked};
+pub use dirs::{Mark, Marked, mark, marked, marked_as, remove_links, remove_marked};
 pub(crate) use dirs::{evict, evict_file};
 
 /// Why data may go for good.

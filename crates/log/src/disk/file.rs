@@ -222,6 +222,10 @@ impl Disk for FileDisk {
         fs::rename(from, to)
     }
 
+    fn link(&self, original: &Path, link: &Path) -> io::Result<()> {
+        fs::hard_link(original, link)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         fs::remove_file(path)
     }

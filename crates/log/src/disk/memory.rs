@@ -380,6 +380,15 @@ impl Disk for MemoryDisk {
         Ok(())
     }
 
+    fn link(&self, original: &Path, link: &Path) -> io::Result<()> {
+        let mut world = self.world.lock();
+        world.begin_whole()?;
+        world.check_parent(link)?;
+        let inode = world.inode_of(original)?;
+        world.change_name(NameChange::Link { path: link.to_owned(), inode });
+        Ok(())
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut world = self.world.lock();
         world.begin_whole()?;

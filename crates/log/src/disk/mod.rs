@@ -99,6 +99,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
         self.open(path)
     }
 
+    /// Gives a file a second name, in the same file system.
+    fn link(&self, _original: &Path, _link: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// How much may still be written to the file system of a directory, if that is known.
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {
         None

@@ -94,6 +94,10 @@ impl Disk for WatchedDisk {
         self.at(to).run(|| self.inner.rename(from, to))
     }
 
+    fn link(&self, original: &Path, link: &Path) -> io::Result<()> {
+        self.at(link).run(|| self.inner.link(original, link))
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.at(path).run(|| self.inner.remove(path))
     }

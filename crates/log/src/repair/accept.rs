@@ -173,7 +173,7 @@ fn placed(batch: &Bytes, base_offset: Offset, epoch: Option<LeaderEpoch>) -> Byt
 
 impl RepairPlan {
     /// Repairs a log that is not open, and whose directory must not count as shut down cleanly: its losses are accepted, except those
-    /// that overlap `kept`, which stay holes. Returns the damaged bytes.
+    /// that overlap `kept` or have no room for their markers, which stay holes. Returns the damaged bytes.
     ///
     /// # Errors
     /// As [`RepairPlan::isolate`].
@@ -201,7 +201,9 @@ impl RepairPlan {
                 Some(loss) => loss.transactions.clone(),
                 None => log.lost_transactions(hole)?,
             };
-            log.accept_loss(hole, &lost, WallMillis(0))?;
+            if lost.iter().all(|lost| lost.fate != TransactionFate::LeftOpen) {
+                log.accept_loss(hole, &lost, WallMillis(0))?;
+            }
         }
         log.sync_now()?;
         Ok(set_aside)

@@ -10,12 +10,15 @@
 //!    truncation need to know nothing of damaged bytes. Reads stop at a hole (`holes`), and resume behind it.
 //! 3. `fill` stages batches from another copy, and installs them as a new segment with one rename. `rebuild` derives their state first.
 //! 4. If no copy has them, `accept` fills the hole with abort markers and empty batches.
+//!
+//! Where no range fits, as in a compacted log, `staged` collects a whole copy.
 
 mod accept;
 mod fill;
 mod holes;
 mod isolate;
 mod rebuild;
+mod staged;
 mod survey;
 
 pub use accept::{LostTransaction, TransactionFate};
@@ -23,5 +26,6 @@ pub use fill::{Fill, FillError};
 pub use holes::Hole;
 pub(crate) use holes::HolesFile;
 pub use isolate::Isolation;
+pub use staged::StagedLog;
 pub(crate) use survey::IntactBatches;
 pub use survey::{Loss, RepairPlan, WrongEpoch};

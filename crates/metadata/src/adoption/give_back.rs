@@ -80,6 +80,10 @@ impl WayBack {
                 list(mirrors)
             ));
         }
+        let unfinished = image
+            .restoring_topics()
+            .map(|topic| format!("topic {} is being restored: wait for that, or delete it", topic.name));
+        back.refused.extend(unfinished);
         let level = back.features(image, before);
         back.take_records(image, level);
         back

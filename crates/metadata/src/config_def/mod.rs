@@ -51,6 +51,9 @@ pub(crate) use validate::{
     BrokerRefusal, check_broker_change, check_group_change, check_topic_change, check_topic_relations, list_items,
 };
 
+/// The topic key with which a topic keeps its records out of backups.
+pub const BACKUP_KEY: &str = "hanzo.backup.enable";
+
 /// Every configuration key of a topic, sorted.
 pub fn topic_keys() -> &'static [ConfigKey] {
     topic::KEYS

@@ -76,6 +76,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .honoured()
         .doc("How long a record waits for others before they are archived as one object."),
+    boolean("hanzo.backup.enable", "true")
+        .honoured()
+        .doc("Whether backups have the topic's records. Without them a restore returns it empty, apart from what is tiered.")
+        .note("See docs/backup.md."),
     string("hanzo.dead.letter.topic", "dead_letter")
         .honoured()
         .doc("The dead-letter topic for records that fail validation; {topic} stands for the source topic's name."),

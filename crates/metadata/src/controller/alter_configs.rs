@@ -11,6 +11,7 @@ use stream_codec::Str;
 use stream_types::{ErrorCode, NodeId};
 
 use super::{ApiError, Controller, Decision, dead_letters};
+use crate::config_def::BACKUP_KEY;
 use crate::config_def::{
     BrokerRefusal, ConfigType, broker_key, check_broker_change, check_delivery, check_group_change,
     check_group_relations, check_topic_change, check_topic_relations, client_metrics_key, dedup, group_key, list_items,
@@ -145,6 +146,10 @@ impl Controller {
     pub(super) fn check_dedup_and_hold(&self, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
         dedup::check(&self.image, &self.config, own)
             .and_then(|()| retention_groups::check(&self.image, own))
+            .and_then(|()| match own.contains_key(BACKUP_KEY) {
+                true => crate::features::require_version_3(&self.image, BACKUP_KEY),
+                false => Ok(()),
+            })
             .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))
     }
 

@@ -36,6 +36,7 @@ mod register_broker;
 mod register_controllers;
 mod report_logs;
 mod restarted_replicas;
+mod restore_topic;
 mod sent;
 mod staged_users;
 mod step_aside;
@@ -80,6 +81,7 @@ pub use grow_internal_topics::{GrowInternalTopics, InternalTopicGrowth, SCHEMAS_
 pub use offline_log_dirs::OfflineLogDirs;
 pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker, UnregisterBroker};
 pub use report_logs::{LogReport, ReportLogs};
+pub use restore_topic::RestoreTopic;
 pub use staged_users::are_users_staged;
 pub use step_aside::StepAside;
 pub use tiered::{CommitManifest, CompleteTieredRemoval};
@@ -162,6 +164,7 @@ pub enum Command {
     UpdateFeatures(UpdateFeatures),
     GrowInternalTopics(GrowInternalTopics),
     AlterConsoleSession(AlterConsoleSession),
+    RestoreTopic(RestoreTopic),
 }
 
 /// The controller's answer to the command of the same name.
@@ -206,6 +209,7 @@ pub enum Reply {
     UpdateFeatures(UpdateFeaturesReply),
     GrowInternalTopics(usize),
     AlterConsoleSession(Result<(), ApiError>),
+    RestoreTopic(Result<(), ApiError>),
 }
 
 /// Records to append together, and the reply to give once they are committed.
@@ -277,6 +281,7 @@ impl Controller {
             Command::ElectLeaders(c) => self.elect_leaders(now, c).map(Reply::ElectLeaders),
             Command::CommitArchive(c) => self.commit_archive(c).map(Reply::CommitArchive),
             Command::AlterMirrors(c) => self.alter_mirrors(now, random, c).map(Reply::AlterMirrors),
+            Command::RestoreTopic(c) => self.restore_topic(random, c).map(Reply::RestoreTopic),
             Command::ClaimStore(c) => self.claim_store(c).map(Reply::ClaimStore),
             Command::DeclareAcls(c) => self.declare_acls(random, c).map(Reply::DeclareAcls),
             Command::CreateAcls(c) => self.create_acls(random, c).map(Reply::CreateAcls),

@@ -153,9 +153,10 @@ impl MetadataImage {
         self.mirror_state(topic).is_some_and(MirrorState::is_mirror)
     }
 
-    /// Whether the topic is a mirror, or demoted.
+    /// Whether the topic is a mirror, is demoted, or is being restored.
     pub fn is_read_only(&self, topic: &str) -> bool {
         self.mirror_state(topic).is_some_and(|state| state != MirrorState::Promoted)
+            || self.topic(topic).is_some_and(|topic| self.is_restoring(topic.id))
     }
 
     /// Whether it is the last mirror, or the only demoted topic. Only then may `_schemas` be deleted, to be mirrored again.
@@ -181,7 +182,9 @@ impl MetadataImage {
 
     /// What the partition's replicas go by. It changes only together with the partition epoch.
     pub fn mirror_role(&self, topic_id: Uuid, index: PartitionIndex) -> Option<MirrorRole> {
-        let state = self.mirror(topic_id)?.state;
+        let Some(state) = self.mirror(topic_id).map(|mirror| mirror.state) else {
+            return self.restore_role(topic_id, index);
+        };
         let MirrorPartition { promotion, truncation, .. } = self.mirror_partition(topic_id, index);
         Some(MirrorRole { state, promotion: promotion.filter(|_| !state.is_mirror()), truncation })
     }

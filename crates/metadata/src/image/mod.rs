@@ -21,6 +21,7 @@ mod security;
 mod snapshot;
 mod store;
 mod tiered;
+mod topic_restore;
 mod topics;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -43,6 +44,7 @@ pub use security::{QuotaEntity, SecurityImage};
 pub(crate) use snapshot::{partition_record, register_broker, register_controller};
 pub(crate) use store::claim_record;
 pub(crate) use tiered::manifest_record;
+pub use topic_restore::TopicRestore;
 pub use topics::{
     LeaderRecoveryState, PartitionImage, SCHEMAS_TOPIC, TopicImage, TopicsImage, grows_with_cluster, is_internal_topic,
 };
@@ -58,6 +60,7 @@ pub struct MetadataImage {
     pub(crate) configs: Arc<ConfigsImage>,
     pub(crate) archive: Arc<archive::ArchiveImage>,
     pub(crate) mirrors: Arc<mirror::MirrorsImage>,
+    pub(crate) topic_restores: Arc<BTreeMap<Uuid, TopicRestore>>,
     pub(crate) features: Arc<BTreeMap<String, i16>>,
     pub(crate) security: Arc<SecurityImage>,
     pub(crate) next_producer_id: i64,

@@ -76,6 +76,7 @@ impl MetadataImage {
             MetadataRecord::FoundingId(record) => self.founding_id = Some(record.founding_id),
             MetadataRecord::StoreGeneration(record) => self.replay_store_generation(record),
             MetadataRecord::StoreClaim(record) => self.replay_store_claim(record),
+            MetadataRecord::TopicRestore(record) => self.replay_topic_restore(record)?,
             MetadataRecord::StoreClone(_) => self.is_clone = true,
             MetadataRecord::AccessControlEntry(_)
             | MetadataRecord::RemoveAccessControlEntry(_)
@@ -269,6 +270,7 @@ impl MetadataImage {
         self.remove_tiered_topic(&topic);
         self.remove_archive_progress(topic_id);
         self.remove_mirror(&topic);
+        self.remove_topic_restore(topic_id);
         let resource = ConfigResource::topic(&topic.name);
         if self.configs.get(&resource).is_some() {
             Arc::make_mut(&mut self.configs).remove(&resource);

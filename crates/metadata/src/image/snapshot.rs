@@ -49,6 +49,7 @@ impl MetadataImage {
         self.tiered_records(&mut records);
         self.archive_records(&mut records);
         self.mirror_records(&mut records);
+        records.extend(self.topic_restores.iter().map(|(id, restore)| restore.to_record(*id)));
         self.security_records(&mut records);
         if self.next_producer_id > 0 {
             let ids = ProducerIdsRecord { next_producer_id: self.next_producer_id, ..Default::default() };

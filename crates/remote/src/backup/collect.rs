@@ -2,17 +2,20 @@
 //!
 //! A round appends to the pieces of the previous manifest. Small pieces at the end are read and uploaded again together with the new
 //! records, so a log that grows slowly has a logarithmic number of them.
+//!
+//! After an election or a restore the broker has no previous entry, but another backup has the records. A piece whose checksum equals
+//! that of the log's bytes is copied within the store instead of being uploaded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_log::LogReader;
 use stream_types::{Offset, WallMillis, planted};
 
 use super::Limits;
 use super::cut::{Chunk, Cut, LogCut, PartitionCut, State};
 use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Blob, Entry, Manifest, PartitionId, Piece};
+use super::tail_object::{TailRange, TailStart};
 
 /// A piece is merged with the data after it while it is at most this many times as large.
 const MERGE_RATIO: usize = 2;
@@ -33,8 +36,14 @@ pub(super) struct Round {
     pub(super) interrupted: BTreeSet<PartitionId>,
     /// The objects that this round has written. It deletes those that no kept manifest names.
     pub(super) written: BTreeSet<Key>,
+    /// For partitions that this broker has not backed up: the pieces in other backups that have an object of their own.
+    pub(super) donors: BTreeMap<PartitionId, Donor>,
     writer: Writer,
     limits: Limits,
+    /// The changes to undo come first. These are the indexes of the next one in the cut, and of its next partition.
+    undo_position: (usize, usize),
+    /// What has been uploaded for them, so that the partition's next entry can reuse it.
+    undone: BTreeMap<PartitionId, Entry>,
     /// The index in the cut of the partition that is being read, and its pieces once that has begun.
     position: usize,
     pieces: Option<Vec<Piece>>,
@@ -51,8 +60,28 @@ pub(super) struct Previous<'a> {
     pub(super) missing: &'a BTreeSet<Key>,
 }
 
-/// An object to upload.
-pub(super) type Object = (Key, Bytes);
+/// Another backup of a partition.
+#[derive(Debug)]
+pub(super) struct Donor {
+    pub(super) writer: Writer,
+    pub(super) entry: Entry,
+}
+
+/// An object to store.
+#[derive(Clone, Debug)]
+pub(super) struct Object {
+    pub(super) key: Key,
+    pub(super) bytes: Bytes,
+    /// One with the same content.
+    pub(super) original: Option<Key>,
+}
+
+/// What reading one piece has led to.
+struct Progress {
+    object: Option<Object>,
+    /// At the end of the log's cut.
+    entry: Option<Entry>,
+}
 
 impl Round {
     pub(super) fn new(cut: Cut, writer: Writer, limits: Limits) -> Round {
@@ -64,8 +93,11 @@ impl Round {
             omitted: Vec::new(),
             interrupted: BTreeSet::new(),
             written: BTreeSet::new(),
+            donors: BTreeMap::new(),
             writer,
             limits,
+            undo_position: (0, 0),
+            undone: BTreeMap::new(),
             position: 0,
             pieces: None,
             pack: None,
@@ -75,25 +107,60 @@ impl Round {
 
     /// Reads logs until an object is full. `None` when every partition has its entry and every object was returned.
     pub(super) fn next_object(&mut self, previous: Previous<'_>) -> Option<Object> {
+        if let Some(object) = self.next_undo_object(previous) {
+            return Some(object);
+        }
         while let Some(partition) = self.cut.partitions.get(self.position).cloned() {
             let earlier = previous.manifest.and_then(|manifest| manifest.entry(partition.id));
             let read = match &partition.state {
-                State::Led(log) => self.read_piece(partition.id, log, earlier, previous.missing),
+                State::Led(log) => self.read_piece(partition.id, log, previous, true),
                 State::Unavailable => Err("its leader is not ready".to_owned()),
                 State::Other(_) => {
                     let is_released =
                         self.released.contains(&partition.id) || planted::is("a-backup-forgets-a-partition");
-                    self.finish_partition(frozen(earlier.filter(|_| !is_released), previous));
+                    self.finish_partition(self.frozen(earlier.filter(|_| !is_released), previous));
                     continue;
                 }
             };
             match read {
-                Ok(Some(object)) => return Some(object),
-                Ok(None) => {}
-                Err(reason) => self.omit(&partition, &reason, frozen(earlier, previous)),
+                Ok(Progress { object, entry }) => {
+                    if entry.is_some() {
+                        self.finish_partition(entry);
+                    }
+                    if object.is_some() {
+                        return object;
+                    }
+                }
+                Err(reason) => self.omit(&partition, &reason, self.frozen(earlier, previous)),
             }
         }
         self.close_pack()
+    }
+
+    fn next_undo_object(&mut self, previous: Previous<'_>) -> Option<Object> {
+        loop {
+            let (change, index) = self.undo_position;
+            let (undo, logs) = self.cut.undo.get(change)?;
+            let Some((id, log)) = undo.partitions.get(index).map(|one| one.entry.id).zip(logs.get(index).cloned())
+            else {
+                self.undo_position = (change + 1, 0);
+                continue;
+            };
+            let Progress { object, entry } = self.read_piece(id, &log, previous, false).unwrap_or_else(|_| {
+                // The links are gone or damaged. What earlier backups have is still worth keeping.
+                let pieces = self.earlier_pieces(id, &log, previous);
+                let end = pieces.last().map_or(log.from, |last| last.end);
+                Progress { object: None, entry: Some(Entry { end, ..log.entry(id, pieces) }) }
+            });
+            if let Some(entry) = entry {
+                self.undone.insert(id, entry.clone());
+                self.cut.undo[change].0.partitions[index].entry = entry;
+                self.undo_position = (change, index + 1);
+            }
+            if object.is_some() {
+                return object;
+            }
+        }
     }
 
     /// Makes an object of one blob.
@@ -101,57 +168,78 @@ impl Round {
         self.object_count += 1;
         let blob = Blob::of(&bytes, self.id, self.object_count, 0);
         self.written.insert(blob.key(self.writer));
-        (blob, (blob.key(self.writer), bytes))
+        (blob, Object { key: blob.key(self.writer), bytes, original: None })
     }
 
-    /// Adds at most one piece to the current partition, and finishes the partition at the end of its cut.
+    /// Adds at most one piece to the current partition.
     fn read_piece(
         &mut self,
         id: PartitionId,
         log: &LogCut,
-        earlier: Option<&Entry>,
-        missing: &BTreeSet<Key>,
-    ) -> Result<Option<Object>, String> {
+        previous: Previous<'_>,
+        merges: bool,
+    ) -> Result<Progress, String> {
         let is_first = self.pieces.is_none();
-        let mut pieces = match (self.pieces.take(), earlier) {
-            (Some(pieces), _) => pieces,
-            (None, Some(entry)) => self.reusable(entry, log, &*log.open()?, missing),
-            (None, None) => Vec::new(),
+        let mut pieces = self.pieces.take().unwrap_or_else(|| self.earlier_pieces(id, log, previous));
+        let from = pieces.last().map_or(log.from, |piece| piece.end);
+        let donated = self.next_donated(id, from);
+        let mut chunk = match donated {
+            Some((_, piece)) if piece.from == from => log.read(from, piece.blob.size as usize, None)?,
+            _ => log.read(from, self.limits.piece_bytes, donated.map(|(_, piece)| piece.from))?,
         };
-        let mut chunk = log.read(pieces.last().map_or(log.from, |piece| piece.end), self.limits.piece_bytes)?;
-        if is_first && let Some(from) = self.take_small_pieces(&mut pieces, &chunk, log) {
-            chunk = log.read(from, self.limits.piece_bytes)?;
+        if is_first
+            && merges
+            && donated.is_none()
+            && let Some(from) = self.take_small_pieces(&mut pieces, &chunk, log)
+        {
+            chunk = log.read(from, self.limits.piece_bytes, None)?;
         }
         let Chunk { from, end, last_epoch, bytes } = chunk;
         let mut object = None;
         if !bytes.is_empty() {
+            let original = donated.filter(|(_, piece)| piece.from == from && piece.blob.verify(&bytes).is_ok());
             let blob;
             (blob, object) = self.place(bytes);
+            if let Some((object, (writer, piece))) = object.as_mut().zip(original) {
+                object.original = Some(piece.blob.key(writer));
+            }
             pieces.push(Piece { from, end, last_epoch, blob });
         }
         if end < log.end {
             self.pieces = Some(pieces);
-        } else {
-            let LogCut { leader_epoch, log_start, tombstone_horizon, .. } = *log;
-            let entry = Entry { id, leader_epoch, log_start, end: log.end, tombstone_horizon, as_of: None, pieces };
-            self.finish_partition(Some(entry));
+            return Ok(Progress { object, entry: None });
         }
-        Ok(object)
+        Ok(Progress { object, entry: Some(log.entry(id, pieces)) })
     }
 
-    /// The earlier pieces that this log continues.
-    fn reusable(&self, entry: &Entry, log: &LogCut, reader: &LogReader, missing: &BTreeSet<Key>) -> Vec<Piece> {
+    /// The first piece from `from` on that another backup has in an object of its own.
+    fn next_donated(&self, id: PartitionId, from: Offset) -> Option<(Writer, Piece)> {
+        let Donor { writer, entry } = self.donors.get(&id)?;
+        let later = &entry.pieces[entry.pieces.partition_point(|piece| piece.from < from)..];
+        let is_whole_object =
+            |piece: &&Piece| piece.blob.size as usize >= self.limits.pack_bytes && piece.blob.position == 0;
+        later.iter().find(is_whole_object).map(|piece| (*writer, *piece))
+    }
+
+    /// The longest run of stored pieces that this log continues.
+    fn earlier_pieces(&self, id: PartitionId, log: &LogCut, previous: Previous<'_>) -> Vec<Piece> {
+        let entries = previous.manifest.and_then(|manifest| manifest.entry(id)).into_iter().chain(self.undone.get(&id));
+        let runs = entries.map(|entry| self.reusable(entry, log, previous.missing));
+        runs.max_by_key(|pieces| pieces.last().map(|last| last.end)).unwrap_or_default()
+    }
+
+    fn reusable(&self, entry: &Entry, log: &LogCut, missing: &BTreeSet<Key>) -> Vec<Piece> {
         let is_usable = |piece: &Piece| piece.end <= log.end && !missing.contains(&piece.blob.key(self.writer));
         let needed = entry.pieces.iter().copied().skip_while(|piece| piece.end <= log.from);
         let pieces: Vec<Piece> = needed.take_while(is_usable).collect();
         let (Some(first), Some(last)) = (pieces.first(), pieces.last()) else { return pieces };
         let is_same_log =
-            reader.epoch_of(last.end.plus(-1)) == last.last_epoch || planted::is("a-backup-ignores-truncation");
+            log.epoch_of(last.end.plus(-1)) == last.last_epoch || planted::is("a-backup-ignores-truncation");
         // Otherwise the pieces may hold values whose tombstones are gone, or values that were deleted.
         let has_tombstones = entry.tombstone_horizon == log.tombstone_horizon && last.end >= log.tombstone_horizon;
         let has_tombstones = has_tombstones || planted::is("a-backup-misses-tombstones");
         let size: u64 = pieces.iter().skip(1).map(|piece| u64::from(piece.blob.size)).sum();
-        let is_compact = size <= GROWTH_MAX * reader.size().bytes + self.limits.pack_bytes as u64;
+        let is_compact = log.size().is_none_or(|bytes| size <= GROWTH_MAX * bytes + self.limits.pack_bytes as u64);
         if first.from <= log.from && is_same_log && has_tombstones && is_compact { pieces } else { Vec::new() }
     }
 
@@ -191,7 +279,7 @@ impl Round {
         let (number, bytes) = self.pack.take()?;
         let key = Key::Data(self.writer, self.id, number);
         self.written.insert(key);
-        Some((key, bytes.into()))
+        Some(Object { key, bytes: bytes.into(), original: None })
     }
 
     fn omit(&mut self, partition: &PartitionCut, reason: &str, earlier: Option<Entry>) {
@@ -206,9 +294,26 @@ impl Round {
         self.entries.extend(entry.map(|entry| (entry.id, entry)));
         (self.position, self.pieces) = (self.position + 1, None);
     }
+
+    /// An entry that is carried over. The tail has continued it, and this manifest's part of the tail begins later.
+    fn frozen(&self, entry: Option<&Entry>, previous: Previous<'_>) -> Option<Entry> {
+        let entry = entry?;
+        let since_previous = previous.manifest.and_then(|manifest| manifest.tail).map(TailStart::range);
+        let tail = match (entry.tail.or(since_previous), &self.cut.tail) {
+            (Some(range), Some(own)) if range.chain == own.start.chain => {
+                own.last_objects.get(&entry.id).map(|last| TailRange { until: last + 1, ..range }).or(entry.tail)
+            }
+            // The chain of an earlier process has ended by itself.
+            (range, _) => range,
+        };
+        let tail = tail.filter(|_| !planted::is("a-checkpoint-drops-the-tail-of-a-partition"));
+        Some(Entry { as_of: entry.as_of.or(previous.completed_at), tail, ..entry.clone() })
+    }
 }
 
-/// An entry that is carried over unchanged.
-fn frozen(entry: Option<&Entry>, previous: Previous<'_>) -> Option<Entry> {
-    entry.map(|entry| Entry { as_of: entry.as_of.or(previous.completed_at), ..entry.clone() })
+impl LogCut {
+    fn entry(&self, id: PartitionId, pieces: Vec<Piece>) -> Entry {
+        let empty = Entry::empty(id, self.leader_epoch, self.log_start, self.end);
+        Entry { tombstone_horizon: self.tombstone_horizon, pieces, ..empty }
+    }
 }

@@ -4,13 +4,20 @@
 //! those of `__transaction_state` are the same before and after. Then every marker in the backup has its prepare record, and every
 //! prepared transaction has all its records.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use stream_codec::batch::Batch;
+use stream_log::disk::Disk;
+use stream_log::linked::LinkedLog;
 use stream_log::{LogReader, ReadBound};
 use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis, planted};
 
-use super::manifest::PartitionId;
+use super::manifest::{Entry, PartitionId};
+use super::tail_object::TailStart;
+use super::undo::{PendingUndo, Undo};
 
 /// How often the high watermarks are read before a cut is accepted as inconsistent.
 const ATTEMPTS_MAX: usize = 64;
@@ -74,6 +81,17 @@ pub struct Cut {
     pub(super) metadata: Metadata,
     pub(super) is_consistent: bool,
     pub(super) partitions: Vec<PartitionCut>,
+    pub(super) tail: Option<TailCut>,
+    /// Each with the logs of its partitions.
+    pub(super) undo: Vec<(Undo, Vec<LogCut>)>,
+}
+
+/// The chain of a continuous backup at a checkpoint's cut.
+#[derive(Debug)]
+pub(super) struct TailCut {
+    pub(super) start: TailStart,
+    /// The last object with a section of each partition, since the previous checkpoint.
+    pub(super) last_objects: BTreeMap<PartitionId, u32>,
 }
 
 #[derive(Clone, Debug)]
@@ -93,14 +111,19 @@ pub(super) enum State {
 /// A log at the time of the cut. The records `from..end` are backed up.
 #[derive(Clone, Debug)]
 pub(super) struct LogCut {
-    /// Weak, so that a round that waits for the store does not keep a deleted log's files open.
-    log: Weak<LogReader>,
-    version: LogVersion,
+    records: Records,
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) log_start: Offset,
     pub(super) from: Offset,
     pub(super) end: Offset,
     pub(super) tombstone_horizon: Offset,
+}
+
+#[derive(Clone, Debug)]
+enum Records {
+    /// Weak, so that a round that waits for the store does not keep a deleted log's files open.
+    Log(Weak<LogReader>, LogVersion),
+    Links(Arc<LinkedLog>),
 }
 
 /// Changes when committed records are truncated or compacted.
@@ -135,7 +158,17 @@ impl Cut {
             };
             partitions.push(PartitionCut { id, name, state });
         }
-        Cut { time, metadata, is_consistent, partitions }
+        Cut { time, metadata, is_consistent, partitions, tail: None, undo: Vec::new() }
+    }
+
+    /// Has a checkpoint upload this too, from the links in `dir`. The oldest comes first.
+    pub fn add_undo(&mut self, pending: &PendingUndo, disk: &Arc<dyn Disk>, dir: &Path) {
+        self.undo.push((pending.undo.clone(), pending.logs(disk, dir)));
+    }
+
+    /// When it was taken.
+    pub fn time(&self) -> WallMillis {
+        self.time
     }
 }
 
@@ -155,24 +188,44 @@ impl LogCut {
             Contents::Bounds => end,
         };
         let tombstone_horizon = log.tombstone_horizon();
-        LogCut { log: Arc::downgrade(log), version, leader_epoch: epoch, log_start, from, end, tombstone_horizon }
+        let records = Records::Log(Arc::downgrade(log), version);
+        LogCut { records, leader_epoch: epoch, log_start, from, end, tombstone_horizon }
     }
 
-    pub(super) fn open(&self) -> Result<Arc<LogReader>, String> {
-        self.log.upgrade().ok_or_else(|| "its log was closed".to_owned())
+    /// The log that `entry` describes, without the records below `tiered_end`.
+    pub(super) fn of_links(links: LinkedLog, entry: &Entry, tiered_end: Offset) -> LogCut {
+        let Entry { leader_epoch, log_start, end, tombstone_horizon, .. } = *entry;
+        let (records, from) = (Records::Links(Arc::new(links)), tiered_end.clamp(log_start, end));
+        LogCut { records, leader_epoch, log_start, from, end, tombstone_horizon }
     }
 
     pub(super) fn was_compacted(&self) -> bool {
-        self.open().is_ok_and(|log| log.compactions() != self.version.1)
+        let Records::Log(log, (_, compactions)) = &self.records else { return false };
+        log.upgrade().is_some_and(|log| log.compactions() != *compactions)
     }
 
-    /// Reads and verifies about `bytes_max` bytes from `from`. The error says why the log no longer shows this cut.
-    pub(super) fn read(&self, from: Offset, bytes_max: usize) -> Result<Chunk, String> {
-        let log = self.open()?;
+    /// The leader epoch that wrote `offset`.
+    pub(super) fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
+        match &self.records {
+            Records::Log(log, _) => log.upgrade()?.epoch_of(offset),
+            Records::Links(links) => links.epoch_of(offset),
+        }
+    }
+
+    /// The size of the log's segments, if it is open.
+    pub(super) fn size(&self) -> Option<u64> {
+        let Records::Log(log, _) = &self.records else { return None };
+        log.upgrade().map(|log| log.size().bytes)
+    }
+
+    /// Reads and verifies about `bytes_max` bytes from `from`, or up to a batch that begins at `stop`. The error says why the log no
+    /// longer shows this cut.
+    pub(super) fn read(&self, from: Offset, bytes_max: usize, stop: Option<Offset>) -> Result<Chunk, String> {
         let mut chunk = Chunk { from, end: from, last_epoch: None, bytes: Vec::new() };
-        while chunk.end < self.end && chunk.bytes.len() < bytes_max {
+        let is_full = |chunk: &Chunk| chunk.bytes.len() >= bytes_max || Some(chunk.end) == stop;
+        while chunk.end < self.end && !is_full(&chunk) {
             let (offset, size) = (chunk.end, READ_BYTES.min(bytes_max - chunk.bytes.len()));
-            for batch in log.read_intact(offset, size, ReadBound::LogEnd).map_err(|error| error.to_string())? {
+            for batch in self.read_intact(offset, size)? {
                 let header = batch.header();
                 if header.base_offset >= self.end {
                     chunk.end = self.end;
@@ -181,19 +234,36 @@ impl LogCut {
                 chunk.from = chunk.from.min(header.base_offset);
                 chunk.end = header.next_offset();
                 chunk.bytes.extend_from_slice(batch.bytes());
+                if is_full(&chunk) {
+                    break;
+                }
             }
             if chunk.end <= offset || chunk.end > self.end {
                 return Err(format!("its log has no batch that ends at offset {}", self.end));
             }
         }
-        chunk.last_epoch = log.epoch_of(chunk.end.plus(-1));
+        chunk.last_epoch = self.epoch_of(chunk.end.plus(-1));
+        let Records::Log(log, at_cut) = &self.records else { return Ok(chunk) };
         // Compaction may have removed a value that only a record above the cut supersedes.
-        if version(&log) == self.version || planted::is("a-backup-reads-across-a-compaction") {
+        if version(&*open(log)?) == *at_cut || planted::is("a-backup-reads-across-a-compaction") {
             Ok(chunk)
         } else {
             Err("it was compacted or truncated".to_owned())
         }
     }
+
+    fn read_intact(&self, offset: Offset, bytes: usize) -> Result<Vec<Batch>, String> {
+        match &self.records {
+            Records::Log(log, _) => {
+                open(log)?.read_intact(offset, bytes, ReadBound::LogEnd).map_err(|error| error.to_string())
+            }
+            Records::Links(links) => links.read_intact(offset, bytes).map_err(|error| error.to_string()),
+        }
+    }
+}
+
+fn open(log: &Weak<LogReader>) -> Result<Arc<LogReader>, String> {
+    log.upgrade().ok_or_else(|| "its log was closed".to_owned())
 }
 
 fn version(log: &LogReader) -> LogVersion {

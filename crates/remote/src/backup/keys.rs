@@ -35,9 +35,11 @@ pub struct BackupId(pub u64);
 pub enum Key {
     /// Names the newest manifest, and when it was last found to be current.
     Latest(Writer),
+    /// Shows that a continuous backup runs, and how far its chain goes.
+    Heartbeat(Writer),
     /// A manifest.
     Manifest(Writer, BackupId),
-    /// The metadata image, or pieces of logs.
+    /// The metadata image, or pieces of logs. With the id of a chain, an object of the tail.
     Data(Writer, BackupId, u32),
 }
 
@@ -48,12 +50,14 @@ impl Writer {
 }
 
 impl BackupId {
-    /// When the backup began.
+    /// When the backup began, unless the clock had gone back. Its manifest has the time for certain.
     pub fn time(self) -> WallMillis {
         WallMillis((self.0 >> 16).cast_signed())
     }
 
-    pub(super) fn next(self, now: WallMillis, run: u16) -> BackupId {
+    /// A higher id, of the process that `run` stands for.
+    #[must_use]
+    pub fn next(self, now: WallMillis, run: u16) -> BackupId {
         let millis = u64::try_from(now.0).unwrap_or(0).max((self.0 >> 16) + 1);
         BackupId((millis.min(u64::MAX >> 16) << 16) | u64::from(run))
     }
@@ -66,6 +70,7 @@ impl Key {
         let writer = Writer { generation: generation.parse().ok()?, node: NodeId(node.parse().ok()?) };
         let key = match (name.strip_suffix(SUFFIX), name.split_once('-')) {
             (Some("latest"), _) => Key::Latest(writer),
+            (Some("heartbeat"), _) => Key::Heartbeat(writer),
             (Some(id), _) => Key::Manifest(writer, BackupId(id.parse().ok()?)),
             (None, Some((id, number))) => Key::Data(writer, BackupId(id.parse().ok()?), number.parse().ok()?),
             (None, None) => return None,
@@ -76,7 +81,7 @@ impl Key {
     /// The broker that wrote it.
     pub fn writer(self) -> Writer {
         match self {
-            Key::Latest(writer) | Key::Manifest(writer, _) | Key::Data(writer, ..) => writer,
+            Key::Latest(writer) | Key::Heartbeat(writer) | Key::Manifest(writer, _) | Key::Data(writer, ..) => writer,
         }
     }
 }
@@ -85,6 +90,7 @@ impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Key::Latest(writer) => write!(f, "{}/latest{SUFFIX}", writer.manifest_directory()),
+            Key::Heartbeat(writer) => write!(f, "{}/heartbeat{SUFFIX}", writer.manifest_directory()),
             Key::Manifest(writer, id) => write!(f, "{}/{:020}{SUFFIX}", writer.manifest_directory(), id.0),
             Key::Data(Writer { generation, node }, id, number) => {
                 write!(f, "{DATA}/{generation}/{node}/{:020}-{number}", id.0)

@@ -1,13 +1,14 @@
-//! Reading manifests: this broker's own at the start, and those of the brokers that have taken over its partitions.
+//! Reading manifests: this broker's own at the start, those of the brokers that have taken over its partitions, and those whose
+//! partitions it has taken over.
 
 use std::collections::BTreeSet;
 
 use stream_types::NodeId;
 
+use super::collect::Donor;
 use super::cut::State;
 use super::keys::{BackupId, Key, Writer};
-use super::manifest::{Latest, Manifest};
-use super::retention::Needs;
+use super::manifest::{Latest, Manifest, PartitionId};
 use super::{Backup, Step};
 
 /// How many manifests a broker keeps whatever their age.
@@ -54,8 +55,11 @@ impl Backup {
     pub(super) fn note_manifest(&mut self, node: NodeId, id: BackupId, bytes: &[u8]) {
         let Ok(manifest) = Manifest::decode(bytes, self.writer_of(node), id) else { return };
         if node == self.writer.node {
-            self.completed_at = self.completed_at.max(Some(manifest.time));
-            self.history.insert(id, Some(Needs::of(&manifest)));
+            // Not the highest time: an older backup may be from a clock that ran ahead.
+            if self.kept.is_empty() {
+                self.completed_at = self.completed_at.max(Some(manifest.time));
+            }
+            self.remember(&manifest);
             self.kept.push(manifest);
         } else if let (Some(round), Some(own)) = (&mut self.round, self.kept.first()) {
             let superseded = own
@@ -63,6 +67,41 @@ impl Backup {
                 .iter()
                 .filter(|own| manifest.entry(own.id).is_some_and(|other| other.leader_epoch > own.leader_epoch));
             round.released.extend(superseded.map(|entry| entry.id));
+        }
+    }
+
+    /// The large logs that this broker leads, and that its previous backup does not have up to date.
+    pub(super) fn taken_over(&self) -> BTreeSet<PartitionId> {
+        let is_backed_up =
+            |id| self.kept.first().and_then(|own| own.entry(id)).is_some_and(|entry| entry.as_of.is_none());
+        let partitions = self.round.iter().flat_map(|round| &round.cut.partitions);
+        let large = partitions.filter(|partition| match &partition.state {
+            State::Led(log) => log.from < log.end && log.size() >= Some(self.limits.pack_bytes as u64),
+            State::Unavailable | State::Other(_) => false,
+        });
+        large.map(|partition| partition.id).filter(|id| !is_backed_up(*id)).collect()
+    }
+
+    pub(super) fn note_donors(&mut self, keys: &[String]) {
+        for key in keys {
+            if let Some(Key::Latest(writer)) = Key::parse(key)
+                && writer != self.writer
+            {
+                self.steps.push_front(Step::GetDonorLatest(writer));
+            }
+        }
+    }
+
+    /// Any backup will do, because a piece is copied only if it equals the log. The newest probably has most.
+    pub(super) fn note_donor(&mut self, writer: Writer, id: BackupId, bytes: &[u8]) {
+        let (wanted, Ok(manifest)) = (self.taken_over(), Manifest::decode(bytes, writer, id)) else { return };
+        let Some(round) = &mut self.round else { return };
+        let rank = |Donor { writer, entry }: &Donor| (writer.generation, entry.leader_epoch, entry.end);
+        for entry in manifest.partitions.into_iter().filter(|entry| wanted.contains(&entry.id)) {
+            let donor = Donor { writer, entry };
+            if round.donors.get(&donor.entry.id).is_none_or(|known| rank(known) < rank(&donor)) {
+                round.donors.insert(donor.entry.id, donor);
+            }
         }
     }
 

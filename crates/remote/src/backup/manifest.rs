@@ -13,6 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::keys::{BackupId, Key, Writer};
+use super::tail_object::{TailRange, TailStart};
+use super::undo::Undo;
 
 pub(super) const VERSION: u32 = 1;
 /// The largest manifest or metadata image after decompression, and the largest blob.
@@ -48,6 +50,15 @@ pub struct Manifest {
     pub image: Blob,
     /// Sorted by partition.
     pub partitions: Vec<Entry>,
+    /// With a continuous backup. Release 0.4.0 ignores this field and those after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tail: Option<TailStart>,
+    /// The changes since the previous backup that have deleted records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undo: Vec<Undo>,
+    /// The previous backup has records of a topic that is deleted now. A crash may have kept the deletion out of `undo`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drops_topic: bool,
 }
 
 /// The last round of a broker. It is all that an idle broker writes.
@@ -57,6 +68,9 @@ pub struct Latest {
     pub id: BackupId,
     /// That manifest was still current at this time.
     pub time: WallMillis,
+    /// A running broker writes this object or a heartbeat so often (milliseconds). Release 0.4.0 does not say.
+    #[serde(default)]
+    pub period_ms: Option<u64>,
 }
 
 /// A partition, by topic id.
@@ -86,6 +100,9 @@ pub struct Entry {
     pub as_of: Option<WallMillis>,
     /// Its records, without gaps between the pieces. The first may begin below the log start, or in the tiered part.
     pub pieces: Vec<Piece>,
+    /// If this state is older than the manifest: the objects that continue it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tail: Option<TailRange>,
 }
 
 /// Whole batches of one log.
@@ -93,7 +110,7 @@ pub struct Entry {
 pub struct Piece {
     /// No batch begins below this offset.
     pub from: Offset,
-    /// No batch reaches this offset.
+    /// No batch reaches this offset. After a replay of the tail, those from here on are to be ignored.
     pub end: Offset,
     /// The epoch that wrote the offset before `end`. A log with the same epoch there has the same records up to it.
     pub last_epoch: Option<LeaderEpoch>,
@@ -129,7 +146,7 @@ impl Manifest {
             return Err(FormatError("it is the manifest of another backup".to_owned()));
         }
         let is_valid = manifest.partitions.is_sorted_by(|one, next| one.id < next.id)
-            && manifest.partitions.iter().all(Entry::is_valid)
+            && manifest.entries().all(Entry::is_valid)
             && manifest.blobs().all(|blob| (1..=BYTES_MAX).contains(&blob.size));
         if is_valid { Ok(manifest) } else { Err(FormatError("its offsets or sizes are invalid".to_owned())) }
     }
@@ -146,7 +163,12 @@ impl Manifest {
 
     /// The pieces of all partitions, and the image.
     pub fn blobs(&self) -> impl Iterator<Item = Blob> {
-        self.partitions.iter().flat_map(|entry| &entry.pieces).map(|piece| piece.blob).chain([self.image])
+        self.entries().flat_map(|entry| &entry.pieces).map(|piece| piece.blob).chain([self.image])
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        let undone = self.undo.iter().flat_map(|undo| &undo.partitions).map(|partition| &partition.entry);
+        self.partitions.iter().chain(undone)
     }
 
     pub(super) fn encode(&self) -> Bytes {
@@ -157,7 +179,7 @@ impl Manifest {
 impl Latest {
     /// Reads the object.
     pub fn decode(bytes: &[u8]) -> Result<Latest, FormatError> {
-        parse(&decompress(bytes)?)
+        decode(bytes)
     }
 
     pub(super) fn encode(&self) -> Bytes {
@@ -165,8 +187,28 @@ impl Latest {
     }
 }
 
+impl FormatError {
+    pub(super) fn new(reason: &str) -> FormatError {
+        FormatError(reason.to_owned())
+    }
+}
+
 impl Entry {
-    fn is_valid(&self) -> bool {
+    /// A log of which the backup has no records.
+    pub fn empty(id: PartitionId, leader_epoch: LeaderEpoch, log_start: Offset, end: Offset) -> Entry {
+        Entry {
+            id,
+            leader_epoch,
+            log_start,
+            end,
+            tombstone_horizon: Offset::ZERO,
+            as_of: None,
+            pieces: Vec::new(),
+            tail: None,
+        }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
         let fits = |piece: &Piece| Offset::ZERO <= piece.from && piece.from < piece.end && piece.end <= self.end;
         Offset::ZERO <= self.log_start
             && self.log_start <= self.end
@@ -225,18 +267,24 @@ fn decompress(bytes: &[u8]) -> Result<Vec<u8>, FormatError> {
     }
 }
 
-fn encode(value: &impl Serialize) -> Bytes {
-    compress(&serde_json::to_vec(value).expect("these types have no map and no failing serializer"))
+/// JSON in gzip.
+pub fn encode(value: &impl Serialize) -> Bytes {
+    compress(&serde_json::to_vec(value).expect("these types have only text as keys, and no failing serializer"))
+}
+
+/// Reads what [`encode`] wrote.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
+    parse(&decompress(bytes)?)
 }
 
 fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, FormatError> {
     serde_json::from_slice(text).map_err(|error| FormatError(error.to_string()))
 }
 
-fn write_uuid<S: Serializer>(id: &Uuid, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn write_uuid<S: Serializer>(id: &Uuid, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(id)
 }
 
-fn read_uuid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Uuid, D::Error> {
+pub(super) fn read_uuid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Uuid, D::Error> {
     String::deserialize(deserializer)?.parse().map_err(|_| serde::de::Error::custom("invalid topic id"))
 }

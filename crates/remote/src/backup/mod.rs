@@ -1,4 +1,5 @@
-//! Incremental backups of the metadata image, of compacted topics, and of the records of tiered topics that are not tiered yet.
+//! Incremental backups of the metadata image, and of the records that are not tiered. With a continuous backup they are its
+//! checkpoints, and [`Tail`] uploads what is committed in between.
 //!
 //! Each broker backs up the partitions that it leads, under keys of its own. A round takes a [`Cut`], and [`Backup`] turns it into
 //! requests to the store. Restore combines the brokers' manifests with [`select`].
@@ -7,8 +8,9 @@
 //! - A manifest is written after the objects that it names, and deleted before them.
 //! - Nothing is deleted that a kept manifest names: one within the retention, or one of the broker's last two.
 //! - A broker keeps a partition that it no longer leads until the new leader's backup has it.
-//! - No key is written with two different contents, except `latest`.
+//! - No key is written with two different contents, except `latest` and `heartbeat`.
 
+mod at_time;
 mod collect;
 mod cut;
 mod keys;
@@ -17,18 +19,25 @@ mod manifest;
 mod retention;
 mod round;
 mod select;
+mod tail;
+mod tail_object;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use stream_types::{NodeId, WallMillis};
 
+pub use at_time::{AmbiguousTime, backup_at};
 pub use cut::{Contents, Cut, Leader, Metadata, Source};
 pub use keys::{BackupId, Key, MANIFESTS, Writer};
-pub use manifest::{Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decompress_image};
+pub use manifest::{Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decode, decompress_image, encode};
 pub use select::{Selection, select};
+pub use tail::{Coverage, Tail};
+pub use tail_object::{Heartbeat, SEAL, TailObject, TailRange, TailStart};
+pub use undo::{PendingUndo, TopicState, Undo, UndoCause, UndoPartition};
 
 /// Sizes and periods.
 #[derive(Clone, Copy, Debug)]
@@ -41,12 +50,14 @@ pub struct Limits {
     pub sweep_interval_ms: i64,
     /// `hanzo.backup.retention.ms`.
     pub retention_ms: i64,
+    /// A running broker writes `latest` or a heartbeat this often (milliseconds).
+    pub period_ms: u64,
 }
 
 impl Limits {
     /// Those of a broker.
-    pub fn broker(retention_ms: i64) -> Limits {
-        Limits { piece_bytes: 8 << 20, pack_bytes: 1 << 20, sweep_interval_ms: 3_600_000, retention_ms }
+    pub fn broker(retention_ms: i64, period_ms: u64) -> Limits {
+        Limits { piece_bytes: 8 << 20, pack_bytes: 1 << 20, sweep_interval_ms: 3_600_000, retention_ms, period_ms }
     }
 }
 
@@ -73,6 +84,15 @@ pub enum Request {
     Get(String),
     /// Writes an object.
     Put(String, Bytes),
+    /// Writes an object with the content of `original`, which the store may copy instead.
+    Copy {
+        /// The object to copy.
+        original: String,
+        /// The new one.
+        key: String,
+        /// The content of both.
+        bytes: Bytes,
+    },
     /// Lists everything below a directory.
     List(String),
     /// Deletes an object, which need not exist.
@@ -82,7 +102,7 @@ pub enum Request {
 /// The result of a [`Request`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Response {
-    /// Of `Put` and `Delete`.
+    /// Of `Put`, `Copy` and `Delete`.
     Done,
     /// Of `Get`; `None` if there is no such object.
     Object(Option<Bytes>),
@@ -112,7 +132,9 @@ pub struct Backup {
     swept_at: Option<WallMillis>,
     steps: VecDeque<Step>,
     /// Every kept backup; `None` for one of an earlier process that has not been read yet.
-    history: BTreeMap<BackupId, Option<retention::Needs>>,
+    history: BTreeMap<BackupId, Option<retention::Kept>>,
+    /// For each object that those name, the first and the last that does. Only the next backup reuses an object, so all between do too.
+    spans: BTreeMap<Key, (BackupId, BackupId)>,
     oldest_image: Option<Blob>,
     interrupted: BTreeSet<PartitionId>,
     round: Option<collect::Round>,
@@ -126,8 +148,13 @@ enum Step {
     GetManifest(NodeId, BackupId),
     LoadNext,
     Plan,
+    /// The backups of other brokers and generations.
+    ListDonors,
+    GetDonorLatest(Writer),
+    GetDonor(Writer, BackupId),
     Collect,
     Put(Key, Bytes),
+    Copy(Key, Key, Bytes),
     /// The manifest is stored.
     Keep(Box<Manifest>),
     Complete,
@@ -152,6 +179,7 @@ impl Backup {
             swept_at: None,
             steps: VecDeque::from([Step::ListManifests, Step::GetLatest(writer.node), Step::LoadNext]),
             history: BTreeMap::new(),
+            spans: BTreeMap::new(),
             oldest_image: None,
             interrupted: BTreeSet::new(),
             round: None,
@@ -171,6 +199,11 @@ impl Backup {
     /// Makes the next round upload the content of this object again, under a new key.
     pub fn note_damaged(&mut self, key: Key) {
         self.missing.insert(key);
+    }
+
+    /// Makes the next round compare the store with the manifests, because a deletion has failed.
+    pub fn sweep_soon(&mut self) {
+        self.swept_at = None;
     }
 
     /// The time of the last completed backup, which may be that of an earlier process.

@@ -1,7 +1,8 @@
 //! Which backups are kept, and the deletion of everything else.
 //!
 //! A backup is *current* from its own time until that of the next one. It is kept if it was current within the last hour, or at a full
-//! hour, and in both cases within the retention. The rule needs only the ids, and all brokers keep the backups of the same moments.
+//! hour, and in both cases within the retention, so all brokers keep the backups of the same moments. For the whole retention, a broker also
+//! keeps the backups on both sides of a change that deleted records, those on which its tail builds, and the tail since the oldest.
 
 use std::collections::BTreeSet;
 
@@ -10,37 +11,36 @@ use stream_types::{WallMillis, planted};
 use super::cut::{PartitionCut, State};
 use super::keys::{BackupId, Key};
 use super::manifest::{Blob, Manifest};
+use super::tail_object::{TailRange, TailStart};
 use super::{Backup, Step};
 
 const HOUR_MS: i64 = 3_600_000;
 /// The older manifests that one round reads after a restart. Nothing is deleted until all are read.
 const LOADS_PER_ROUND: usize = 128;
 
-/// What a kept backup needs.
+/// What is remembered of a kept backup.
 #[derive(Debug)]
-pub(super) struct Needs {
-    keys: BTreeSet<Key>,
+pub(super) struct Kept {
+    time: WallMillis,
     image: Blob,
+    has_undo: bool,
+    is_base: bool,
+    /// The objects of the tail that a restore of it reads.
+    tail: BTreeSet<TailRange>,
 }
 
-impl Needs {
-    pub(super) fn of(manifest: &Manifest) -> Needs {
-        Needs { keys: manifest.keys(), image: manifest.image }
-    }
-}
-
-/// Those of the sorted `ids` that the rule keeps.
-pub(super) fn retained(ids: &[BackupId], now: WallMillis, retention_ms: i64) -> BTreeSet<BackupId> {
-    let is_kept = |pair: &&[BackupId]| {
-        let (from, until) = (pair[0].time().0, pair[1].time().0);
+/// Those of the `backups`, in the order of their ids, that the rule for current backups keeps.
+pub(super) fn retained(backups: &[(BackupId, WallMillis)], now: WallMillis, retention_ms: i64) -> BTreeSet<BackupId> {
+    let is_kept = |pair: &&[(BackupId, WallMillis)]| {
+        let (from, until) = (pair[0].1.0, pair[1].1.0);
         let full_hour = (until - 1).div_euclid(HOUR_MS) * HOUR_MS;
-        is_recent(pair[1], now, retention_ms) || (from <= full_hour && is_within(full_hour, now, retention_ms))
+        is_recent(until, now, retention_ms) || (from <= full_hour && is_within(full_hour, now, retention_ms))
     };
-    ids.windows(2).filter(is_kept).map(|pair| pair[0]).chain(ids.last().copied()).collect()
+    backups.windows(2).filter(is_kept).map(|pair| pair[0].0).chain(backups.last().map(|(id, _)| *id)).collect()
 }
 
-fn is_recent(id: BackupId, now: WallMillis, retention_ms: i64) -> bool {
-    is_within(id.time().0, now, retention_ms.min(HOUR_MS))
+fn is_recent(time: i64, now: WallMillis, retention_ms: i64) -> bool {
+    is_within(time, now, retention_ms.min(HOUR_MS))
 }
 
 fn is_within(time: i64, now: WallMillis, millis: i64) -> bool {
@@ -63,9 +63,48 @@ impl Backup {
     /// A sweep deletes a damaged manifest.
     pub(super) fn note_older(&mut self, id: BackupId, bytes: Option<&[u8]>) {
         match bytes.and_then(|bytes| Manifest::decode(bytes, self.writer, id).ok()) {
-            Some(manifest) => self.history.insert(id, Some(Needs::of(&manifest))),
-            None => self.history.remove(&id),
-        };
+            Some(manifest) => self.remember(&manifest),
+            None => drop(self.history.remove(&id)),
+        }
+    }
+
+    pub(super) fn remember(&mut self, manifest: &Manifest) {
+        let Manifest { id, time, image, tail: start, .. } = *manifest;
+        for key in manifest.keys() {
+            let (first, last) = self.spans.entry(key).or_insert((id, id));
+            (*first, *last) = (id.min(*first), id.max(*last));
+        }
+        let tail =
+            manifest.partitions.iter().filter_map(|entry| entry.tail).chain(start.map(TailStart::range)).collect();
+        let (has_undo, is_base) =
+            (!manifest.undo.is_empty() || manifest.drops_topic, start.is_some_and(|start| start.is_base));
+        self.history.insert(id, Some(Kept { time, image, has_undo, is_base, tail }));
+    }
+
+    /// The backups to keep, apart from the last two.
+    fn unexpired(&self, now: WallMillis, retention_ms: i64) -> BTreeSet<BackupId> {
+        let all: Vec<(BackupId, &Kept)> =
+            self.history.iter().filter_map(|(id, kept)| Some((*id, kept.as_ref()?))).collect();
+        // No backup is younger than the next, whatever a clock that ran ahead has recorded.
+        let mut times: Vec<_> = all.iter().map(|(id, kept)| (*id, kept.time)).collect();
+        for index in (1..times.len()).rev() {
+            times[index - 1].1 = times[index - 1].1.min(times[index].1);
+        }
+        let mut kept = retained(&times, now, retention_ms);
+        for (index, (id, backup)) in
+            all.iter().enumerate().filter(|(index, _)| is_within(times[*index].1.0, now, retention_ms))
+        {
+            if backup.has_undo && !planted::is("an-undo-expires-like-any-backup") {
+                // The metadata of the one before keeps the topic's tiered segments.
+                kept.extend([*id, all[index.saturating_sub(1)].0]);
+            }
+            kept.extend(backup.is_base.then_some(*id));
+        }
+        kept
+    }
+
+    fn needed_tail(&self) -> BTreeSet<TailRange> {
+        self.history.values().flatten().flat_map(|kept| kept.tail.iter().copied()).collect()
     }
 
     pub(super) fn prune(&mut self) {
@@ -76,12 +115,18 @@ impl Backup {
         let (now, is_complete, mut unused) =
             (round.cut.time, round.omitted.is_empty(), std::mem::take(&mut round.written));
         let retention_ms = if planted::is("backups-ignore-their-retention") { 0 } else { self.limits.retention_ms };
-        let mut kept = retained(&self.history.keys().copied().collect::<Vec<_>>(), now, retention_ms);
+        let mut kept = self.unexpired(now, retention_ms);
         let oldest = kept.first().filter(|_| retention_ms > 0 && self.covers_retention(now));
         self.oldest_image = oldest.and_then(|id| Some(self.history.get(id)?.as_ref()?.image));
         kept.extend(self.kept.iter().map(|manifest| manifest.id));
-        let expired = self.history.extract_if(.., |id, _| !kept.contains(id));
-        unused.extend(expired.filter_map(|(_, needs)| needs).flat_map(|needs| needs.keys));
+        let tail_start = self.tail_start();
+        self.history.retain(|id, _| kept.contains(id));
+        let unnamed = self.spans.extract_if(.., |_, (first, last)| kept.range(*first..=*last).next().is_none());
+        unused.extend(unnamed.map(|(key, _)| key));
+        // A sweep finds what is left of chains that have ended.
+        if let Some(((chain, from), (_, until))) = tail_start.zip(self.tail_start()) {
+            unused.extend((from..until).map(|number| Key::Data(self.writer, chain, number)));
+        }
         self.delete_unless_needed(unused);
         let is_due = |last: WallMillis| {
             now.0.abs_diff(last.0) >= self.limits.sweep_interval_ms.unsigned_abs()
@@ -92,6 +137,13 @@ impl Backup {
             self.swept_at = is_complete.then_some(now);
             self.steps.push_back(Step::Sweep);
         }
+    }
+
+    /// The chain of the newest backup, and its first object that the restore of any kept backup replays.
+    fn tail_start(&self) -> Option<(BackupId, u32)> {
+        let chain = self.kept.first()?.tail?.chain;
+        let open = self.needed_tail().into_iter().filter(|range| range.chain == chain && range.until == u32::MAX);
+        open.map(|range| (chain, range.from)).min()
     }
 
     /// Deletes what crashes, late writes and earlier generations have left, and notes what is missing, so that it is uploaded again.
@@ -108,19 +160,20 @@ impl Backup {
         let replaces_earlier = self.covers_retention(cut.time) && cut.partitions.iter().all(is_backed_up);
         let is_expired = |key: &Key| match *key {
             _ if key.writer() != self.writer => key.writer().generation < self.writer.generation && replaces_earlier,
-            Key::Latest(_) => false,
-            Key::Manifest(_, id) | Key::Data(_, id, _) => !is_recent(id, cut.time, self.limits.retention_ms),
+            Key::Latest(_) | Key::Heartbeat(_) => false,
+            Key::Manifest(_, id) | Key::Data(_, id, _) => !is_recent(id.time().0, cut.time, self.limits.retention_ms),
         };
         self.delete_unless_needed(listed.into_iter().filter(is_expired).collect());
     }
 
     fn delete_unless_needed(&mut self, keys: BTreeSet<Key>) {
+        let tail = self.needed_tail();
         let is_needed = |key: &Key| match *key {
-            Key::Latest(_) => false,
-            // No manifest names an object of a later backup.
-            Key::Manifest(_, id) | Key::Data(_, id, _) => {
-                self.history.range(id..).filter_map(|(_, needs)| needs.as_ref()).any(|needs| needs.keys.contains(key))
+            _ if self.spans.contains_key(key) => true,
+            Key::Data(writer, id, number) => {
+                writer == self.writer && tail.iter().any(|range| range.contains(id, number))
             }
+            Key::Latest(_) | Key::Heartbeat(_) | Key::Manifest(..) => false,
         };
         self.steps.extend(keys.into_iter().filter(|key| !is_needed(key)).map(Step::Delete));
     }

@@ -3,14 +3,15 @@
 //! A failed upload is repeated with the same key and content. Deletions and the sweep are given up instead, and retried after the next
 //! backup: a store that denies them must not prevent backups.
 
+use std::collections::BTreeSet;
+
 use stream_types::planted;
 
-use super::collect::{Previous, Round};
+use super::collect::{Object, Previous, Round};
 use super::cut::Cut;
-use super::keys::{Key, ROOT};
+use super::keys::{Key, MANIFESTS, ROOT};
 use super::load::KEPT;
-use super::manifest::{Latest, Manifest, VERSION, compress};
-use super::retention::Needs;
+use super::manifest::{Latest, Manifest, PartitionId, VERSION, compress};
 use super::{Action, Backup, Request, Response, Step};
 
 impl Backup {
@@ -52,7 +53,15 @@ impl Backup {
             (Step::GetManifest(node, id), Response::Object(Some(bytes))) => self.note_manifest(node, id, &bytes),
             (Step::GetLatest(_) | Step::GetManifest(..), Response::Object(None)) => {}
             (Step::GetLatest(node) | Step::GetManifest(node, _), _) if node != self.writer.node => {}
-            (Step::Put(..) | Step::Delete(_), Response::Done) => {}
+            (Step::ListDonors, Response::Keys(keys)) => self.note_donors(&keys),
+            (Step::GetDonorLatest(writer), Response::Object(bytes)) => {
+                let latest = bytes.and_then(|bytes| Latest::decode(&bytes).ok());
+                latest.into_iter().for_each(|latest| self.steps.push_front(Step::GetDonor(writer, latest.id)));
+            }
+            (Step::GetDonor(writer, id), Response::Object(bytes)) => {
+                self.note_donor(writer, id, &bytes.unwrap_or_default())
+            }
+            (Step::Put(..) | Step::Copy(..) | Step::Delete(_), Response::Done) => {}
             (Step::Put(Key::Data(..), _), _) if planted::is("a-manifest-does-not-wait-for-its-objects") => {}
             (Step::Sweep, Response::Keys(keys)) => self.sweep(&keys),
             (Step::GetOlder(id), Response::Object(bytes)) => self.note_older(id, bytes.as_deref()),
@@ -70,6 +79,12 @@ impl Backup {
             Step::GetLatest(node) => Request::Get(Key::Latest(self.writer_of(*node)).to_string()),
             Step::GetManifest(node, id) => Request::Get(Key::Manifest(self.writer_of(*node), *id).to_string()),
             Step::Put(key, bytes) => Request::Put(key.to_string(), bytes.clone()),
+            Step::Copy(original, key, bytes) => {
+                Request::Copy { original: original.to_string(), key: key.to_string(), bytes: bytes.clone() }
+            }
+            Step::ListDonors => Request::List(MANIFESTS.to_owned()),
+            Step::GetDonorLatest(writer) => Request::Get(Key::Latest(*writer).to_string()),
+            Step::GetDonor(writer, id) => Request::Get(Key::Manifest(*writer, *id).to_string()),
             Step::GetOlder(id) => Request::Get(Key::Manifest(self.writer, *id).to_string()),
             Step::Sweep => Request::List(ROOT.to_owned()),
             Step::Delete(key) => Request::Delete(key.to_string()),
@@ -80,6 +95,7 @@ impl Backup {
     fn plan(&mut self) {
         let successors = self.successors();
         self.steps.extend(successors.into_iter().map(Step::GetLatest));
+        self.steps.extend((!self.taken_over().is_empty()).then_some(Step::ListDonors));
         self.steps.push_back(Step::Collect);
         let round = self.round.as_mut().expect("a round is under way");
         self.last_id = self.last_id.next(round.cut.time, self.run);
@@ -91,7 +107,10 @@ impl Backup {
         let previous =
             Previous { manifest: self.kept.first(), completed_at: self.completed_at, missing: &self.missing };
         match round.next_object(previous) {
-            Some((key, bytes)) => self.steps.extend([Step::Put(key, bytes), Step::Collect]),
+            Some(Object { key, bytes, original: None }) => self.steps.extend([Step::Put(key, bytes), Step::Collect]),
+            Some(Object { key, bytes, original: Some(original) }) => {
+                self.steps.extend([Step::Copy(original, key, bytes), Step::Collect]);
+            }
             None => self.commit(),
         }
     }
@@ -107,16 +126,27 @@ impl Backup {
             .first()
             .filter(|newest| self.image.as_ref() == Some(&metadata.image) && is_stored(newest.image.key(self.writer)));
         // The metadata offset does not count: the claim for each manifest raises it.
+        let tail = round.cut.tail.as_ref().map(|tail| tail.start);
         let unchanged = with_image.filter(|newest| {
-            newest.partitions.iter().eq(round.entries.values()) && is_stored(Key::Manifest(self.writer, newest.id))
+            newest.partitions.iter().eq(round.entries.values())
+                && is_stored(Key::Manifest(self.writer, newest.id))
+                && newest.tail.map(|start| (start.chain, start.next)) == tail.map(|start| (start.chain, start.next))
+                // The newest backup never expires, so it must not be one with deleted records, or from a clock that ran ahead.
+                && newest.undo.is_empty()
+                && newest.time <= round.cut.time
+                && round.cut.undo.is_empty()
         });
-        let latest = Latest { id: unchanged.map_or(round.id, |newest| newest.id), time: round.cut.time };
+        let (id, period_ms) = (unchanged.map_or(round.id, |newest| newest.id), Some(self.limits.period_ms));
+        let latest = Latest { id, time: round.cut.time, period_ms };
         if unchanged.is_none() {
             let image = with_image.map(|newest| newest.image).unwrap_or_else(|| {
-                let (blob, (key, bytes)) = round.own_object(compress(&metadata.image));
+                let (blob, Object { key, bytes, .. }) = round.own_object(compress(&metadata.image));
                 self.steps.push_back(Step::Put(key, bytes));
                 blob
             });
+            let existing: BTreeSet<PartitionId> = round.cut.partitions.iter().map(|partition| partition.id).collect();
+            let mut previous = self.kept.first().into_iter().flat_map(|newest| &newest.partitions);
+            let drops_topic = previous.any(|entry| entry.log_start < entry.end && !existing.contains(&entry.id));
             let manifest = Manifest {
                 version: VERSION,
                 cluster_id: metadata.cluster_id,
@@ -128,6 +158,9 @@ impl Backup {
                 metadata_offset: metadata.offset,
                 image,
                 partitions: std::mem::take(&mut round.entries).into_values().collect(),
+                tail,
+                drops_topic,
+                undo: round.cut.undo.drain(..).map(|(undo, _)| undo).collect(),
             };
             self.steps.push_back(Step::Put(Key::Manifest(self.writer, round.id), manifest.encode()));
             self.steps.push_back(Step::Keep(Box::new(manifest)));
@@ -138,7 +171,7 @@ impl Backup {
     fn keep(&mut self, manifest: Manifest) {
         let round = self.round.as_mut().expect("a round is under way");
         self.image = Some(round.cut.metadata.image.clone());
-        self.history.insert(manifest.id, Some(Needs::of(&manifest)));
+        self.remember(&manifest);
         self.kept.insert(0, manifest);
         let count = if planted::is("only-the-newest-backup-is-kept") { 1 } else { KEPT };
         self.kept.truncate(count);

@@ -19,6 +19,7 @@ fn manifest() -> Manifest {
         tombstone_horizon: Offset::ZERO,
         as_of: None,
         pieces: vec![piece(0, 4), piece(4, 9)],
+        tail: None,
     };
     Manifest {
         version: VERSION,
@@ -31,6 +32,9 @@ fn manifest() -> Manifest {
         metadata_offset: 12,
         image: blob,
         partitions: vec![entry],
+        tail: None,
+        undo: Vec::new(),
+        drops_topic: false,
     }
 }
 
@@ -67,7 +71,7 @@ fn a_manifest_that_contradicts_itself_or_its_key_is_rejected() {
 
 #[test]
 fn only_keys_that_a_backup_writes_are_recognized() {
-    for key in [Key::Latest(WRITER), Key::Manifest(WRITER, ID), Key::Data(WRITER, ID, 3)] {
+    for key in [Key::Latest(WRITER), Key::Heartbeat(WRITER), Key::Manifest(WRITER, ID), Key::Data(WRITER, ID, 3)] {
         assert_eq!(Key::parse(&key.to_string()), Some(key));
     }
     for other in ["backup/notes.txt", "backup/data/2/7/latest.json.gz", "backup/data/2/7/99-3", "tier/a/0/0/1-2"] {
@@ -89,7 +93,8 @@ fn every_backup_is_kept_for_an_hour_and_then_one_for_each_hour() {
         for minute in 0..=now {
             let time = WallMillis(minute * MINUTE + 5);
             kept.extend(taken.contains(&minute).then(|| BackupId::default().next(time, 0)));
-            kept = retention::retained(&kept, time, retention_minutes * MINUTE).into_iter().collect();
+            let times: Vec<_> = kept.iter().map(|id| (*id, id.time())).collect();
+            kept = retention::retained(&times, time, retention_minutes * MINUTE).into_iter().collect();
         }
         kept.iter().map(|id| id.time().0 / MINUTE).collect::<Vec<_>>()
     };

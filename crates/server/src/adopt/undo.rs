@@ -146,12 +146,15 @@ impl Undo {
                 eprintln!("warning: {damage}");
             }
         }
-        for dir in self.dirs.iter().map(|dir| &dir.path).filter(|dir| disk.list(&dir.join(set_aside::DIR)).is_ok()) {
-            // Kafka refuses to start with a directory that is not named like a partition.
-            let id = Uuid(i128::from(now.0).to_be_bytes());
-            let stray = marked_as(&dir.join(format!("{}-0", set_aside::DIR)), id, Mark::Stray);
-            rename(&**disk, &dir.join(set_aside::DIR), &stray)?;
-            disk.sync_dir(dir).map_err(io_error("sync", dir))?;
+        for (dir, own) in
+            self.dirs.iter().flat_map(|dir| [set_aside::DIR, stream_log::linked::DIR].map(|own| (&dir.path, own)))
+        {
+            if disk.list(&dir.join(own)).is_ok() {
+                // Kafka refuses to start with a directory that is not named like a partition.
+                let id = Uuid(i128::from(now.0).to_be_bytes());
+                rename(&**disk, &dir.join(own), &marked_as(&dir.join(format!("{own}-0")), id, Mark::Stray))?;
+                disk.sync_dir(dir).map_err(io_error("sync", dir))?;
+            }
         }
         Ok(())
     }

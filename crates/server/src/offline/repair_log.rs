@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use stream_broker::offline::contents;
 use stream_config::ServerConfig;
 use stream_log::journal::needs_replay;
-use stream_log::{Loss, log_dir, read_topic_id};
+use stream_log::{Loss, TransactionFate, log_dir, read_topic_id};
 use stream_metadata::config_def::StaticConfig;
 use stream_partition::dirs;
 use stream_remote::backup::Contents;
@@ -42,10 +42,14 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
                 .push(("damaged", format!("{}; the broker fetches what the object store has of them", describe(loss))));
             continue;
         }
-        facts.push(("lost", describe(loss)));
+        facts.push(match lacks_room(loss) {
+            true => ("damaged", format!("{}; giving them up could show aborted records", describe(loss))),
+            false => ("lost", describe(loss)),
+        });
         facts.extend(loss.transactions.iter().map(|lost| ("transaction", lost.to_string())));
     }
     let is_left_to_broker = plan.losses.iter().any(|loss| loss.overlaps(&stored));
+    let plan_lacks_room = plan.losses.iter().any(lacks_room);
     if plan.rebuilds_epochs {
         facts.push(("leader epochs", "their checkpoint is damaged, and is rebuilt from the batches".to_owned()));
     }
@@ -68,6 +72,9 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
         if is_left_to_broker {
             print_line("if the store lacks records too, `hanzo-stream cluster status` then says how to give them up");
         }
+        if plan_lacks_room {
+            print_line(&format!("a gap is left: `hanzo-stream cluster accept-loss {id} --force` gives it up"));
+        }
     }
     Ok(())
 }
@@ -75,7 +82,8 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
 /// The offsets that the object store may have. Only a running broker asks it, so they are not given up here.
 fn stored_offsets(config: &ServerConfig, node: &StoppedNode, id: &TopicPartition, topic_id: Uuid) -> Range<Offset> {
     let static_config = StaticConfig::new(config.node_id, config.static_config());
-    let is_backed_up = contents(&node.image, &static_config, &id.topic) != Contents::Bounds;
+    let is_backed_up =
+        contents(&node.image, &static_config, config.backup_tail_interval.is_some(), &id.topic) != Contents::Bounds;
     match node.image.tiered(topic_id, id.partition) {
         _ if config.backup_interval.is_some() && is_backed_up => Offset::ZERO..Offset(i64::MAX),
         Some(tiered) if tiered.start < tiered.end => tiered.start..tiered.end,
@@ -107,6 +115,11 @@ fn locate(node: &StoppedNode, id: &TopicPartition) -> Result<(PathBuf, Uuid), Of
         )),
         _ => refuse(format!("several log directories have {id}: start the broker once, which chooses one")),
     }
+}
+
+/// Whether more transactions may have ended in the gap than it has offsets for abort markers.
+fn lacks_room(loss: &Loss) -> bool {
+    loss.transactions.iter().any(|lost| lost.fate == TransactionFate::LeftOpen)
 }
 
 fn describe(loss: &Loss) -> String {

@@ -19,7 +19,23 @@ pub(crate) async fn read_batches(
     offsets: &Range<Offset>,
 ) -> Result<Stored, StoreError> {
     let id = PartitionId { topic_id: key.topic_id, index: key.partition };
-    let mut backups = Backups::find(store, None).await?;
+    let checkpoints = Backups::checkpoints(store).await?;
+    let has_tails = checkpoints.found().any(|found| found.manifest.tail.is_some());
+    match read_from(store, checkpoints, owner, id, offsets).await? {
+        Stored::Absent { .. } if has_tails => {
+            read_from(store, Backups::find(store, None).await?, owner, id, offsets).await
+        }
+        stored => Ok(stored),
+    }
+}
+
+async fn read_from(
+    store: &Store,
+    mut backups: Backups,
+    owner: &Owner,
+    id: PartitionId,
+    offsets: &Range<Offset>,
+) -> Result<Stored, StoreError> {
     let mut until = offsets.end;
     loop {
         let pieces = pieces_from(&backups, owner, id, offsets.start);

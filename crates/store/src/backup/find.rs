@@ -1,41 +1,48 @@
-//! Finds the newest manifest of each broker, and steps back to an earlier one when it turns out to be damaged.
+//! Finds the newest manifest of each broker, continues it with its tail, and steps back to an earlier one when it turns out to be damaged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Blob, Key, Latest, MANIFESTS, Manifest, Writer};
-use stream_types::{NodeId, WallMillis};
+use stream_remote::backup::{BackupId, Blob, Heartbeat, Key, Latest, MANIFESTS, Manifest, Writer};
+use stream_types::WallMillis;
 
+use super::catalog::PointInTime;
+use super::replay::{Replayed, TailCache, read_heartbeat};
 use crate::{Store, StoreError};
-
-/// The backups of different brokers within this time are listed together (milliseconds).
-const MOMENT_MS: i64 = 2_000;
-
-/// A time that can be restored.
-#[derive(Clone, Debug)]
-pub struct Moment {
-    /// When the last of its backups began.
-    pub time: WallMillis,
-    /// The store's generation then.
-    pub generation: u64,
-    /// The brokers that had changes to back up.
-    pub brokers: BTreeSet<NodeId>,
-}
 
 /// The backups in a store.
 #[derive(Debug)]
 pub struct Backups {
     store: Store,
     brokers: BTreeMap<Writer, History>,
+    /// `None` if only the checkpoints are wanted.
+    tails: Option<Tails>,
+}
+
+#[derive(Debug)]
+struct Tails {
+    cache: TailCache,
+    until: Option<WallMillis>,
+}
+
+/// What a broker writes periodically while it takes backups.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SignOfLife {
+    /// Its last round.
+    pub latest: Option<Latest>,
+    /// With a continuous backup.
+    pub heartbeat: Option<Heartbeat>,
 }
 
 /// The backup of one broker that is to be restored.
 #[derive(Debug)]
 pub struct Found {
-    /// Its manifest.
+    /// Its manifest, with the tail applied.
     pub manifest: Manifest,
     /// When the broker last found it to be current.
     pub time: WallMillis,
+    /// The object that has ended the replay of its tail early.
+    pub tail_damage: Option<StoreError>,
 }
 
 #[derive(Debug, Default)]
@@ -50,9 +57,19 @@ struct History {
 }
 
 impl Backups {
-    /// Reads the newest intact manifest of each broker that is not later than `at`.
-    pub async fn find(store: &Store, at: Option<WallMillis>) -> Result<Backups, StoreError> {
-        let (keys, at) = (manifest_keys(store).await?, at.unwrap_or(WallMillis(i64::MAX)));
+    /// Reads the newest intact backup of each broker, up to a point in time.
+    pub async fn find(store: &Store, point: Option<&PointInTime>) -> Result<Backups, StoreError> {
+        let tails = Tails { cache: TailCache::default(), until: point.map(|point| point.at) };
+        Backups::read(store, point, Some(tails)).await
+    }
+
+    /// The same without the tails, which is far less to read.
+    pub async fn checkpoints(store: &Store) -> Result<Backups, StoreError> {
+        Backups::read(store, None, None).await
+    }
+
+    async fn read(store: &Store, point: Option<&PointInTime>, tails: Option<Tails>) -> Result<Backups, StoreError> {
+        let (keys, at) = (manifest_keys(store).await?, point.map_or(WallMillis(i64::MAX), |point| point.at));
         let mut brokers = BTreeMap::<Writer, History>::new();
         for (writer, latest) in read_latest(store, &keys).await? {
             // If the listing lacks it, it is read all the same, and reported as missing.
@@ -64,12 +81,19 @@ impl Backups {
                 brokers.entry(writer).or_default().untried.insert(id);
             }
         }
-        brokers.values_mut().for_each(|history| history.untried.retain(|id| id.time() <= at));
+        for (writer, history) in &mut brokers {
+            history.untried.retain(|id| point.is_none_or(|point| Some(id) <= point.last.get(writer)));
+        }
         brokers.retain(|_, history| !history.untried.is_empty());
         for (writer, history) in &mut brokers {
-            history.step_back(store, *writer).await?;
+            history.step_back(store, *writer, tails.as_ref()).await?;
         }
-        Ok(Backups { store: store.clone(), brokers })
+        Ok(Backups { store: store.clone(), brokers, tails })
+    }
+
+    /// The objects of the tails that were read.
+    pub fn tail_cache(&self) -> TailCache {
+        self.tails.as_ref().map(|tails| tails.cache.clone()).unwrap_or_default()
     }
 
     /// Forgets the generations above that of the `cluster` object, if its own has the newest backup: their restore was undone by hand.
@@ -108,22 +132,23 @@ impl Backups {
             history.untried.clear();
         }
         history.damage.get_or_insert(damage);
-        history.step_back(&self.store, writer).await
+        history.step_back(&self.store, writer, self.tails.as_ref()).await
     }
 }
 
 impl History {
-    async fn step_back(&mut self, store: &Store, writer: Writer) -> Result<(), StoreError> {
+    async fn step_back(&mut self, store: &Store, writer: Writer, tails: Option<&Tails>) -> Result<(), StoreError> {
         self.current = None;
         while let Some(id) = self.untried.pop_last() {
-            let key = Key::Manifest(writer, id);
-            let read = store.get(&key.to_string()).await;
-            match read
-                .and_then(|bytes| Manifest::decode(&bytes, writer, id).map_err(|error| StoreError::damaged(key, error)))
-            {
-                Ok(manifest) => {
+            match read_manifest(store, writer, id).await {
+                Ok(mut manifest) => {
                     let time = self.latest.filter(|latest| latest.id == id).map_or(manifest.time, |latest| latest.time);
-                    self.current = Some(Found { manifest, time });
+                    let replayed = match tails {
+                        Some(Tails { cache, until }) => Box::pin(cache.replay(store, &mut manifest, *until)).await?,
+                        None => Replayed::default(),
+                    };
+                    let time = time.max(replayed.complete_at.unwrap_or(time));
+                    self.current = Some(Found { manifest, time, tail_damage: replayed.damage });
                     break;
                 }
                 Err(error) if error.is_damage() => {
@@ -136,39 +161,31 @@ impl History {
     }
 }
 
-/// The kept backups, oldest first.
-pub async fn list(store: &Store) -> Result<Vec<Moment>, StoreError> {
-    let manifests = manifest_keys(store).await?.into_iter().filter_map(|key| match key {
-        Key::Manifest(writer, id) => Some((id.time(), writer)),
-        Key::Latest(_) | Key::Data(..) => None,
-    });
-    let mut moments = Vec::<Moment>::new();
-    for (time, Writer { generation, node }) in manifests.collect::<BTreeSet<_>>() {
-        match moments.last_mut() {
-            Some(last)
-                if last.generation == generation
-                    && time.0 - last.time.0 < MOMENT_MS
-                    && !last.brokers.contains(&node) =>
-            {
-                last.time = time;
-                last.brokers.insert(node);
-            }
-            _ => moments.push(Moment { time, generation, brokers: BTreeSet::from([node]) }),
+/// They change in every period while a broker takes backups.
+pub async fn signs_of_life(store: &Store) -> Result<BTreeMap<Writer, SignOfLife>, StoreError> {
+    let (keys, mut signs) = (manifest_keys(store).await?, BTreeMap::<Writer, SignOfLife>::new());
+    for (writer, latest) in read_latest(store, &keys).await? {
+        signs.entry(writer).or_default().latest = Some(latest);
+    }
+    for key in keys {
+        if let Key::Heartbeat(writer) = key {
+            signs.entry(writer).or_default().heartbeat = read_heartbeat(store, writer).await?;
         }
     }
-    Ok(moments)
+    Ok(signs)
 }
 
-/// The last round of each broker. It changes in every interval while the broker takes backups.
-pub async fn heartbeats(store: &Store) -> Result<BTreeMap<Writer, Latest>, StoreError> {
-    read_latest(store, &manifest_keys(store).await?).await
+/// Reads and validates one manifest.
+pub async fn read_manifest(store: &Store, writer: Writer, id: BackupId) -> Result<Manifest, StoreError> {
+    let key = Key::Manifest(writer, id);
+    Manifest::decode(&store.get(&key.to_string()).await?, writer, id).map_err(|error| StoreError::damaged(key, error))
 }
 
-async fn manifest_keys(store: &Store) -> Result<Vec<Key>, StoreError> {
+pub(super) async fn manifest_keys(store: &Store) -> Result<Vec<Key>, StoreError> {
     Ok(store.keys(MANIFESTS).await?.iter().filter_map(|key| Key::parse(key)).collect())
 }
 
-async fn read_latest(store: &Store, keys: &[Key]) -> Result<BTreeMap<Writer, Latest>, StoreError> {
+pub(super) async fn read_latest(store: &Store, keys: &[Key]) -> Result<BTreeMap<Writer, Latest>, StoreError> {
     let mut found = BTreeMap::new();
     for key in keys {
         let Key::Latest(writer) = *key else { continue };

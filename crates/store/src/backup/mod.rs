@@ -1,11 +1,16 @@
 //! Runs the backup machine of `stream_remote::backup` against the store, and reads backups for `restore` and for the repair of a log.
 
 mod batches;
+mod catalog;
 mod find;
+mod replay;
 mod status;
+mod tail;
 mod task;
 
 pub(crate) use batches::read_batches;
-pub use find::{Backups, Found, Moment, heartbeats, list, read_blob};
+pub use catalog::{Catalog, Change, Moment, PointInTime, Summary};
+pub use find::{Backups, Found, SignOfLife, read_blob, read_manifest, signs_of_life};
+pub use replay::{TailCache, seal_tails};
 pub use status::BackupStatus;
-pub use task::{Host, run};
+pub use task::{Host, Schedule, Scope, run};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_remote::backup::{Key, Manifest, PartitionId};
+use stream_remote::backup::{Coverage, Key, Manifest, PartitionId};
 use stream_types::WallMillis;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
@@ -26,6 +26,9 @@ pub struct BackupStatus(pub(super) Arc<Mutex<State>>, pub(super) Arc<Notify>);
 pub(super) struct State {
     pub(super) started_at: Option<WallMillis>,
     pub(super) completed_at: Option<WallMillis>,
+    /// With a continuous backup: when this process cut its last complete checkpoint, and up to when a restore has every record.
+    pub(super) checkpoint_cut: Option<Instant>,
+    pub(super) covered_until: Option<Instant>,
     pub(super) completed: u64,
     pub(super) uploaded_bytes: u64,
     pub(super) uploaded_at: Option<Instant>,
@@ -48,6 +51,35 @@ impl BackupStatus {
         }
         self.1.notify_one();
         result.await.unwrap_or_else(|_| Err("the backup was interrupted".to_owned()))
+    }
+
+    /// Has a backup begin as soon as possible.
+    pub fn begin_soon(&self) {
+        self.1.notify_one();
+    }
+
+    /// Takes the outcome of a round of the tail that `began` then.
+    pub(super) fn note_round(&self, began: Instant, coverage: Coverage) {
+        let mut state = self.0.lock();
+        match coverage {
+            Coverage::Complete => state.covered_until = state.covered_until.max(Some(began)),
+            Coverage::Unchanged => {}
+            // All brokers cut their checkpoints at the same times, so a former leader's is as old as this broker's.
+            Coverage::Checkpoints { is_due } => {
+                state.covered_until = state.checkpoint_cut;
+                is_due.then(|| self.begin_soon());
+            }
+        }
+    }
+
+    /// At most the age of the oldest committed record that a restore would lack. `None` until the store has shown a backup.
+    ///
+    /// It grows by itself, so an upload that has stopped for whatever reason cannot look healthy.
+    pub fn lag(&self, now: WallMillis) -> Option<Duration> {
+        let state = self.0.lock();
+        let of_earlier_process =
+            || Duration::from_millis(u64::try_from(now.0.saturating_sub(state.completed_at?.0)).ok()?).into();
+        state.covered_until.map(|until| until.elapsed()).or_else(of_earlier_process)
     }
 
     /// The manifest of this process's last backup.

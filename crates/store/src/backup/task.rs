@@ -5,12 +5,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_remote::backup::{Action, Backup, Blob, Cut, Limits, Request, Response, Writer};
+use parking_lot::Mutex;
+use stream_remote::backup::{
+    Action, Backup, BackupId, Blob, Cut, Key, Limits, Manifest, Request, Response, Tail, Writer,
+};
 use stream_types::WallMillis;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
 use super::status::Waiter;
+use super::tail::Chain;
 use super::{BackupStatus, read_blob};
 use crate::{Store, StoreError, Task, backoff};
 
@@ -21,6 +25,33 @@ const OMISSION_REPORTED_MS: i64 = 60_000;
 /// The subject of failures that delay the deletion of tiered segments.
 const OLDEST: &str = "the oldest metadata";
 
+/// The subject of failures to delete, which must stay visible while uploads succeed.
+const OLD_OBJECTS: &str = "old objects";
+/// An idle continuous backup shows this often that it runs.
+const HEARTBEAT_PERIOD: Duration = Duration::from_secs(5);
+/// An hour of the tail expires at once, and the next backup waits for its deletion.
+const DELETIONS_MAX: usize = 16;
+
+/// The keys `hanzo.backup.*` of a broker.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Schedule {
+    /// Between two checkpoints.
+    pub interval: Duration,
+    /// Between two rounds of the tail, with a continuous backup.
+    pub tail_interval: Option<Duration>,
+    /// How long backups are kept.
+    pub retention: Duration,
+}
+
+/// What a cut is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Scope {
+    /// It includes the changes to undo.
+    Checkpoint,
+    /// A round of the tail.
+    Tail,
+}
+
 /// What the task needs from the broker.
 pub trait Host: Send + Sync + 'static {
     /// The wall clock.
@@ -30,7 +61,10 @@ pub trait Host: Send + Sync + 'static {
     fn writer(&self) -> Writer;
 
     /// The state to back up. Called on a thread that may block.
-    fn cut(&self) -> Result<Cut, String>;
+    fn cut(&self, scope: Scope) -> Result<Cut, String>;
+
+    /// The last checkpoint's cut is stored. Called on a thread that may block.
+    fn checkpoint_stored(&self, manifest: &Manifest);
 
     /// Whether expired backups have to stay.
     fn is_deletion_suspended(&self) -> bool;
@@ -47,6 +81,9 @@ struct Rounds<'a, H> {
     writer: Writer,
     /// The oldest image that the host has.
     oldest_image: Option<Blob>,
+    tail: Option<Arc<Mutex<Tail>>>,
+    /// Each says whether it has succeeded.
+    deletions: JoinSet<bool>,
 }
 
 enum Outcome {
@@ -55,16 +92,35 @@ enum Outcome {
     Failed(String),
 }
 
-/// Backs up every `interval`, until it is dropped. `random` should differ between processes.
-pub async fn run(store: Store, status: BackupStatus, host: impl Host, limits: Limits, interval: Duration, random: u64) {
-    let host = Arc::new(host);
-    let interval_ms = i64::try_from(interval.as_millis()).unwrap_or(i64::MAX).max(1);
+/// Backs up until it is dropped. `random` should differ between processes.
+pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: Schedule, random: u64) {
+    let (store, status, host) = (&store, &status, &Arc::new(host));
+    let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+    let period = schedule.tail_interval.map_or(schedule.interval, |_| schedule.interval.min(HEARTBEAT_PERIOD));
+    let limits = Limits::broker(millis(schedule.retention), millis(period).unsigned_abs());
     status.0.lock().started_at = Some(host.now());
+    let mut id = BackupId::default();
     loop {
         let writer = host.writer();
-        let rounds = Rounds { store: &store, status: &status, host: &host, writer, oldest_image: None };
-        rounds.run(Backup::new(writer, limits, random), interval_ms).await;
-        if host.writer() == writer {
+        // Other low bits than the ids of this process's backups.
+        id = id.next(host.now(), !(random as u16));
+        let tail = schedule.tail_interval.map(|_| Arc::new(Mutex::new(Tail::new(writer, id, limits))));
+        let deletions = JoinSet::new();
+        let rounds = Rounds { store, status, host, writer, oldest_image: None, tail: tail.clone(), deletions };
+        let checkpoints = Box::pin(rounds.run(Backup::new(writer, limits, random), millis(schedule.interval).max(1)));
+        let continuous = Box::pin(async {
+            let Some((tail, interval)) = tail.zip(schedule.tail_interval) else { return std::future::pending().await };
+            let chain = Chain { store, status, host, writer, id, tail, progress: Mutex::new((1, None)) };
+            tokio::select! {
+                ended = chain.run(interval) => ended,
+                ended = chain.beat(period) => ended,
+            }
+        });
+        let has_chain_ended = tokio::select! {
+            _ = checkpoints => false,
+            ended = continuous => ended.is_some(),
+        };
+        if host.writer() == writer && !has_chain_ended {
             return;
         }
     }
@@ -82,13 +138,14 @@ impl<H: Host> Rounds<'_, H> {
             store.retry(Task::Backup, "", || store.check_owner()).await;
             self.is_current().then_some(())?;
             let waiters = std::mem::take(&mut status.0.lock().waiters);
-            let (began, source) = (host.now(), Arc::clone(host));
+            let (began, instant) = (host.now(), Instant::now());
+            let (source, tail) = (Arc::clone(host), self.tail.clone());
             let outcome;
-            (backup, outcome) = match spawn_blocking(move || source.cut()).await.ok()? {
+            (backup, outcome) = match spawn_blocking(move || cut(&*source, tail.as_deref())).await.ok()? {
                 Ok(cut) => {
                     status.0.lock().damaged.keys().for_each(|key| backup.note_damaged(*key));
                     backup.begin(cut);
-                    self.round(backup, waiters).await?
+                    self.round(backup, waiters, instant).await?
                 }
                 Err(reason) => (backup, Outcome::Failed(reason)),
             };
@@ -123,7 +180,12 @@ impl<H: Host> Rounds<'_, H> {
         self.host.writer() == self.writer
     }
 
-    async fn round(&self, mut backup: Backup, mut waiters: Vec<Waiter>) -> Option<(Backup, Outcome)> {
+    async fn round(
+        &mut self,
+        mut backup: Backup,
+        mut waiters: Vec<Waiter>,
+        cut_at: Instant,
+    ) -> Option<(Backup, Outcome)> {
         let (mut outcome, mut failures) = (Outcome::Complete, 0);
         loop {
             let action;
@@ -144,21 +206,36 @@ impl<H: Host> Rounds<'_, H> {
                     }
                 }
                 Action::Completed { time, omitted } => {
+                    let newest = Arc::new(backup.newest().expect("a backup is complete").clone());
+                    let (host, tail, manifest) = (Arc::clone(self.host), self.tail.clone(), Arc::clone(&newest));
+                    let note = move || {
+                        tail.iter().for_each(|tail| tail.lock().complete_checkpoint(&manifest));
+                        host.checkpoint_stored(&manifest);
+                    };
+                    spawn_blocking(note).await.ok()?;
                     let mut state = self.status.0.lock();
                     state.completed += 1;
-                    state.newest = backup.newest().cloned().map(Arc::new);
+                    state.newest = Some(newest);
                     state.interrupted.clone_from(backup.interrupted());
                     // A waiter may have given up.
                     waiters.drain(..).for_each(|waiter| drop(waiter.send(omitted.clone().map_or(Ok(time), Err))));
                     match omitted {
                         Some(reason) => outcome = Outcome::Omitted(reason),
                         None => {
-                            state.completed_at = Some(time);
+                            (state.completed_at, state.checkpoint_cut) = (Some(time), Some(cut_at));
+                            state.covered_until = state.covered_until.max(Some(cut_at));
                             self.store.set_pending_since(Task::Backup, None);
                         }
                     }
                 }
-                Action::Done => return Some((backup, outcome)),
+                Action::Done => {
+                    while let Some(deleted) = self.deletions.join_next().await {
+                        if !matches!(deleted, Ok(true)) {
+                            backup.sweep_soon();
+                        }
+                    }
+                    return Some((backup, outcome));
+                }
             }
         }
     }
@@ -173,9 +250,37 @@ impl<H: Host> Rounds<'_, H> {
         Ok(())
     }
 
-    async fn send(&self, request: Request) -> Response {
-        // A failure to delete must stay visible while uploads succeed.
-        let subject = if matches!(request, Request::Delete(_)) { "old objects" } else { "" };
+    /// Data objects are deleted a few at a time, in any order: the manifests that named them are gone.
+    async fn delete_data(&mut self, key: String) -> Response {
+        if self.deletions.len() >= DELETIONS_MAX && !matches!(self.deletions.join_next().await, Some(Ok(true))) {
+            return Response::Failed;
+        }
+        if let Err(error) = self.store.check_owner().await {
+            self.store.failed(Task::Backup, OLD_OBJECTS, &error);
+            return Response::Failed;
+        }
+        if self.is_current() && !self.host.is_deletion_suspended() {
+            let store = self.store.clone();
+            self.deletions.spawn(async move {
+                let deleted = store.delete(&key).await;
+                match &deleted {
+                    Ok(()) => store.succeeded(Task::Backup, OLD_OBJECTS),
+                    Err(error) => store.failed(Task::Backup, OLD_OBJECTS, error),
+                }
+                deleted.is_ok()
+            });
+        }
+        Response::Done
+    }
+
+    async fn send(&mut self, request: Request) -> Response {
+        let subject = match request {
+            Request::Delete(key) if matches!(Key::parse(&key), Some(Key::Data(..))) => {
+                return self.delete_data(key).await;
+            }
+            Request::Delete(_) => OLD_OBJECTS,
+            _ => "",
+        };
         match Box::pin(self.attempt(request)).await {
             Ok(response) => {
                 self.store.succeeded(Task::Backup, subject);
@@ -192,7 +297,7 @@ impl<H: Host> Rounds<'_, H> {
     async fn attempt(&self, request: Request) -> Result<Response, StoreError> {
         let store = self.store;
         match &request {
-            Request::Put(key, _) => match store.check_write(key).await {
+            Request::Put(key, _) | Request::Copy { key, .. } => match store.check_write(key).await {
                 // A cluster that has lost its quorum needs its backups most.
                 Err(StoreError::NoController) => store.check_owner().await?,
                 checked => checked?,
@@ -208,16 +313,34 @@ impl<H: Host> Rounds<'_, H> {
                 Err(error) => Err(error),
             },
             Request::List(directory) => store.keys(&directory).await.map(Response::Keys),
-            Request::Put(key, bytes) => {
-                let size = bytes.len() as u64;
-                store.put(&key, bytes).await?;
-                let mut state = self.status.0.lock();
-                (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
-                Ok(Response::Done)
-            }
+            Request::Put(key, bytes) => self.put(&key, bytes).await,
+            Request::Copy { original, key, bytes } => match store.copy(&original, &key).await {
+                Ok(()) => {
+                    self.status.0.lock().uploaded_at = Some(Instant::now());
+                    Ok(Response::Done)
+                }
+                // The original may have expired, and not every server copies.
+                Err(_) => self.put(&key, bytes).await,
+            },
             // A later sweep finds the object again.
             Request::Delete(_) if self.host.is_deletion_suspended() => Ok(Response::Done),
             Request::Delete(key) => store.delete(&key).await.map(|()| Response::Done),
         }
     }
+
+    async fn put(&self, key: &str, bytes: bytes::Bytes) -> Result<Response, StoreError> {
+        let size = bytes.len() as u64;
+        self.store.put(key, bytes).await?;
+        let mut state = self.status.0.lock();
+        (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
+        Ok(Response::Done)
+    }
+}
+
+/// Under the tail's lock, so that the checkpoint knows which objects of the chain come after it.
+fn cut(host: &impl Host, tail: Option<&Mutex<Tail>>) -> Result<Cut, String> {
+    let mut tail = tail.map(Mutex::lock);
+    let mut cut = host.cut(Scope::Checkpoint)?;
+    tail.iter_mut().for_each(|tail| tail.begin_checkpoint(&mut cut));
+    Ok(cut)
 }

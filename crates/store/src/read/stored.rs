@@ -102,6 +102,23 @@ impl RemoteReader {
         }
     }
 
+    /// The tiered batches from `from` on, and the offset up to which they are all there is. Unlike a repair, it skips no damage.
+    ///
+    /// # Errors
+    /// When an object is missing or damaged, or the store fails.
+    pub async fn read_tiered_batches(
+        &self,
+        key: PartitionKey,
+        range: TieredRange,
+        from: Offset,
+    ) -> Result<(Bytes, Offset), StoreError> {
+        let manifest = self.0.manifests.get(key, range).await?;
+        let Some(segment) = manifest.segment_from(from) else { return Ok((Bytes::new(), range.end)) };
+        let (index, from) = (self.index(key, segment).await?, from.max(segment.id.base));
+        let chunk = self.download(key, segment, &span(key, segment, &index, from, PIECE_BYTES)?, from).await?;
+        Ok((chunk.take(from..chunk.end, usize::MAX, true).bytes, chunk.end))
+    }
+
     async fn read_tiered(
         &self,
         key: PartitionKey,

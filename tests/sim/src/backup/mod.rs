@@ -32,7 +32,8 @@ pub const OUTCOMES: &[&str] = &[
 ];
 
 const BROKERS: usize = 3;
-const LIMITS: Limits = Limits { piece_bytes: 2_000, pack_bytes: 600, sweep_interval_ms: 20_000, retention_ms: 0 };
+const LIMITS: Limits =
+    Limits { piece_bytes: 2_000, pack_bytes: 600, sweep_interval_ms: 20_000, retention_ms: 0, period_ms: INTERVAL };
 /// Of every other seed.
 const RETENTION: u64 = 15_000;
 /// Milliseconds: the step of time, between rounds, with faults, and after them.
@@ -223,7 +224,7 @@ impl World {
                             trace.note(format_args!("{} delete {key}", self.now));
                             Request::Delete { key }
                         }
-                        backup::Request::Put(key, bytes) => {
+                        backup::Request::Put(key, bytes) | backup::Request::Copy { key, bytes, .. } => {
                             trace.note(format_args!("{} put {key}", self.now));
                             broker.written.extend(Key::parse(&key));
                             self.oracle.sent.extend(Key::parse(&key));

@@ -105,7 +105,11 @@ fn add_loss(
     let estimate =
         run(async { LossCounter::new(client).under_hold(&client.topic(name).await?, before, after, &hold).await })?;
     if estimate.is_loss() {
-        effect.warnings.push(format!("{cause} deletes {}. This cannot be undone.", lost(&estimate)));
+        effect.warnings.push(format!(
+            "{cause} deletes {}. {}",
+            lost(&estimate),
+            super::topics::undo_sentence(pages, name, true)
+        ));
         effect.missing = missing(name, &estimate);
     }
     Ok(())

@@ -95,7 +95,8 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
         return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
     }
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
-    let mut warnings = vec![format!("Purging {what} deletes {}. This cannot be undone.", lost(&estimate))];
+    let mut warnings =
+        vec![format!("Purging {what} deletes {}. {}", lost(&estimate), undo_sentence(pages, name, true))];
     let image = pages.broker.image();
     let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
     warnings.extend(purge_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
@@ -129,6 +130,11 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     Ok(Effect { says: vec![format!("Deleted topic {name}.")], ..Effect::default() })
 }
 
+/// Whether, and until when, a change that deletes the topic's records can be undone.
+pub(super) fn undo_sentence(pages: &Pages, name: &str, keeps_topic: bool) -> String {
+    stream_admin::undo::sentence(name, pages.broker.store.undo_window_ms(&pages.broker.image(), name), keeps_topic)
+}
+
 fn check_deletable(pages: &Pages, name: &str) -> Result<(), Refused> {
     let (image, key) = (pages.broker.image(), deletion_protection::KEY);
     image.topic(name).ok_or_else(|| no_topic(name))?;
@@ -142,7 +148,7 @@ fn check_deletable(pages: &Pages, name: &str) -> Result<(), Refused> {
 }
 
 fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
-    let warning = |lost: &str| format!("Deleting topic {name} deletes {lost}. This cannot be undone.");
+    let warning = |lost: &str| format!("Deleting topic {name} deletes {lost}. {}", undo_sentence(pages, name, false));
     if !pages.sees_topic(name) {
         let warnings = vec![warning("all of its records")];
         return Ok(Effect { warnings, missing: vec![uncountable(name)], ..Effect::default() });

@@ -132,6 +132,9 @@ impl Queues {
     fn led_partition(&self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
         let image = self.context.image();
         let topic = image.topics().by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+        if image.is_restoring(topic_id) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         let partition = self.context.partition(topic, index.get())?;
         partition.check_leader_epoch(LeaderEpoch::NONE)?;
         Ok(partition)

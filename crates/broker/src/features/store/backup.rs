@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use stream_metadata::config_def::{StaticConfig, effective_topic_config};
+use parking_lot::Mutex;
+use stream_admin::time::format_moment;
+use stream_metadata::config_def::{BACKUP_KEY, StaticConfig, effective_topic_config};
 use stream_metadata::image::SCHEMAS_TOPIC;
-use stream_metadata::{MetadataImage, MetadataRecord, PartitionImage, encode_entry};
+use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord, PartitionImage, encode_entry};
 use stream_remote::backup::{
-    Contents, Cut, Leader, Limits, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
+    AmbiguousTime, Contents, Cut, Leader, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
 };
-use stream_store::backup::{Host, read_blob, run};
+use stream_store::backup::{Host, Schedule, Scope, read_blob, run};
 use stream_store::{Store, StoreError};
 use stream_types::{Offset, TopicPartition, WallMillis};
 
@@ -17,13 +19,19 @@ use crate::clock;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::tasks;
 
-struct BrokerHost(Arc<StoreState>);
+struct BrokerHost(Arc<StoreState>, EncodedImage);
+
+/// The last image, and its records. The tail takes a cut every second, and the metadata rarely changes.
+#[derive(Default)]
+struct EncodedImage(Mutex<Option<(Arc<MetadataImage>, bytes::Bytes)>>);
 
 pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
-    let Some(interval) = state.context.config.backup_interval else { return };
-    let limits = Limits::broker(i64::try_from(state.context.config.backup_retention.as_millis()).unwrap_or(i64::MAX));
-    let task =
-        run(store.clone(), state.backups.clone(), BrokerHost(Arc::clone(state)), limits, interval, clock::random_u64());
+    let config = &state.context.config;
+    let Some(interval) = config.backup_interval else { return };
+    let schedule =
+        Schedule { interval, tail_interval: config.backup_tail_interval, retention: config.backup_retention };
+    let host = BrokerHost(Arc::clone(state), EncodedImage::default());
+    let task = run(store.clone(), state.backups.clone(), host, schedule, clock::random_u64());
     store.spawn(tasks::until_stopped(&state.backups_end, task));
 }
 
@@ -43,15 +51,57 @@ fn decode_image(cluster_id: &str, blob: &[u8]) -> Result<MetadataImage, String> 
 }
 
 /// What is backed up of a topic, if none of it is tiered yet.
-pub fn contents(image: &MetadataImage, config: &StaticConfig, topic: &str) -> Contents {
+pub fn contents(image: &MetadataImage, config: &StaticConfig, is_continuous: bool, topic: &str) -> Contents {
+    let opt_in = image.configs().value(&ConfigResource::topic(topic), BACKUP_KEY);
     match topic {
         TRANSACTIONS_TOPIC => Contents::Transactions,
         OFFSETS_TOPIC | SHARE_STATE_TOPIC => Contents::Offsets,
         SCHEMAS_TOPIC => Contents::Schemas,
-        _ if image.is_tiered(topic) || effective_topic_config(image, config, topic).cleanup_policy.compact => {
+        _ if opt_in.is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) => Contents::Bounds,
+        _ if is_continuous
+            || image.is_tiered(topic)
+            || effective_topic_config(image, config, topic).cleanup_policy.compact =>
+        {
             Contents::Records(Offset::ZERO)
         }
         _ => Contents::Bounds,
+    }
+}
+
+/// The topics that a restore would return without their records, apart from what is tiered.
+pub(crate) fn empty_topics(image: &MetadataImage, config: &StaticConfig, is_continuous: bool) -> Vec<String> {
+    let topics = image.topics().iter().filter(|topic| !topic.is_internal()).map(|topic| &*topic.name);
+    topics.filter(|name| contents(image, config, is_continuous, name) == Contents::Bounds).map(str::to_owned).collect()
+}
+
+/// Why `--at` is refused.
+pub fn ambiguity(at: WallMillis, AmbiguousTime(first, second): AmbiguousTime) -> String {
+    let [at, first, second] = [at, first, second].map(|time| format_moment(time.0));
+    format!(
+        "--at {at} is ambiguous, because a broker's clock was set back: give {first} for the backup before that, or {second} for the \
+         one after it"
+    )
+}
+
+impl StoreState {
+    /// What this broker backs up of a topic.
+    pub(crate) fn contents(&self, image: &MetadataImage, topic: &str) -> Contents {
+        contents(image, &self.context.static_config, self.context.config.backup_tail_interval.is_some(), topic)
+    }
+}
+
+impl EncodedImage {
+    fn of(&self, image: &Arc<MetadataImage>) -> Result<bytes::Bytes, String> {
+        let mut last = self.0.lock();
+        if let Some((_, records)) = last.as_ref().filter(|(last, _)| Arc::ptr_eq(last, image)) {
+            return Ok(records.clone());
+        }
+        let mut records = image.to_records();
+        // Otherwise each backup would be a change for the next one.
+        records.retain(|record| !matches!(record, MetadataRecord::StoreClaim(_)));
+        let records = encode_entry(&records).map_err(|error| format!("cannot encode the metadata: {error}"))?;
+        *last = Some((Arc::clone(image), records.clone()));
+        Ok(records)
     }
 }
 
@@ -75,37 +125,40 @@ impl Host for BrokerHost {
     }
 
     fn is_deletion_suspended(&self) -> bool {
-        self.0.context.image().is_deletion_suspended()
+        self.0.context.image().is_store_deletion_suspended()
     }
 
     fn set_oldest_image(&self, blob: &[u8]) -> Result<(), String> {
         decode_image(self.0.context.image().cluster_id(), blob).map(|image| self.0.oldest_backup.set(&image))
     }
 
-    fn cut(&self) -> Result<Cut, String> {
+    fn checkpoint_stored(&self, manifest: &Manifest) {
+        self.0.release_undos(manifest);
+    }
+
+    fn cut(&self, scope: Scope) -> Result<Cut, String> {
         let state = &self.0;
         // The offset is published after its image, so the image is at least this new.
         let (time, offset, image) = (self.now(), state.context.metadata.offset(), state.context.image());
-        let mut records = image.to_records();
-        // Otherwise each backup would be a change for the next one.
-        records.retain(|record| !matches!(record, MetadataRecord::StoreClaim(_)));
-        let records = encode_entry(&records);
-        let metadata = Metadata {
-            cluster_id: image.cluster_id().to_owned(),
-            offset,
-            image: records.map_err(|error| format!("cannot encode the metadata: {error}"))?,
-        };
+        let metadata = Metadata { cluster_id: image.cluster_id().to_owned(), offset, image: self.1.of(&image)? };
         let mut sources = Vec::new();
         for topic in image.topics().iter() {
-            let of_topic = contents(&image, &state.context.static_config, &topic.name);
+            let of_topic = state.contents(&image, &topic.name);
             for (index, partition) in &topic.partitions {
                 let id = PartitionId { topic_id: topic.id, index: *index };
-                let contents = image.tiered(topic.id, *index).map_or(of_topic, |range| Contents::Records(range.end));
+                let contents = image
+                    .tiered(topic.id, *index)
+                    .filter(|_| of_topic != Contents::Bounds)
+                    .map_or(of_topic, |range| Contents::Records(range.end));
                 let name = TopicPartition::new(&*topic.name, *index);
                 sources.push(Source { id, name, contents, leader: leader(state, id, partition) });
             }
         }
-        Ok(Cut::take(time, metadata, sources))
+        let mut cut = Cut::take(time, metadata, sources);
+        if scope == Scope::Checkpoint {
+            state.add_undos(&mut cut);
+        }
+        Ok(cut)
     }
 }
 

@@ -4,27 +4,45 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use stream_metadata::Command;
+use stream_metadata::config_def::StaticConfig;
 use stream_metadata::controller::ClaimStore;
 use stream_metadata::features::are_identity_checks_enabled;
+use stream_store::backup::{Catalog, read_manifest};
 use stream_store::{Store, StoreError, backoff};
 use tokio::time::{sleep, timeout};
 
+use super::backup::{empty_topics, read_image};
 use super::{StoreState, claims};
 
 /// How often `backup now` repeats a backup that lacks a partition, whose leader was probably just elected.
 const RETRIES_MAX: u32 = 5;
 
-/// The kept backups, as `backup list` takes them.
-pub async fn list(store: &Store) -> Result<Value, StoreError> {
-    let moments = stream_store::backup::list(store).await?.into_iter();
-    Ok(moments
+/// The kept backups, as `backup list` takes them. The newest names the topics that a restore would return empty.
+pub async fn list(store: &Store, config: &StaticConfig) -> Result<Value, StoreError> {
+    let catalog = Catalog::read(store).await?;
+    let moments = catalog.moments().into_iter();
+    let mut list: Vec<Value> = moments
         .map(|one| json!({"timestamp": one.time.0, "generation": one.generation, "brokers": one.brokers}))
-        .collect())
+        .collect();
+    let intact = catalog.summaries().iter().filter(|backup| backup.image.is_some());
+    if let Some((last, newest)) = list.last_mut().zip(intact.max_by_key(|backup| (backup.writer.generation, backup.id)))
+    {
+        let read = async {
+            let manifest = read_manifest(store, newest.writer, newest.id).await?;
+            Ok::<_, StoreError>(empty_topics(&read_image(store, &manifest).await?, config, manifest.tail.is_some()))
+        };
+        match read.await {
+            // `restore --dry-run` names the damage.
+            Err(error) if error.is_damage() => {}
+            topics => last["empty_topics"] = topics?.into(),
+        }
+    }
+    Ok(list.into())
 }
 
 impl StoreState {
     pub(crate) async fn list_backups(&self) -> Result<Value, String> {
-        list(self.readable()?).await.map_err(|error| error.to_string())
+        list(self.readable()?, &self.context.static_config).await.map_err(|error| error.to_string())
     }
 
     pub(crate) async fn back_up_now(&self) -> Result<Value, String> {
@@ -107,10 +125,10 @@ impl StoreState {
     }
 
     /// Fails if waiting for a backup is of no use.
-    async fn check_backups(&self) -> Result<(), String> {
+    pub(crate) async fn check_backups(&self) -> Result<(), String> {
         let store = self.writable()?;
         if self.context.config.backup_interval.is_none() {
-            return Err("backups are off: they need remote.log.storage.system.enable=true, and hanzo.backup.interval.ms above 0".to_owned());
+            return Err("backups are off: they need hanzo.backup.continuous=true or remote.log.storage.system.enable=true, and hanzo.backup.interval.ms above 0".to_owned());
         }
         match store.check_owner().await {
             Ok(()) | Err(StoreError::Unavailable { .. } | StoreError::Timeout { .. } | StoreError::NoController) => {

@@ -93,7 +93,7 @@ impl OwnCluster {
 
 /// The newest intact metadata in the backups, unless it is from before `generation`.
 async fn newest_image(store: &Store, generation: u64) -> Result<Option<MetadataImage>, StoreError> {
-    let mut backups = Backups::find(store, None).await?;
+    let mut backups = Backups::checkpoints(store).await?;
     backups.forget_abandoned(generation);
     loop {
         let manifests: Vec<_> = backups.found().map(|found| &found.manifest).collect();

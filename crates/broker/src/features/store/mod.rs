@@ -17,9 +17,11 @@ pub mod restore_log;
 mod scrub;
 mod stored;
 mod tier;
+pub(crate) mod undo;
 
 use std::sync::Arc;
 
+use stream_log::disk::Disk;
 use stream_store::Store;
 use stream_store::backup::BackupStatus;
 use stream_store::scrub::Scrub;
@@ -57,6 +59,8 @@ pub(crate) struct StoreState {
     /// Ends the backups, which outlast the other tasks.
     pub(crate) backups_end: Stopping,
     oldest_backup: OldestImage,
+    undos: undo::PendingUndos,
+    disk: Arc<dyn Disk>,
 }
 
 impl StoreState {
@@ -65,11 +69,12 @@ impl StoreState {
         groups: Arc<GroupCoordinator>,
         retention_groups: Arc<RetentionGroups>,
         memory: &Arc<Memory>,
+        disk: Arc<dyn Disk>,
     ) -> StoreState {
         let client = context.config.store.clone().map(Store::without_retries);
         let scrub = Scrub::default();
         let remote_reads = RemoteReads::new(client.as_ref(), &scrub, memory, &context.static_config);
-        let (tiering, archive, backups, backups_end, oldest_backup) = Default::default();
+        let (tiering, archive, backups, backups_end, oldest_backup, undos) = Default::default();
         StoreState {
             context,
             groups,
@@ -82,12 +87,16 @@ impl StoreState {
             backups,
             backups_end,
             oldest_backup,
+            undos,
+            disk,
         }
     }
 
     /// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.
-    pub(crate) fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
-        let context = &self.context;
+    pub(crate) async fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
+        let (context, state) = (&self.context, Arc::clone(self));
+        // Before clients can delete anything, and before the first backup. It ends early only with the runtime.
+        let _ = tokio::task::spawn_blocking(move || state.load_undos()).await;
         let Some(store) = self.client.as_ref().filter(|_| context.config.roles.broker) else { return };
         if let Some(remote_starts) = remote_starts {
             followers::start(context, store, remote_starts);
@@ -101,6 +110,7 @@ impl StoreState {
         tier::start(self, store);
         archive::start(self, store);
         context.spawn("archive offsets", archive_offsets::report(Arc::clone(self)));
+        context.spawn("undo space", Arc::clone(self).free_space_of_undos());
         backup::start(self, store);
     }
 }

@@ -6,7 +6,7 @@ use stream_log::{AbortedTransaction, EpochStart, Log, LogError, LogState, OpenTr
 use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
 use stream_store::tier::Manifests;
-use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition};
+use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition, planted};
 
 /// Why a log could not be restored.
 #[derive(Debug, thiserror::Error)]
@@ -22,12 +22,20 @@ pub enum RestoreError {
     Write(String),
 }
 
-/// Appends the batches of a piece that are not tiered.
-pub fn append_piece(log: &mut Log, name: &TopicPartition, piece: &Bytes, now: Now) -> Result<(), RestoreError> {
-    let (batches, end) = (BatchIter::new(piece.clone()).map_while(Result::ok), log.reader().log_end());
-    let skipped: usize =
-        batches.take_while(|batch| batch.header().base_offset < end).map(|batch| batch.bytes().len()).sum();
-    append(log, name, &piece.slice(skipped..), now)
+/// Appends the batches of a piece that are not tiered, and that begin below `until`.
+pub fn append_piece(
+    log: &mut Log,
+    name: &TopicPartition,
+    piece: &Bytes,
+    until: Offset,
+    now: Now,
+) -> Result<(), RestoreError> {
+    let size_below = |offset: Offset| -> usize {
+        let batches = BatchIter::new(piece.clone()).map_while(Result::ok);
+        batches.take_while(|batch| batch.header().base_offset < offset).map(|batch| batch.bytes().len()).sum()
+    };
+    let skipped = size_below(log.reader().log_end());
+    append(log, name, &piece.slice(skipped..size_below(until).max(skipped)), now)
 }
 
 /// How the transactions ended that were open at the end of the tiered records.
@@ -69,7 +77,8 @@ pub fn end_open_transactions(
     let reader = log.reader();
     while let Some(open) = reader.oldest_open_transaction() {
         let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = open;
-        let is_commit = is_commit(&open, tiered.is_commit(&open));
+        let is_commit =
+            is_commit(&open, tiered.is_commit(&open).filter(|_| !planted::is("a-restore-aborts-a-tiered-transaction")));
         let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
         append_at(log, name, &marker.to_batch(now.wall), reader.log_end(), now)?;
     }

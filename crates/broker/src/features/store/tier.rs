@@ -106,7 +106,7 @@ impl TierHost for Host {
             retention_bytes: retention(config.retention_bytes).map(i64::cast_unsigned),
             archive_limit: image.archive_limit(&topic.name, index),
             backups: self.backups(),
-            oldest_backup: match image.is_deletion_suspended() {
+            oldest_backup: match image.is_store_deletion_suspended() {
                 // It spares every object.
                 true => Some(OldestBackup::default()),
                 false => self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key)),
@@ -137,7 +137,7 @@ impl TierHost for Host {
     /// The active broker with the lowest id deletes them. It does no harm if two do for a while.
     fn deleted_topics(&self) -> Vec<Uuid> {
         let image = self.0.context.image();
-        if image.is_deletion_suspended() {
+        if image.is_store_deletion_suspended() {
             return Vec::new();
         }
         let is_responsible = image.unfenced_brokers().next().is_some_and(|first| first.id == self.0.context.node_id());

@@ -238,6 +238,9 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchP
             None if !by_id && !readable.may(&requested.topic) => Err(ErrorCode::TopicAuthorizationFailed),
             None if by_id => Err(ErrorCode::UnknownTopicId),
             None => Err(ErrorCode::UnknownTopicOrPartition),
+            Some(known) if fetching_replica.is_none() && image.is_restoring(known.id) => {
+                Err(ErrorCode::NotLeaderOrFollower)
+            }
             Some(known) => broker.partition(known, requested.partition.partition),
         };
         let mut partition_fetch = PartitionFetch::new(requested, partition);

@@ -158,6 +158,8 @@ fn lookups(broker: &Broker, session: &Session, version: i16, body: &ListOffsetsR
                 Err(ErrorCode::TopicAuthorizationFailed)
             } else if count_of.get(&(&*topic.name, index)).is_some_and(|count| *count > 1) {
                 Err(ErrorCode::InvalidRequest)
+            } else if known.is_some_and(|known| image.is_restoring(known.id)) {
+                Err(ErrorCode::NotLeaderOrFollower)
             } else {
                 known.ok_or(ErrorCode::UnknownTopicOrPartition).and_then(|known| broker.partition(known, index))
             };

@@ -14,6 +14,7 @@ mod mirror;
 mod poll_quorum;
 mod queues;
 mod repair;
+mod restore_topic;
 mod set_aside;
 mod share_state;
 
@@ -144,7 +145,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups, their positions and their mirrors.
+/// The kinds about groups, their positions, mirrors and restored topics.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -163,6 +164,10 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
         }),
+        MessageKind::RestoreTopic
+        | MessageKind::RestoreProgress
+        | MessageKind::UndoWindow
+        | MessageKind::RestorePeer => restore_topic::handle(broker, request, kind, content),
         MessageKind::GroupPositions => holds::positions(broker, request, content),
         MessageKind::ReleaseHold => holds::release(&broker, request, content),
         MessageKind::TopicHolds | MessageKind::GroupHolds => holds::describe(broker, request, kind, &content),

@@ -57,6 +57,7 @@ const SOURCES: &[Source] = &[
     store::findings,
     backup::findings,
     restored_empty::findings,
+    |broker, _| broker.topic_restores.findings(),
     coordinators::findings,
     tiering::findings,
     open_transactions::findings,

@@ -2,10 +2,9 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_remote::backup::Contents;
 
 use crate::broker::Broker;
-use crate::features::store::backup::contents;
+use crate::features::store::backup::empty_topics;
 
 const NAMES_MAX: usize = 20;
 
@@ -13,16 +12,16 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     if broker.config.backup_interval.is_none() {
         return Vec::new();
     }
-    let topics = image.topics().iter().filter(|topic| !topic.is_internal()).map(|topic| &*topic.name);
-    let names: Vec<&str> =
-        topics.filter(|name| contents(image, &broker.static_config, name) == Contents::Bounds).collect();
+    let names = empty_topics(image, &broker.static_config, broker.config.backup_tail_interval.is_some());
     let list = match names.len() {
         0 => return Vec::new(),
         1..=NAMES_MAX => names.join(", "),
         count => format!("{} and {} more", names[..NAMES_MAX].join(", "), count - NAMES_MAX),
     };
-    let message = format!(
-        "a restore would return these topics empty: {list}; remote.storage.enable=true keeps a topic's records"
-    );
+    let remedy = match broker.config.backup_tail_interval {
+        Some(_) => "they set hanzo.backup.enable=false",
+        None => "hanzo.backup.continuous=true keeps the records of every topic",
+    };
+    let message = format!("a restore would return these topics empty: {list}; {remedy}");
     vec![Finding::note("restored-empty", "", message)]
 }

@@ -28,6 +28,8 @@ pub(super) struct DamageState {
     has_surveyed_all: AtomicBool,
     /// The log is about to be replaced by a copy of its leader's.
     awaits_copy: AtomicBool,
+    /// A staged copy is being appended to it.
+    is_installing: AtomicBool,
     /// For the repair task and the operator's command.
     turn: Semaphore,
     /// When a repair last replaced segments.
@@ -46,6 +48,7 @@ impl Default for DamageState {
             is_damaged: AtomicBool::new(false),
             has_surveyed_all: AtomicBool::new(false),
             awaits_copy: AtomicBool::new(false),
+            is_installing: AtomicBool::new(false),
             turn: Semaphore::new(1),
             repaired_at: Mutex::new(None),
             obstacles: Mutex::default(),
@@ -182,7 +185,16 @@ impl Partition {
     /// Whether this follower sends no Fetch: in sync, it could be elected with the empty log that it is about to have.
     pub(crate) fn awaits_copy(&self) -> bool {
         // From the reset on, the replica itself holds its Fetch back.
-        self.damage_state.awaits_copy.load(Ordering::SeqCst) && self.is_damaged()
+        (self.damage_state.awaits_copy.load(Ordering::SeqCst) && self.is_damaged()) || self.is_installing()
+    }
+
+    /// Whether the log is shorter than the staged copy that is being appended to it.
+    pub(crate) fn is_installing(&self) -> bool {
+        self.damage_state.is_installing.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_installing(&self, is_installing: bool) {
+        self.damage_state.is_installing.store(is_installing, Ordering::SeqCst);
     }
 
     pub(crate) fn set_awaits_copy(&self, awaits_copy: bool) {

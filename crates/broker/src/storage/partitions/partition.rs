@@ -12,7 +12,7 @@ use stream_partition::{
     Assignment, Effects, FetchedPartition, FollowError, NextFetch, OpenPlan, Relocation, RemoteStart, Replica, Unsynced,
 };
 use stream_replica::{EpochEnd, FetchOrigin, FetchPosition, FetchResult};
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, TopicPartition, Uuid};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, TopicPartition, Uuid};
 
 use super::append::Producing;
 use super::append_route::AppendRoute;
@@ -310,8 +310,8 @@ impl Partition {
     }
 
     /// Gives up a log that is damaged, to copy its leader's from the start; whether it could be done now.
-    pub(super) fn discard_damaged(&self, now: Now, log_dirs: &LogDirs) -> bool {
-        let emptied = self.writer().discard_damaged(now, |end| log_dirs.write_end(self, end));
+    pub(super) fn discard_damaged(&self, now: Now, start: Offset, log_dirs: &LogDirs) -> bool {
+        let emptied = self.writer().discard_damaged(now, start, |end| log_dirs.write_end(self, end));
         self.report_set_aside(self.writer().log());
         match emptied {
             Ok(true) => {

@@ -90,8 +90,8 @@ pub(crate) enum WorkerEvent {
         log_dirs: Arc<LogDirs>,
         reply: oneshot::Sender<NextFetch>,
     },
-    /// Give up a damaged log, to copy the leader's from its start; whether it could be done now.
-    DiscardDamaged { partition: Arc<Partition>, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
+    /// Give up a damaged log, to copy the leader's from `start`; whether it could be done now.
+    DiscardDamaged { partition: Arc<Partition>, start: Offset, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
     /// Append what a mirror has copied, or truncate for it.
     Mirror { partition: Arc<Partition>, work: Box<MirrorWork> },
     /// Take over a changed configuration.
@@ -389,9 +389,9 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             // The fetcher is gone when the broker stops.
             let _ = reply.send(follow(context, partition, &fetched, &log_dirs));
         }
-        WorkerEvent::DiscardDamaged { partition, log_dirs, reply } => {
+        WorkerEvent::DiscardDamaged { partition, start, log_dirs, reply } => {
             // A stopping broker repairs nothing any more.
-            let _ = reply.send(partition.discard_damaged(context.clock.now(), &log_dirs));
+            let _ = reply.send(partition.discard_damaged(context.clock.now(), start, &log_dirs));
         }
         WorkerEvent::Configure { partition, settings } => configure(&partition, *settings),
         WorkerEvent::Mirror { partition, work } => mirror(context, partition, *work),

@@ -120,6 +120,10 @@ async fn add_consequences(
         let estimate = losses.under_hold(topic, before, after, &hold).await.tried(tried)?;
         change.dangers.extend(estimate.caveats());
         change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
+        if change.loss.is_some() && client.undo_window(&topic.name).await.is_ok_and(|window| window.is_some()) {
+            let undo = stream_admin::undo::clause(client, &topic.name, after != Retention::NOTHING).await;
+            comparison.notes.push(format!("topic {}: {undo}", topic.name));
+        }
     }
     Ok(())
 }

@@ -29,7 +29,7 @@ impl<Token> Groups<Token> {
 
     fn admit_change(&mut self, group_id: &Str, change: &ShareChange) -> Result<(), Rejection> {
         self.share_settings(group_id)?;
-        if matches!(change, ShareChange::Subscribe(_) | ShareChange::Reset(_)) {
+        if matches!(change, ShareChange::Subscribe(_) | ShareChange::Reset(_) | ShareChange::Restore(_)) {
             self.create_share_group(group_id)?;
         }
         let group = self.share_group(group_id).ok_or_else(|| self.group_not_found(group_id))?;
@@ -50,7 +50,7 @@ impl<Token> Groups<Token> {
 
 impl ShareChange {
     pub(super) fn needs_empty_group(&self) -> bool {
-        !matches!(self, ShareChange::Subscribe(_) | ShareChange::Repair(_))
+        !matches!(self, ShareChange::Subscribe(_) | ShareChange::Repair(_) | ShareChange::Restore(_))
     }
 
     pub(super) fn reply(&self, result: Result<(), Rejection>) -> GroupReply {
@@ -63,7 +63,9 @@ impl ShareChange {
     fn initialized_topics(&self) -> BTreeSet<Uuid> {
         match self {
             ShareChange::Subscribe(topic_id) | ShareChange::Repair(topic_id) => BTreeSet::from([*topic_id]),
-            ShareChange::Reset(offsets) => offsets.keys().map(|(topic_id, _)| *topic_id).collect(),
+            ShareChange::Reset(offsets) | ShareChange::Restore(offsets) => {
+                offsets.keys().map(|(topic_id, _)| *topic_id).collect()
+            }
             ShareChange::DeleteTopics(_) | ShareChange::DeleteGroup => BTreeSet::new(),
         }
     }
@@ -88,7 +90,7 @@ impl<Token> Transition<'_, Token> {
                 let partitions = topics.get(topic_id).into_iter().flat_map(|topic| &topic.initialized);
                 operations.extend(partitions.map(|index| ((*topic_id, *index), initialize(Offset::ZERO, false))));
             }
-            ShareChange::Reset(offsets) => {
+            ShareChange::Reset(offsets) | ShareChange::Restore(offsets) => {
                 operations.extend(offsets.iter().map(|(partition, offset)| (*partition, initialize(*offset, true))));
             }
             ShareChange::DeleteTopics(topic_ids) => {

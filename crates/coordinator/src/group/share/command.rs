@@ -70,6 +70,8 @@ pub enum ShareChange {
     Repair(Uuid),
     /// Sets start offsets of an empty group, which is created if it is missing.
     Reset(BTreeMap<TopicPartition, Offset>),
+    /// The same in a topic that is being restored. The group may have members, because none can read that topic yet.
+    Restore(BTreeMap<TopicPartition, Offset>),
     /// Deletes the state of an empty group in these topics.
     DeleteTopics(Vec<Uuid>),
     /// Deletes an empty group. The reply is that of DeleteGroups.

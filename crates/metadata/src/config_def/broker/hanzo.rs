@@ -18,16 +18,24 @@ pub(super) static KEYS: &[ConfigKey] = &[
              the server log."
         )
         .note("Created if it is missing, and no client may write to it (docs/security.md)."),
+    boolean("hanzo.backup.continuous", "false")
+        .honoured()
+        .doc("Whether backups have the records of every topic, and a broker uploads what is new about once a second.")
+        .note("It needs hanzo.store.url, and costs about two requests a second (docs/backup.md)."),
+    long("hanzo.backup.continuous.interval.ms", "1000")
+        .range(50, 3_600_000)
+        .honoured()
+        .doc("How often a continuous backup uploads what was committed since, if anything was."),
     long("hanzo.backup.interval.ms", "60000")
         .from(0)
         .honoured()
-        .doc("How often a broker with tiered storage uploads a backup; 0 turns backups off.")
+        .doc("How often a broker with tiered storage or a continuous backup uploads a checkpoint; 0 turns backups off.")
         .note("See docs/backup.md."),
     long("hanzo.backup.retention.ms", "86400000")
         .from(0)
         .honoured()
         .doc("How long backups are kept: all of the last hour, and then one for each hour. 0 keeps only the last two.")
-        .note("Deleted records stay in the object store this long (docs/backup.md)."),
+        .note("Deleted records stay in the object store this long, and `topics restore` brings them back (docs/backup.md)."),
     string("hanzo.capture.dead.letter.topic", "dead_letter")
         .honoured()
         .doc("The topic for captured events that are invalid.")

@@ -111,6 +111,9 @@ impl Draft<'_> {
         if is_internal_topic(&new.topic.name) {
             return Err("it is an internal topic".to_owned());
         }
+        if existing.as_ref().is_some_and(|topic| self.image().is_restoring(topic.id)) {
+            return Err("it is being restored here".to_owned());
+        }
         if before.as_ref().is_some_and(|mirror| mirror.state.is_copying()) {
             return Ok(());
         }

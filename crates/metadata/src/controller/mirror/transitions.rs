@@ -91,6 +91,9 @@ impl Draft<'_> {
                 self.stop(topic, to(Stopping), ends)
             }
             (Transition::Force, Mirroring | Failed | Promoting | Stopping) => self.stop(topic, to(Forcing), &[]),
+            (Transition::Demote, _) if self.image().is_restoring(topic.id) => {
+                return Err("it is being restored".to_owned());
+            }
             (Transition::Demote, Promoted) => self.set_state(topic, to(Demoted), same_epoch),
             (Transition::Demote, state) if MirrorState::is_mirror(state) => {
                 return Err("it is a mirror topic".to_owned());

@@ -108,6 +108,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::ReportLogs(r)
         | Reply::StepAside(r) => outcome(r.as_ref().map(|epoch| format!("epoch {epoch}"))),
         Reply::CommitManifest(reply) => outcome(reply.as_ref().map(|()| "committed".to_owned())),
+        Reply::RestoreTopic(reply) => outcome(reply.as_ref().map(|()| "restored".to_owned())),
         Reply::CompleteTieredRemoval(()) => "= removed\n".to_owned(),
         Reply::ClaimStore(()) => outcome(Ok("decided".to_owned())),
         Reply::CommitArchive(reply) => outcome(reply.as_ref().map(|()| "committed".to_owned())),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use stream_client::clock::Clock;
 use stream_remote::backup::{Piece, Writer};
-use stream_store::backup::read_blob;
+use stream_store::backup::TailCache;
 use stream_store::{Concurrent, Store, StoreError};
 use tokio::time::Instant;
 
@@ -28,13 +28,13 @@ pub(super) struct Downloads {
 }
 
 impl Downloads {
-    pub(super) fn new(store: &Store, verb: &'static str, pieces: Vec<(Writer, Piece)>) -> Downloads {
+    pub(super) fn new(store: &Store, tails: &TailCache, verb: &'static str, pieces: Vec<(Writer, Piece)>) -> Downloads {
         let total_bytes = pieces.iter().map(|(_, piece)| u64::from(piece.blob.size)).sum();
-        let (store, clock) = (store.clone(), Clock::start());
+        let (store, tails, clock) = (store.clone(), tails.clone(), Clock::start());
         let requests: Box<dyn Iterator<Item = Download>> =
             Box::new(pieces.into_iter().map(move |(writer, piece)| -> Download {
-                let store = store.clone();
-                Box::pin(async move { read_blob(&store, writer, &piece.blob).await })
+                let (store, tails) = (store.clone(), tails.clone());
+                Box::pin(async move { tails.read_blob(&store, writer, &piece.blob).await })
             }));
         Downloads {
             requests: Concurrent::new(requests),

@@ -70,7 +70,7 @@ pub(super) fn write_all(
     let (mut directories, mut transactions) = (Directories::new(), Transactions::default());
     let (states, others): (Vec<_>, Vec<_>) = plan.partitions.iter().partition(|one| is_state(&one.name));
     let pieces = states.iter().chain(&others).flat_map(|partition| partition.pieces.iter().copied());
-    let mut downloads = Downloads::new(store, "downloaded", pieces.collect());
+    let mut downloads = Downloads::new(store, &plan.tails, "downloaded", pieces.collect());
     for partition in states.into_iter().chain(others) {
         let emptiest = data_dir.log_dirs.iter().zip(&mut written).min_by_key(|(_, written)| written.load);
         let (dir, written) = emptiest.expect("a node has a log directory");
@@ -141,8 +141,8 @@ fn fill(
     now: Now,
 ) -> Result<(), OfflineError> {
     let reader = log.reader();
-    for _ in &partition.pieces {
-        append_piece(log, &partition.name, &store.block_on(downloads.take())?, now)?;
+    for (_, piece) in &partition.pieces {
+        append_piece(log, &partition.name, &store.block_on(downloads.take())?, piece.end, now)?;
     }
     if reader.log_end() < partition.log_end() {
         let empty = BatchBuilder::new().last_offset_delta(0).build().map_err(OfflineError::write)?;

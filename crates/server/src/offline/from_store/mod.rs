@@ -1,6 +1,7 @@
 //! `hanzo-stream restore`: fills empty directories for one node from the backups in the object store.
 //!
-//! 1. Every object is read and verified, and a damaged backup is replaced by the previous one. The store is watched for the
+//! 1. Every object is read and verified. A damaged checkpoint is replaced by the previous one, and a damaged tail ends early.
+//!    The store is watched for the
 //!    backups of a running cluster. Nothing has changed so far.
 //! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads. A clone
 //!    leaves the store alone.
@@ -24,9 +25,11 @@ use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
+use stream_metadata::config_def::StaticConfig;
 use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
 use stream_quorum::NodeConfig;
 use stream_store::archive::archived_ends;
+use stream_store::backup::seal_tails;
 use stream_store::{Owner, Store};
 use stream_types::WallMillis;
 
@@ -62,8 +65,8 @@ pub struct RestoreOptions {
 pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineError> {
     let settings =
         config.store.clone().ok_or_else(|| OfflineError::Refused("hanzo.store.url is not set".to_owned()))?;
-    let store = Store::open(settings);
-    Ok(store.block_on(stream_broker::offline::list_backups(&store))?)
+    let (store, static_config) = (Store::open(settings), StaticConfig::new(config.node_id, config.static_config()));
+    Ok(store.block_on(stream_broker::offline::list_backups(&store, &static_config))?)
 }
 
 /// Restores a backup as a cluster of one node.
@@ -106,6 +109,8 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         plan.image = as_clone(&plan.image)?;
     } else {
         store.block_on(store.write_owner(&Owner { cluster_id, generation: plan.generation }))?;
+        // Without the seals an old node stops at its next check of the store, within seconds.
+        let _ = store.block_on(seal_tails(&store, plan.image.store_generation()));
         store.block_on(later::keep_unused(&store, &mut plan));
     }
     // Again, because an old node may have been archiving until now.

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stream_admin::time::format_moment;
 use stream_broker::offline::TRANSACTIONS_TOPIC;
-use stream_broker::offline::read_image;
 use stream_broker::offline::restore_log::tiered_state;
+use stream_broker::offline::{ambiguity, read_image};
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
 use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, Writer, select};
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::{Backups, Found};
+use stream_store::backup::{Backups, Catalog, Found, TailCache, signs_of_life};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
 use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
@@ -20,6 +20,9 @@ use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
 use super::RestoreOptions;
 use super::downloads::Downloads;
 use crate::offline::error::OfflineError;
+
+/// Plans that are made while a running cluster deletes the objects of the previous one.
+const ATTEMPTS_MAX: usize = 4;
 
 /// What a restore writes.
 #[derive(Debug)]
@@ -33,6 +36,10 @@ pub(super) struct Plan {
     pub(super) backups: Vec<(NodeId, WallMillis)>,
     /// The backups are not one consistent cut.
     pub(super) may_split_transactions: bool,
+    /// They have the records of every topic.
+    pub(super) is_continuous: bool,
+    /// What has been read of their tails.
+    pub(super) tails: TailCache,
     pub(super) warnings: Vec<String>,
     /// The generation in the names of the segments that were tiered after the backup. Release 0.3.0 puts none there.
     pub(super) naming_generation: u64,
@@ -79,9 +86,28 @@ impl Plan {
     }
 
     pub(super) async fn make(store: &Store, options: RestoreOptions) -> Result<Plan, OfflineError> {
+        for _ in 1..ATTEMPTS_MAX {
+            let before = signs_of_life(store).await?;
+            match Box::pin(Plan::attempt(store, options)).await {
+                // A running cluster has let the chosen backups expire, and has written newer ones.
+                Err(OfflineError::NoIntactBackup { damage: StoreError::NotFound { .. }, .. })
+                    if signs_of_life(store).await? != before => {}
+                plan => return plan,
+            }
+        }
+        Box::pin(Plan::attempt(store, options)).await
+    }
+
+    async fn attempt(store: &Store, options: RestoreOptions) -> Result<Plan, OfflineError> {
         let skips_damaged = options.skip_damaged;
         let owner = store.read_owner().await?;
-        let mut backups = Backups::find(store, options.at).await?;
+        let point = match options.at {
+            Some(at) => {
+                Some(Catalog::read(store).await?.at(at).map_err(|times| OfflineError::Refused(ambiguity(at, times)))?)
+            }
+            None => None,
+        };
+        let mut backups = Backups::find(store, point.as_ref()).await?;
         if let Some(owner) = &owner {
             backups.forget_abandoned(owner.generation);
         }
@@ -154,6 +180,8 @@ impl Verifier<'_> {
             partitions: Vec::new(),
             backups: Vec::new(),
             may_split_transactions: false,
+            is_continuous: selection.metadata.tail.is_some(),
+            tails: backups.tail_cache(),
             warnings: Vec::new(),
             naming_generation: selection.metadata.first_time.map_or(0, |_| metadata.generation),
             later: Vec::new(),
@@ -181,6 +209,14 @@ impl Verifier<'_> {
         self.verify_pieces(&mut plan).await?;
         let used: Vec<&Found> = backups.found().filter(|found| writers.contains(&found.manifest.writer)).collect();
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
+        for Found { manifest, time, tail_damage } in &used {
+            let (node, time) = (manifest.writer.node, format_moment(time.0));
+            plan.warnings.extend(
+                tail_damage
+                    .iter()
+                    .map(|damage| format!("{damage}; the backup of broker {node} ends before it, at {time}")),
+            );
+        }
         plan.may_split_transactions = used.len() > 1
             || used.iter().any(|found| !found.manifest.is_consistent)
             || plan.partitions.iter().any(|partition| partition.as_of.is_some());
@@ -225,8 +261,11 @@ impl Verifier<'_> {
     async fn verify_pieces(&mut self, plan: &mut Plan) -> Result<(), Failure> {
         let place = |(writer, piece): &(Writer, Piece)| (piece.blob.key(*writer), piece.blob.range().start);
         let all = plan.partitions.iter().flat_map(|partition| partition.pieces.iter().copied());
-        let unread: Vec<_> = all.filter(|piece| !self.verified.contains(&place(piece))).collect();
-        let (mut downloads, mut damaged) = (Downloads::new(self.store, "verified", unread.clone()), BTreeMap::new());
+        let unread: Vec<_> = all
+            .filter(|piece| !self.verified.contains(&place(piece)) && !plan.tails.is_verified(place(piece).0))
+            .collect();
+        let (mut downloads, mut damaged) =
+            (Downloads::new(self.store, &plan.tails, "verified", unread.clone()), BTreeMap::new());
         for piece in &unread {
             match downloads.take().await {
                 Ok(_) => drop(self.verified.insert(place(piece))),
@@ -260,7 +299,8 @@ fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &En
         end: entry.map_or(Offset::ZERO, |entry| entry.end),
         archived_end: Offset::ZERO,
         remote: None,
-        pieces: pieces.collect(),
+        // The tail may have moved the log start past some.
+        pieces: pieces.filter(|(_, piece)| entry.is_some_and(|entry| piece.end > entry.log_start)).collect(),
         has_backup: entry.is_some(),
         as_of: entry.and_then(|entry| entry.as_of),
     }
@@ -274,7 +314,7 @@ fn no_backup(store: &Store, at: Option<WallMillis>) -> OfflineError {
         ));
     }
     OfflineError::Refused(format!(
-        "the object store {} has no backup: brokers write backups with remote.log.storage.system.enable=true, unless \
+        "the object store {} has no backup: brokers write backups with hanzo.backup.continuous=true or remote.log.storage.system.enable=true, unless \
          hanzo.backup.interval.ms is 0",
         store.url()
     ))

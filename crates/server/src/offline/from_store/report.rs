@@ -57,7 +57,10 @@ fn empty_topics<'a>(config: &ServerConfig, plan: &'a Plan) -> Vec<&'a str> {
         plan.partitions.iter().filter(|one| one.has_records()).map(|one| &*one.name.topic).collect();
     let names = plan.image.topics().iter().map(|topic| &*topic.name);
     names
-        .filter(|name| contents(&plan.image, &static_config, name) == Contents::Bounds && !filled.contains(name))
+        .filter(|name| {
+            contents(&plan.image, &static_config, plan.is_continuous, name) == Contents::Bounds
+                && !filled.contains(name)
+        })
         .collect()
 }
 

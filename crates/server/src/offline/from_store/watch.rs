@@ -1,4 +1,4 @@
-//! Keeps a restore from taking the store of a cluster that still runs. Even an idle broker writes once in each backup interval.
+//! Keeps a restore from taking the store of a cluster that still runs. Even an idle broker writes once in each period.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,19 +7,21 @@ use stream_client::clock::Clock;
 use stream_config::ServerConfig;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::backup::{Latest, Writer};
-use stream_store::backup::heartbeats;
+use stream_remote::backup::Writer;
+use stream_store::backup::{SignOfLife, signs_of_life};
 use stream_store::{Store, StoreError};
 
 use super::downloads::print_progress;
 use crate::offline::error::OfflineError;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A broker whose last round is this much older than the newest of all has left the cluster, whatever its period (milliseconds).
+const GONE_MS: i64 = 600_000;
 
 #[derive(Debug)]
 pub(super) struct Watch {
     clock: Clock,
-    seen: BTreeMap<Writer, Latest>,
+    seen: BTreeMap<Writer, SignOfLife>,
 }
 
 /// Also if the configuration of the restore lacks tiered storage. At least a second, because a backup takes time too.
@@ -31,12 +33,28 @@ pub(super) fn two_intervals(config: &ServerConfig) -> Duration {
 
 impl Watch {
     pub(super) async fn begin(store: &Store) -> Result<Watch, StoreError> {
-        let seen = heartbeats(store).await?;
+        let seen = signs_of_life(store).await?;
         Ok(Watch { clock: Clock::start(), seen })
     }
 
-    /// Waits until no backup has appeared for `period` since the beginning.
-    pub(super) async fn finish(self, store: &Store, period: Duration) -> Result<(), OfflineError> {
+    /// Two of the longest period that the brokers of the last generation have recorded. Release 0.4.0 records none.
+    fn two_periods(&self, unrecorded: Duration) -> Duration {
+        let generation = self.seen.keys().next_back().map(|writer| writer.generation);
+        let signs = self.seen.iter().filter(|(writer, _)| Some(writer.generation) == generation).map(|(_, sign)| sign);
+        let newest = signs.clone().filter_map(|sign| Some(sign.latest?.time.0)).max().unwrap_or(0);
+        let periods = signs.filter_map(|sign| {
+            let period_ms =
+                sign.latest.map_or(sign.heartbeat.map(|heartbeat| heartbeat.period_ms), |latest| latest.period_ms);
+            let wait = period_ms.map_or(unrecorded, |millis| Duration::from_millis(millis).saturating_mul(2));
+            let silence = sign.latest.map_or(0, |latest| newest.saturating_sub(latest.time.0));
+            (i128::from(silence) <= i128::from(GONE_MS) + wait.as_millis() as i128).then_some(wait)
+        });
+        periods.max().unwrap_or(unrecorded).max(POLL_INTERVAL)
+    }
+
+    /// Waits until no broker has written for two periods since the beginning.
+    pub(super) async fn finish(self, store: &Store, unrecorded: Duration) -> Result<(), OfflineError> {
+        let period = self.two_periods(unrecorded);
         let remaining = || period.saturating_sub(self.clock.monotonic().since(Default::default()));
         if remaining() > 2 * POLL_INTERVAL {
             let seconds = remaining().as_secs();
@@ -45,7 +63,7 @@ impl Watch {
         loop {
             let left = remaining();
             if let Some((writer, _)) =
-                heartbeats(store).await?.iter().find(|(writer, latest)| self.seen.get(writer) != Some(latest))
+                signs_of_life(store).await?.iter().find(|(writer, latest)| self.seen.get(writer) != Some(latest))
             {
                 return Err(OfflineError::Refused(format!(
                     "the cluster is running: broker {} has just written a backup to {}. Stop it first, rehearse with --clone, or take \

@@ -16,7 +16,7 @@ use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 use stream_log::log_dir;
 use stream_metadata::restore::{SKIPPED_EPOCHS, skip_ahead};
-use stream_metadata::{MetadataImage, encode_entry, suspended_deletion};
+use stream_metadata::{MetadataImage, encode_entry, features, suspended_deletion};
 use stream_quorum::{NodeConfig, Replica, Salvage};
 use stream_store::Store;
 use stream_types::{Uuid, WallMillis};
@@ -68,6 +68,11 @@ pub fn recover_metadata(
     let old_producer_id = image.next_producer_id();
     let mut image = skip_ahead(&image, WallMillis(clock::wall_millis()), clock::random_u64())?;
     image.replay(&suspended_deletion::record())?;
+    if !features::has_version_3(&image) {
+        // Release 0.4.0 would ignore the suspension, and delete by the configuration that is in doubt.
+        image.replay(&features::version_3_record())?;
+        print_fact("hanzo.version", "raised to 3: brokers of 0.4.0 and earlier must be upgraded before they can join");
+    }
     report(&image, &reconciled, old_producer_id);
     if dry_run {
         print_line("this was a dry run; nothing was changed");

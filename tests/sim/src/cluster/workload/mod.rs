@@ -83,6 +83,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::ShutDownBroker(_)
         | Reply::ReportLogs(_)
         | Reply::AlterMirrors(_)
+        | Reply::RestoreTopic(_)
         | Reply::OfflineLogDirs(_)
         | Reply::ElectLeaders(_)
         | Reply::AlterUserScramCredentials(_)

@@ -1,0 +1,64 @@
+//! The requests of `topics restore`. Beside the table's ACL, a restore needs Read on the old name and Create on the new one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use stream_client::{PLANNING_MAX, RestoreRefusal, RestoreReport, RestoreTopic};
+use stream_rpc::{from_json, to_json};
+use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_types::panics::isolated;
+use stream_wire::node_message::MessageKind;
+
+use super::command_line::resource_name;
+use super::{Pending, Request, respond_later, serve};
+use crate::broker::Broker;
+use crate::features::topic_restore::RestorePeerRequest;
+use crate::net::Session;
+
+pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
+    if kind == MessageKind::RestorePeer {
+        return serve(request, content, |peer: RestorePeerRequest| async move {
+            broker.topic_restores.serve_peer(peer).await
+        });
+    }
+    let session = request.session.clone();
+    respond_later(request, async move {
+        match kind {
+            MessageKind::UndoWindow => {
+                let (image, topic) = (broker.image(), resource_name(&content)?);
+                Ok(to_json(&image.topic(topic).and_then(|_| broker.store.undo_window_ms(&image, topic))))
+            }
+            MessageKind::RestoreProgress => {
+                Ok(to_json(&Box::pin(broker.topic_restores.progress(resource_name(&content)?)).await))
+            }
+            _ => {
+                let restore: RestoreTopic = from_json(&content).ok_or(ErrorCode::InvalidRequest)?;
+                authorize(&broker, &session, &restore)?;
+                // Spawned, so that a client disconnect leaves no restore out of the audit log.
+                let begun = tokio::spawn(isolated(begin(broker, session, restore))).await;
+                Ok(to_json(&begun.map_err(|_| ErrorCode::UnknownServerError)?))
+            }
+        }
+    })
+}
+
+fn authorize(broker: &Broker, session: &Session, restore: &RestoreTopic) -> Result<(), ErrorCode> {
+    let is_allowed = broker.may(session, Operation::Read, ResourceType::Topic, &restore.topic)
+        && (broker.would_let_on_cluster(session, Operation::Create)
+            || broker.may(session, Operation::Create, ResourceType::Topic, &restore.name));
+    if is_allowed { Ok(()) } else { Err(ErrorCode::TopicAuthorizationFailed) }
+}
+
+async fn begin(broker: Arc<Broker>, session: Session, restore: RestoreTopic) -> Result<RestoreReport, RestoreRefusal> {
+    broker.check_new_topic(&restore.name).map_err(RestoreRefusal::permanent)?;
+    let _permit = broker.permits.backup_listings.acquire().await;
+    let begun = tokio::time::timeout(PLANNING_MAX, Box::pin(broker.topic_restores.begin(restore))).await;
+    let (report, is_created) =
+        begun.unwrap_or_else(|_| Err(RestoreRefusal::retriable(broker.store.timeout_reason())))?;
+    if is_created {
+        let (name, topic, time) = (&report.name, &report.topic, stream_admin::time::format_moment(report.timestamp));
+        broker.audit.changed(&session, "RestoreTopic", format_args!("topic {name} source={topic} at={time}"));
+    }
+    Ok(report)
+}

@@ -1,0 +1,101 @@
+//! Copies a leader's whole log for a damaged follower. The follower goes on in its role until the copy is complete and synced.
+
+use std::sync::Arc;
+
+use stream_log::{FillError, LogError, StagedLog};
+use stream_rpc::CallError;
+use stream_types::{NodeId, Offset};
+
+use super::log_ranges::{self, Holding};
+use crate::context::Context;
+use crate::storage::partitions::{Partition, blocking};
+
+/// What has been copied, and from where.
+#[derive(Debug)]
+pub(crate) struct StagedCopy {
+    leader: NodeId,
+    log: StagedLog,
+}
+
+/// Why there is no complete copy.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StagingError {
+    /// Only replication can copy this log: the leader runs 0.4.0, or has moved records to tiered storage.
+    #[error("its log cannot be staged")]
+    Unsupported,
+    #[error("{0}")]
+    Source(String),
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
+
+impl StagedCopy {
+    /// Copies what `leader` has committed, and syncs it. An `earlier` copy of the same leader is continued.
+    pub(crate) async fn complete(
+        context: &Context,
+        partition: &Arc<Partition>,
+        leader: NodeId,
+        earlier: Option<StagedCopy>,
+    ) -> Result<StagedCopy, StagingError> {
+        let mut staged = earlier.filter(|copy| copy.leader == leader).map(|copy| copy.log);
+        let (mut from, mut goal) = (staged.as_ref().map_or(Offset::ZERO, |log| log.offsets().end), None);
+        loop {
+            let range = match log_ranges::request_copy(context, leader, partition, from).await {
+                Err(CallError::Unsupported) => return Err(StagingError::Unsupported),
+                range => range.map_err(|error| StagingError::Source(error.to_string()))?,
+            };
+            // Of the first response, or a busy partition would never be complete.
+            let goal = *goal.get_or_insert(range.high_watermark);
+            match range.holding {
+                Holding::Deleted(start) if start > range.log_start => return Err(StagingError::Unsupported),
+                Holding::Deleted(start) if start > from => (staged, from) = (None, start),
+                Holding::Batches => {
+                    let mut log = match staged.take() {
+                        Some(log) => log,
+                        None => partition.with_writer(move |log| log.begin_staging(from)).await?,
+                    };
+                    let is_last = range.records.is_empty();
+                    let append = move || Ok((log.append(&range.records, range.tombstone_horizon), log));
+                    let (appended, log) = blocking(append).await?;
+                    appended.map_err(|error| match error {
+                        FillError::Mismatch(reason) => StagingError::Source(reason),
+                        FillError::Disk(error) => StagingError::Log(error.into()),
+                    })?;
+                    from = log.offsets().end;
+                    if is_last || from >= goal {
+                        let log = blocking(move || Ok(log.sync().map(|()| log)?)).await?;
+                        return Ok(StagedCopy { leader, log });
+                    }
+                    staged = Some(log);
+                }
+                _ => return Err(StagingError::Source(format!("it cannot read offset {from}"))),
+            }
+        }
+    }
+
+    /// Where the copy begins.
+    pub(crate) fn start(&self) -> Offset {
+        self.log.offsets().start
+    }
+
+    /// Appends the copy to the log, which was reset to its start and does not fetch. Needs no other broker.
+    pub(crate) async fn install(self, context: &Context, partition: &Arc<Partition>) -> Result<(), LogError> {
+        let (mut log, clock) = (self.log, context.clock);
+        loop {
+            let partition = Arc::clone(partition);
+            let has_more;
+            (has_more, log) = blocking(move || {
+                let records = log.read()?;
+                let horizon = log.tombstone_horizon();
+                let appended = partition.writer().append_staged(clock.now(), &records, horizon);
+                partition.sync_at_once();
+                let is_appended = appended.map_err(|error| LogError::Offline { reason: error.to_string() })?;
+                Ok((is_appended && !records.is_empty(), log))
+            })
+            .await?;
+            if !has_more {
+                return Ok(());
+            }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Hard links to a log's segments, which keep its records for an upload after the log has deleted them.
+//!
+//! ```text
+//! LOG_DIR/hanzo-undo/<change>/3-00000000000000000300.log      partition 3
+//! ```
+//! A link costs no space while the log has the segment too, and needs nothing of retention, compaction or the removal of topics.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use stream_codec::batch::Batch;
+use stream_types::{LeaderEpoch, Offset, PartitionIndex};
+
+use crate::disk::Disk;
+use crate::epoch::EpochStart;
+use crate::error::{Context, DiskError};
+use crate::name;
+use crate::reader::LogReader;
+use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+
+/// The directory of all links in each log directory.
+pub const DIR: &str = "hanzo-undo";
+
+/// Read at once while batches are skipped. A batch that is larger costs one read.
+const SKIP_CHUNK_BYTES: usize = 64 * 1024;
+
+/// A log at the moment when its segments were linked.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Linked {
+    /// Its log start.
+    pub log_start: Offset,
+    /// Its high watermark.
+    pub end: Offset,
+    /// Its tombstone horizon.
+    pub tombstone_horizon: Offset,
+    /// Its leader epochs.
+    pub epochs: Vec<EpochStart>,
+}
+
+/// Reads the links of one partition.
+#[derive(Debug)]
+pub struct LinkedLog {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    index: PartitionIndex,
+    epochs: Vec<EpochStart>,
+    /// Where the last read ended: the offset, and the segment and the position of its batch.
+    cursor: Mutex<Option<(Offset, Offset, u64)>>,
+}
+
+impl LogReader {
+    /// Links the segments that have committed records from `from` on into `dir`. A read of the links fails where one could not be made.
+    pub fn link_segments(&self, dir: &Path, index: PartitionIndex, from: Offset) -> (Linked, Result<(), DiskError>) {
+        let (segments, log_start, end, epochs) = {
+            let view = self.view.read();
+            let first = view.segment_index(from.max(view.log_start));
+            (
+                view.segments[first..].to_vec(),
+                view.log_start,
+                view.high_watermark.offset(),
+                view.epochs.entries().to_vec(),
+            )
+        };
+        let wanted = segments.iter().filter(|segment| segment.base_offset < end && from.max(log_start) < end);
+        // The newest first: a read that finds the first segment then knows that none is missing.
+        let linked = wanted.rev().try_for_each(|segment| {
+            let link = link_path(dir, index, segment.base_offset);
+            self.disk.link(&segment.log_path(), &link).context("link", &link)
+        });
+        (Linked { log_start, end, tombstone_horizon: self.tombstone_horizon(), epochs }, linked)
+    }
+}
+
+impl LinkedLog {
+    /// Does no I/O.
+    pub fn new(disk: Arc<dyn Disk>, dir: &Path, index: PartitionIndex, epochs: Vec<EpochStart>) -> LinkedLog {
+        LinkedLog { disk, dir: dir.to_owned(), index, epochs, cursor: Mutex::new(None) }
+    }
+
+    /// The leader epoch that wrote `offset`.
+    pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rfind(|start| start.start_offset <= offset).map(|start| start.epoch)
+    }
+
+    /// As [`LogReader::read_intact`].
+    pub fn read_intact(&self, offset: Offset, max_bytes: usize) -> Result<Vec<Batch>, DiskError> {
+        let prefix = format!("{}-", self.index);
+        let names = self.disk.list(&self.dir).context("list", &self.dir)?;
+        let mut bases: Vec<Offset> =
+            names.iter().filter_map(|entry| Some(name::parse(entry.name.strip_prefix(&prefix)?)?.0)).collect();
+        bases.sort_unstable();
+        let Some(first) = bases.iter().rposition(|base| *base <= offset) else {
+            return Err(DiskError::new("read", &self.dir, ErrorKind::NotFound.into()));
+        };
+        for base in &bases[first..] {
+            let path = link_path(&self.dir, self.index, *base);
+            let batches = self.read_segment(&path, *base, offset, max_bytes).context("read", &path)?;
+            if !batches.is_empty() {
+                return Ok(batches);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    fn read_segment(&self, path: &Path, base: Offset, offset: Offset, max_bytes: usize) -> io::Result<Vec<Batch>> {
+        let mut cursor = self.cursor.lock();
+        let known = cursor.filter(|(next, segment, _)| *next <= offset && *segment == base);
+        let file = self.disk.open(path)?;
+        let size = file.len()?;
+        let mut scanner = Scanner::new(Arc::clone(&file), known.map_or(0, |(.., at)| at), size, SKIP_CHUNK_BYTES);
+        while let Step::Batch(header) = scanner.step()?
+            && header.next_offset() <= offset
+        {
+            scanner.skip(&header);
+        }
+        let mut scanner = Scanner::new(file, scanner.position(), size, WALK_CHUNK_BYTES);
+        let (mut batches, mut bytes) = (Vec::new(), 0);
+        while bytes < max_bytes.max(1) {
+            match scanner.step_checked()? {
+                Step::Batch(header) => {
+                    let copy = Bytes::copy_from_slice(scanner.batch(&header)?);
+                    batches.push(Batch::parse(&copy).map_err(io::Error::other)?);
+                    bytes += header.size();
+                    scanner.skip(&header);
+                    *cursor = Some((header.next_offset(), base, scanner.position()));
+                }
+                // Behind committed batches, the active segment may end in one that is being written.
+                Step::Bad(error) if batches.is_empty() => return Err(io::Error::other(error)),
+                Step::Bad(_) | Step::End => break,
+            }
+        }
+        Ok(batches)
+    }
+}
+
+fn link_path(dir: &Path, index: PartitionIndex, base: Offset) -> PathBuf {
+    dir.join(format!("{index}-{}", name::file(base, name::LOG)))
+}

@@ -1,0 +1,199 @@
+//! The objects of a continuous backup, and how a restore applies them to a checkpoint.
+//!
+//! ```text
+//! batches and the image, as the header places them | header: JSON in gzip | the header's size: u32
+//! ```
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
+
+use super::keys::{BackupId, Key};
+use super::manifest::{Blob, Entry, FormatError, Manifest, PartitionId, Piece, decode, encode};
+
+/// What a restore writes in place of a chain's next object. The broker's create-if-absent then fails, and it stops at once.
+pub const SEAL: &[u8] = b"hanzo-stream restore has ended this chain.\n";
+
+/// Where the tail continues a checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TailStart {
+    /// The chain.
+    pub chain: BackupId,
+    /// Its first object that the checkpoint may lack.
+    pub next: u32,
+    /// Without this checkpoint, the chain cannot restore every partition.
+    pub is_base: bool,
+}
+
+/// The objects `from..until` of a chain, as far as they exist.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct TailRange {
+    /// The chain.
+    pub chain: BackupId,
+    /// The first object.
+    pub from: u32,
+    /// The number after the last.
+    pub until: u32,
+}
+
+/// What a broker with a continuous backup writes every few seconds, also when it is idle.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Heartbeat {
+    /// Its chain.
+    pub chain: BackupId,
+    /// All objects below this number are stored.
+    pub next: u32,
+    /// They had every committed record at this time.
+    pub complete_at: Option<WallMillis>,
+    /// Differs between two heartbeats.
+    pub count: u64,
+    /// The time between two heartbeats (milliseconds).
+    pub period_ms: u64,
+}
+
+/// The header of one object.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TailObject {
+    /// The time of its round's cut.
+    pub time: WallMillis,
+    /// With this object and those before it, every log has reached that cut.
+    pub is_last: bool,
+    pub(super) is_consistent: bool,
+    pub(super) metadata_offset: i64,
+    /// If the metadata has changed.
+    pub(super) image: Option<Blob>,
+    pub(super) sections: Vec<Section>,
+    /// The broker's partitions that have not reached the cut.
+    pub(super) omitted: Vec<PartitionId>,
+}
+
+/// What has changed in one log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Section {
+    pub(super) id: PartitionId,
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) log_start: Offset,
+    pub(super) end: Offset,
+    /// The end of the previous section; `None` if this one needs no earlier record.
+    pub(super) follows: Option<Offset>,
+    pub(super) piece: Option<Piece>,
+}
+
+impl TailStart {
+    /// All objects from here on.
+    pub fn range(self) -> TailRange {
+        TailRange { chain: self.chain, from: self.next, until: u32::MAX }
+    }
+}
+
+impl TailRange {
+    pub(super) fn contains(self, chain: BackupId, number: u32) -> bool {
+        self.chain == chain && (self.from..self.until).contains(&number)
+    }
+}
+
+impl Heartbeat {
+    /// Reads the object.
+    pub fn decode(bytes: &[u8]) -> Result<Heartbeat, FormatError> {
+        decode(bytes)
+    }
+
+    /// The object.
+    pub fn encode(&self) -> Bytes {
+        encode(self)
+    }
+}
+
+impl TailObject {
+    /// Reads the object that has this key, and verifies all of it.
+    pub fn decode(bytes: &[u8], key: Key) -> Result<TailObject, FormatError> {
+        let too_short = || FormatError::new("it is cut short");
+        let (rest, size) = bytes.split_last_chunk::<4>().ok_or_else(too_short)?;
+        let header_at = rest.len().checked_sub(u32::from_be_bytes(*size) as usize).ok_or_else(too_short)?;
+        let object: TailObject = decode(&rest[header_at..])?;
+        for blob in object.sections.iter().filter_map(|section| Some(section.piece?.blob)).chain(object.image) {
+            if blob.key(key.writer()) != key {
+                return Err(FormatError::new("it is another object of the backup"));
+            }
+            blob.verify(rest.get(blob.range().start as usize..blob.range().end as usize).ok_or_else(too_short)?)?;
+        }
+        let is_valid = |section: &Section| {
+            let entry = Entry::empty(section.id, section.leader_epoch, section.log_start, section.end);
+            Entry { pieces: Vec::from_iter(section.piece), ..entry }.is_valid()
+        };
+        if object.sections.iter().all(is_valid) { Ok(object) } else { Err(FormatError::new("its offsets are invalid")) }
+    }
+
+    pub(super) fn encode(&self, mut content: Vec<u8>) -> Bytes {
+        let header = encode(self);
+        content.extend_from_slice(&header);
+        content.extend_from_slice(&(header.len() as u32).to_be_bytes());
+        content.into()
+    }
+}
+
+impl Manifest {
+    /// Applies the objects of one round, the last of which [`TailObject::is_last`].
+    pub fn replay(&mut self, round: &[TailObject]) {
+        let Some(last) = round.last() else { return };
+        let before = self.time;
+        for section in round.iter().flat_map(|object| &object.sections) {
+            let index = match self.partitions.binary_search_by_key(&section.id, |entry| entry.id) {
+                Ok(index) => index,
+                Err(_) if section.follows.is_some() => continue,
+                Err(index) => {
+                    self.partitions
+                        .insert(index, Entry::empty(section.id, LeaderEpoch::NONE, Offset::ZERO, Offset::ZERO));
+                    index
+                }
+            };
+            let entry = &mut self.partitions[index];
+            entry.as_of = if entry.apply(section) { None } else { entry.as_of.or(Some(before)) };
+        }
+        for id in &last.omitted {
+            if let Ok(index) = self.partitions.binary_search_by_key(id, |entry| entry.id) {
+                self.partitions[index].as_of.get_or_insert(before);
+            }
+        }
+        // A round that was under way at the checkpoint's cut is older than the checkpoint.
+        let is_newer = (last.metadata_offset, last.time) >= (self.metadata_offset, self.time);
+        if is_newer {
+            (self.time, self.is_consistent) = (last.time, last.is_consistent);
+            self.metadata_offset = last.metadata_offset;
+            self.image = last.image.filter(|_| !planted::is("the-tail-has-no-metadata")).unwrap_or(self.image);
+        }
+    }
+
+    /// Applies an object from before the checkpoint to the entries that were carried over, and that name this range.
+    pub fn replay_earlier(&mut self, range: TailRange, object: &TailObject) {
+        for section in &object.sections {
+            let Ok(index) = self.partitions.binary_search_by_key(&section.id, |entry| entry.id) else { continue };
+            let entry = &mut self.partitions[index];
+            if entry.tail == Some(range) && entry.apply(section) {
+                entry.as_of = entry.as_of.max(Some(object.time));
+            }
+        }
+    }
+}
+
+impl Entry {
+    /// `false` if the section begins behind this entry.
+    fn apply(&mut self, section: &Section) -> bool {
+        if (section.leader_epoch, section.end) <= (self.leader_epoch, self.end) {
+            self.log_start = self.log_start.max(section.log_start).min(self.end);
+            return true;
+        }
+        match section.follows {
+            Some(from) if from > self.end => return false,
+            // The section was read later, so it is right if the log has been truncated since the checkpoint.
+            Some(from) => {
+                self.pieces.retain(|piece| piece.from < from);
+                self.pieces.last_mut().into_iter().for_each(|last| last.end = last.end.min(from));
+            }
+            None => self.pieces.clear(),
+        }
+        self.pieces.extend(section.piece);
+        (self.leader_epoch, self.log_start, self.end) = (section.leader_epoch, section.log_start, section.end);
+        true
+    }
+}

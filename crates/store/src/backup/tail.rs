@@ -1,0 +1,116 @@
+//! The rounds of a continuous backup between its checkpoints, and its heartbeat.
+//!
+//! A round costs one request. It relies on the periodic check of the claim, because its object is safe whoever owns the store: only a
+//! checkpoint makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use stream_remote::backup::{BackupId, Coverage, Heartbeat, Key, Tail, Writer};
+use stream_types::WallMillis;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{BackupStatus, Host, Scope};
+use crate::{Created, Store, StoreError, Task, backoff};
+
+const SUBJECT: &str = "the newest records";
+const HEARTBEAT_SUBJECT: &str = "the heartbeat";
+
+/// The chain of one process, in one generation.
+pub(super) struct Chain<'a, H> {
+    pub(super) store: &'a Store,
+    pub(super) status: &'a BackupStatus,
+    pub(super) host: &'a Arc<H>,
+    pub(super) writer: Writer,
+    pub(super) id: BackupId,
+    pub(super) tail: Arc<Mutex<Tail>>,
+    /// The number after the last stored object, and the time up to which the chain is complete.
+    pub(super) progress: Mutex<(u32, Option<WallMillis>)>,
+}
+
+impl<H: Host> Chain<'_, H> {
+    /// Ends when the chain cannot be continued. `None` with the runtime.
+    pub(super) async fn run(&self, interval: Duration) -> Option<()> {
+        loop {
+            // Before the cut, so that the reported age is never too low.
+            let (began, time) = (Instant::now(), self.host.now());
+            let (host, tail) = (Arc::clone(self.host), Arc::clone(&self.tail));
+            let cut = move || {
+                let mut tail = tail.lock();
+                host.cut(Scope::Tail).map(|cut| tail.begin(cut))
+            };
+            let mut is_repeated = false;
+            match spawn_blocking(cut).await.ok()? {
+                Ok(()) => {
+                    while let Some((key, bytes)) = self.with_tail(Tail::next_object).await? {
+                        if !self.create(key, bytes).await {
+                            return Some(());
+                        }
+                        self.progress.lock().0 += 1;
+                    }
+                    let coverage;
+                    (is_repeated, coverage) = self.with_tail(|tail| (tail.has_failed(), tail.end())).await?;
+                    if coverage == Coverage::Complete {
+                        self.progress.lock().1 = Some(time);
+                    }
+                    self.status.note_round(began, coverage);
+                }
+                Err(reason) => self.store.failed(Task::Backup, SUBJECT, &StoreError::Other(reason)),
+            }
+            sleep_until(began + if is_repeated { interval.min(backoff(1)) } else { interval }).await;
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn beat(&self, period: Duration) -> Option<()> {
+        let period_ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
+        for count in 0.. {
+            let began = Instant::now();
+            let write = || async {
+                self.store.check_owner_recently().await?;
+                let (next, complete_at) = *self.progress.lock();
+                let heartbeat = Heartbeat { chain: self.id, next, complete_at, count, period_ms };
+                self.put_if_current(Key::Heartbeat(self.writer), heartbeat.encode()).await
+            };
+            self.store.retry(Task::Backup, HEARTBEAT_SUBJECT, write).await;
+            sleep_until(began + period).await;
+        }
+        None
+    }
+
+    async fn put_if_current(&self, key: Key, bytes: Bytes) -> Result<(), StoreError> {
+        if self.host.writer() == self.writer { self.store.put(&key.to_string(), bytes).await } else { Ok(()) }
+    }
+
+    async fn with_tail<T: Send + 'static>(&self, work: impl FnOnce(&mut Tail) -> T + Send + 'static) -> Option<T> {
+        let tail = Arc::clone(&self.tail);
+        spawn_blocking(move || work(&mut tail.lock())).await.ok()
+    }
+
+    /// Waits for the end of an outage. `false` if the chain has ended.
+    async fn create(&self, key: Key, bytes: Bytes) -> bool {
+        let attempt = || async {
+            self.store.check_owner_recently().await?;
+            match self.host.writer() == self.writer {
+                true => self.store.create(&key.to_string(), bytes.clone()).await.map(Some),
+                false => Ok(None),
+            }
+        };
+        match Box::pin(self.store.retry(Task::Backup, SUBJECT, attempt)).await {
+            Some(Created::Stored) => {
+                self.status.0.lock().uploaded_bytes += bytes.len() as u64;
+                true
+            }
+            Some(Created::Exists(_)) => {
+                // A restore, or a twin of this process. The renewal fails and says which, unless this cluster still owns the store.
+                self.store.retry(Task::Backup, SUBJECT, || self.store.renew_claim()).await;
+                sleep(backoff(1)).await;
+                false
+            }
+            None => false,
+        }
+    }
+}
