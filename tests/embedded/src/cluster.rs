@@ -168,6 +168,12 @@ impl Cluster {
         self.machine(node, |machine| stream_scheduler::set_clock_lead(machine.host.machine, lead));
     }
 
+    /// Sets every wall clock ahead, also that of the object store's threads, which belong to no node. Only on the virtual host.
+    pub fn skip_ahead(&self, lead: Duration) {
+        self.nodes().into_iter().for_each(|node| self.set_clock_lead(node, lead));
+        stream_scheduler::set_clock_lead(0, lead);
+    }
+
     /// SIGSTOP, until [`Cluster::thaw`] or a kill. Only on the virtual host.
     pub fn freeze(&self, node: i32) {
         self.note(format_args!("freeze {node}"));

@@ -132,6 +132,8 @@ pub(crate) fn is_virtual() -> bool {
 
 fn run_here(seed: u64, bugs: &'static str, script: impl AsyncFnOnce(u64, &'static str) + Send) -> ! {
     println!();
+    // Also for the object store's threads, which belong to no node.
+    stream_types::planted::choose(bugs.to_owned());
     stream_scheduler::run(seed, move || {
         let script = std::panic::AssertUnwindSafe(|| on_threaded_host(script(seed, bugs)));
         let failure = std::panic::catch_unwind(script).err().map(|panic| match panic.downcast::<String>() {

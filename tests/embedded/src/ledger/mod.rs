@@ -31,8 +31,7 @@ use stream_sim::random::Random;
 pub use self::faults::Fault;
 use self::model::Model;
 pub use self::plan::{Feature, Plan};
-use self::setup::Scratch;
-use crate::Cluster;
+use crate::{Cluster, Scratch};
 
 const TOPIC: &str = "events";
 const PARTITIONS: [i32; 2] = [0, 1];
@@ -69,7 +68,7 @@ struct Run {
     /// Whether consumers also fetch old offsets.
     reads_the_past: Cell<bool>,
     is_over: Cell<bool>,
-    /// Last, so that it outlives the brokers.
+    /// For the object stores and the mirrors' source files. Last, so that it outlives the brokers.
     scratch: Scratch,
 }
 

@@ -52,6 +52,8 @@ pub(super) enum Fate {
     /// Its transaction has not ended yet.
     Open,
     Aborted,
+    /// It was absent after a disaster, and compaction may have removed it. Another replica, or a backup, can still have it.
+    InDoubt,
     /// It fails validation, and belongs in the dead-letter topic.
     Invalid,
     /// It has the key and the event id of the record at this offset.
@@ -127,7 +129,9 @@ impl Model {
             if *offset >= cut && record.fate == Fate::Committed && !is_compactable {
                 lost.push((*offset, record.clone()));
             }
-            if is_torn || is_compactable {
+            if is_compactable && record.fate == Fate::Committed {
+                record.fate = Fate::InDoubt;
+            } else if is_torn || is_compactable {
                 record.fate = Fate::Aborted;
             }
         }
@@ -159,7 +163,7 @@ impl Model {
                 continue;
             }
             match record.fate {
-                Fate::Committed => {}
+                Fate::Committed | Fate::InDoubt => {}
                 // An id is remembered only while its record is in the log.
                 Fate::RepeatOf(original) if original < model.purged_below.max(model.released_below) => {}
                 Fate::RepeatOf(_) => return Err(broken("rule 1: stored twice")),
@@ -173,6 +177,7 @@ impl Model {
         let supersedes = |(_, later): (_, &Record)| later.key == record.key && later.fate == Fate::Committed;
         match record.fate {
             Fate::Open | Fate::Aborted => Some("aborted"),
+            Fate::InDoubt => Some("compacted"),
             Fate::Invalid => Some("dead-lettered"),
             Fate::RepeatOf(_) => Some("deduplicated"),
             Fate::Committed if offset < model.purged_below => Some("purged"),

@@ -21,6 +21,10 @@ pub enum Feature {
     FollowerFetching,
     Standby,
     Acls,
+    /// A continuous backup.
+    Continuous,
+    /// The topic is deleted by mistake, and comes back with `topics restore`.
+    Undo,
     /// The topic is deleted and created again.
     Recreation,
     /// From the object store, after all volumes are lost.
@@ -48,7 +52,7 @@ const EXCLUDED: &[(Feature, Feature)] = &[
 ];
 
 impl Feature {
-    const ALL: [Feature; 14] = [
+    const ALL: [Feature; 16] = [
         Transactions,
         Compaction,
         Tiering,
@@ -59,6 +63,8 @@ impl Feature {
         FollowerFetching,
         Standby,
         Acls,
+        Continuous,
+        Undo,
         Recreation,
         Restore,
         Switchover,
@@ -66,9 +72,9 @@ impl Feature {
     ];
 
     /// With the feature that it needs.
-    fn with_prerequisite(self) -> Vec<Feature> {
+    fn with_prerequisite(self, random: &mut Random) -> Vec<Feature> {
         match self {
-            Restore => vec![Tiering, self],
+            Restore | Undo => vec![*random.pick(&[Tiering, Continuous]), self],
             Switchover | Failover => vec![Standby, self],
             _ => vec![self],
         }
@@ -103,8 +109,8 @@ impl Plan {
             _ => (&[1, 2, 3], &[1, 2, 3]),
         };
         let mut features = Vec::new();
-        for _ in 0..random.between(2, 14) {
-            let mut added = random.pick(&Feature::ALL).with_prerequisite();
+        for _ in 0..random.between(2, 20) {
+            let mut added = random.pick(&Feature::ALL).with_prerequisite(&mut random);
             added.retain(|feature| !features.contains(feature));
             if added.iter().all(|feature| features.iter().all(|other| feature.combines_with(*other))) {
                 features.extend(added);
@@ -149,8 +155,8 @@ impl Plan {
 
     /// In their order, each with the fault of the round after it.
     pub(super) fn procedures(&self) -> impl Iterator<Item = (Feature, Fault)> {
-        let is_procedure = |feature: &Feature| matches!(feature, Recreation | Restore | Switchover | Failover);
-        self.features.iter().copied().filter(is_procedure).zip(self.faults.iter().copied())
+        let is_procedure = |feature: &Feature| matches!(feature, Undo | Recreation | Restore | Switchover | Failover);
+        self.features.iter().copied().filter(is_procedure).zip(self.faults.iter().copied().cycle())
     }
 
     pub fn has(&self, feature: Feature) -> bool {

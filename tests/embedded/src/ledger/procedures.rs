@@ -2,24 +2,23 @@
 //!
 //! A restore and a forced promotion may lose what was written after the last backup or copy. That is the model's only exception for
 //! them: the audit before has shown that all earlier records were safe, and only the records of [`Run::load_until_disaster`] are in doubt.
+//! With a continuous backup, only those of them that are younger than the lag in `cluster status`.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use serde_json::json;
-use stream_client::{BackupRequest, Target};
-use stream_log::disk::file::FileDisk;
+use stream_client::{OffsetSpec, Target};
 use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, StartOptions, Status};
-use stream_server::offline::{RestoreOptions, restore_from_store};
 use stream_sim::random::{Random, Stream};
 use stream_types::ErrorCode;
 use stream_wire::node_message::MessageKind;
 
 use super::model::Record;
 use super::{Feature, PARTITIONS, Run, TOPIC, setup};
-use crate::files::Files;
 use crate::requests::unless;
 use crate::{Cluster, Operation, eventually, retry};
 
@@ -31,6 +30,7 @@ impl Run {
         let mut random = Random::new(self.seed(), Stream::Operator);
         match procedure {
             Feature::Recreation => Box::pin(self.recreate_topic(&mut random)).await,
+            Feature::Undo => Box::pin(self.undo_deletion(&mut random)).await,
             Feature::Restore => Box::pin(self.restore(&mut random)).await,
             Feature::Switchover => Box::pin(self.switch_over()).await,
             Feature::Failover => Box::pin(self.fail_over(&mut random)).await,
@@ -47,33 +47,62 @@ impl Run {
         delete_topic(cluster).await;
         setup::create_topic(cluster, &self.plan).await;
         cluster.start(&down).await;
-        if let Some(standby) = &self.standby {
-            eventually("rule 5: the standby reports that its source is gone", async || {
-                mirror_status(standby).await.is_ok_and(|status| status.topics.iter().any(|it| it.reason.is_some()))
-            })
-            .await;
-            self.audit_records(standby).await.expect("rule 2: the standby keeps the last copy");
-            delete_topic(standby).await;
-        }
+        self.delete_standby_copy().await;
         self.model.borrow_mut().forget_topic();
+    }
+
+    /// The topic is deleted right after its last records and commits. One broker may crash while it is restored.
+    async fn undo_deletion(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        self.delete_while_writing(random).await;
+        let report = cluster.begin_restore(TOPIC, TOPIC).await.expect("rule 2: the topic can be restored");
+        let down = Vec::from_iter(random.chance(600).then(|| *random.pick(cluster.brokers())));
+        tokio::time::sleep(Duration::from_millis(random.below(100))).await;
+        cluster.kill(&down).await;
+        cluster.start(&down).await;
+        cluster.wait_for_restore(TOPIC).await;
+        self.model.borrow_mut().move_to_another_cluster();
+        self.audit_records(cluster).await.unwrap_or_else(|broken| panic!("after {report:?}: {broken}"));
+        self.audit_metadata(cluster).await;
+        self.delete_standby_copy().await;
+    }
+
+    async fn delete_while_writing(&self, random: &mut Random) {
+        self.is_over.set(false);
+        let end = async {
+            tokio::time::sleep(Duration::from_millis(random.between(300, 1_500))).await;
+            self.is_over.set(true);
+        };
+        let producers = join_all(PARTITIONS.map(|partition| self.produce(partition)));
+        tokio::join!(end, producers, Box::pin(self.produce_transactions()), Box::pin(self.commit_offsets()));
+        // A transaction without its marker counts as open, and a standby that lags is not this procedure's subject.
+        for cluster in [&self.cluster].into_iter().chain(&self.standby) {
+            retry("the last records are stable", async || self.audit_records(cluster).await).await;
+        }
+        delete_topic(&self.cluster).await;
+    }
+
+    /// The source has a new id, so the standby stops, until the operator gives its copy up.
+    async fn delete_standby_copy(&self) {
+        let Some(standby) = &self.standby else { return };
+        eventually("rule 5: the standby reports that its source is gone", async || {
+            mirror_status(standby).await.is_ok_and(|status| status.topics.iter().any(|it| it.reason.is_some()))
+        })
+        .await;
+        self.audit_records(standby).await.expect("rule 2: the standby keeps the last copy");
+        delete_topic(standby).await;
     }
 
     /// Every volume is lost, and one node is restored from the object store.
     async fn restore(&mut self, random: &mut Random) {
-        for broker in self.cluster.client.brokers() {
-            let back_up =
-                async || self.cluster.client.backup_request(&broker, BackupRequest::Now, Duration::from_secs(30)).await;
-            retry("a backup is taken", async || back_up().await.map_err(|error| error.to_string())?).await;
+        let is_continuous = self.plan.has(Feature::Continuous);
+        match is_continuous {
+            true => self.cluster.wait_for_tail(self.cluster.brokers()).await,
+            false => self.cluster.back_up(self.cluster.brokers()).await,
         }
-        let safe_ends = self.load_until_disaster(random).await;
+        let safe_ends = self.load_until_disaster(random, is_continuous).await;
         self.cluster = setup::restored_cluster(&self.plan, &self.scratch, self.bugs);
-        let dir = self.scratch.path("restored");
-        let config = self.cluster.config_in(1, &dir);
-        let options = RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force: false };
-        let restored = tokio::task::spawn_blocking(move || restore_from_store(&config, options)).await;
-        restored.expect("it does not panic").expect("rule 4: the backup is restored");
-        self.cluster.restore_files(1, &Files::read(&FileDisk, &dir));
-        self.cluster.start_all().await;
+        self.cluster.start_from_store(&self.scratch).await;
         self.take_stock(safe_ends).await;
     }
 
@@ -94,7 +123,7 @@ impl Run {
             writes = writes.saturating_sub(is_counted.into());
             is_counted && writes == 0
         });
-        let safe_ends = self.load_until_disaster(random).await;
+        let safe_ends = self.load_until_disaster(random, false).await;
         drop(lag);
         self.promote_standby(Change::Force).await;
         let lost = self.take_stock(safe_ends).await;
@@ -113,17 +142,32 @@ impl Run {
         }
     }
 
-    /// Runs the clients for a moment, and then kills every node. Returns where the partitions ended before.
-    async fn load_until_disaster(&self, random: &mut Random) -> [i64; 2] {
-        let safe_ends = PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).end());
+    /// Runs the clients for a moment, and then kills every node. Returns where the partitions ended before, or with `trusts_lag` as
+    /// long ago as the brokers have last said that their backups lag.
+    async fn load_until_disaster(&self, random: &mut Random, trusts_lag: bool) -> [i64; 2] {
+        let ends = || PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).end());
+        let safe_ends = Cell::new(ends());
         self.is_over.set(false);
+        let watch_lag = async {
+            let (client, mut stable) = (self.cluster.new_client(), Vec::new());
+            let wanted = PARTITIONS.map(|partition| (partition, OffsetSpec::LastStable));
+            loop {
+                if let Ok(found) = client.list_offsets(TOPIC, &wanted).await {
+                    stable.push((Instant::now(), PARTITIONS.map(|it| found[&it].offset.min(ends()[it as usize]))));
+                }
+                let until = self.cluster.backed_up_until(self.cluster.brokers()).await;
+                stable.iter().filter(|(time, _)| *time < until).for_each(|(_, ends)| safe_ends.set(*ends));
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let watch_lag = OptionFuture::<_>::from(trusts_lag.then(|| Box::pin(watch_lag)));
         let clients = async {
             let producers = join_all(PARTITIONS.map(|partition| self.produce(partition)));
-            tokio::join!(producers, Box::pin(self.produce_transactions()), Box::pin(self.work()))
+            tokio::join!(producers, Box::pin(self.produce_transactions()), Box::pin(self.work()), watch_lag)
         };
         let _ = tokio::time::timeout(Duration::from_millis(random.between(500, 3_000)), Box::pin(clients)).await;
         self.cluster.kill(&self.cluster.nodes()).await;
-        safe_ends
+        safe_ends.get()
     }
 
     /// Tells the model what has survived. Returns the acknowledged records that have not.

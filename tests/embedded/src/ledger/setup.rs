@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use stream_client::{ConfigResource, NewSchema, OffsetSpec, Registry, ResourceType, SchemaType};
@@ -13,38 +12,13 @@ use super::procedures::change_mirrors;
 use super::producers::DEAD_LETTERS;
 use super::queue::WORKERS;
 use super::{Fault, Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
-use crate::{Cluster, retry};
+use crate::{Cluster, Scratch, retry};
 
 /// The ids of the clusters, by their first role.
 const PRIMARY: &str = "primary";
 const STANDBY: &str = "standby";
 const QUEUE_CONFIG: &str =
     "share.auto.offset.reset=earliest share.isolation.level=read_committed share.delivery.count.limit=10";
-
-/// A real directory, for the object stores and the mirrors' source files.
-pub(super) struct Scratch(PathBuf);
-
-impl Scratch {
-    fn create() -> Scratch {
-        let name = format!("hanzo-ledger-{:016x}", stream_client::clock::random_u64());
-        let scratch = Scratch(std::env::temp_dir().join(name));
-        for cluster in [PRIMARY, STANDBY] {
-            let store = scratch.path(&format!("{cluster}-store"));
-            std::fs::create_dir_all(store).expect("the temporary directory is writable");
-        }
-        scratch
-    }
-
-    pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.0.join(name)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 impl Run {
     pub(super) async fn start(plan: Plan, bugs: &'static str) -> Run {
@@ -136,12 +110,16 @@ fn broker_settings(plan: &Plan, name: &str, brokers: usize, scratch: &Scratch) -
         // A pass over the logs each second.
         settings += " hanzo.scrub.bytes.per.second=4294967296";
     }
+    if plan.has(Feature::Tiering) || plan.has(Feature::Continuous) {
+        let interval_ms = if plan.has(Feature::Continuous) { 2_500 } else { 1_000 };
+        settings += &format!(" {} hanzo.backup.interval.ms={interval_ms}", scratch.store(&format!("{name}-store")));
+    }
     for feature in &plan.features {
         match feature {
             Feature::Tiering => {
-                settings += &format!(" hanzo.store.url=file://{}", scratch.path(&format!("{name}-store")).display());
-                settings += " remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200 hanzo.backup.interval.ms=1000";
+                settings += " remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200";
             }
+            Feature::Continuous => settings += " hanzo.backup.continuous=true hanzo.backup.continuous.interval.ms=200",
             Feature::Validation => settings += " hanzo.registry.listener={address}:3102{id}",
             Feature::Queue => {
                 settings += " group.share.min.record.lock.duration.ms=1000 group.share.record.lock.duration.ms=3000"

@@ -1,6 +1,7 @@
 //! Tests that run `Node::start`. They are one program, because each would link the whole broker.
 
 mod acks;
+mod backup;
 mod decisions;
 mod deletion;
 mod elections;
@@ -14,5 +15,6 @@ mod repair;
 mod replication;
 mod transactions;
 mod truncation;
+mod undo;
 #[cfg(target_env = "gnu")]
 mod virtual_time;

@@ -6,12 +6,14 @@ use bytes::Bytes;
 use stream_client::{ClientError, LostOffsets, OffsetSpec, Target};
 use stream_codec::batch::BatchBuilder;
 use stream_embedded::{
-    Cluster, eventually, fetch_request, on_both_hosts, on_virtual_host, produce_request, record, retry, script_finds,
-    values_of,
+    Cluster, Operation, Scratch, eventually, fetch_request, on_both_hosts, on_virtual_host, produce_request, record,
+    retry, script_finds, values_of,
 };
 use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use stream_wire::end_txn::EndTxnRequest;
 use stream_wire::init_producer_id::InitProducerIdRequest;
+
+use crate::backup::TIERING;
 
 const ALL: [i32; 3] = [1, 2, 3];
 const LOG: &str = "orders-0";
@@ -21,17 +23,17 @@ const STORAGE_ERROR: i16 = ErrorCode::KafkaStorageError.code();
 const SETTINGS: &str = "hanzo.journal.bytes=0 min.insync.replicas=2";
 const ALONE: &str = "hanzo.journal.bytes=0";
 /// Between the timestamps of two segments. They are in the future, so that no segment is rolled for its age.
-const SEGMENT_STEP_MS: i64 = 600_000;
+pub(crate) const SEGMENT_STEP_MS: i64 = 600_000;
 
 type Values = BTreeMap<i64, String>;
 
-fn batch_at(mut batch: BatchBuilder, timestamp: i64, key: &str, value: &str) -> Bytes {
+pub(crate) fn batch_at(mut batch: BatchBuilder, timestamp: i64, key: &str, value: &str) -> Bytes {
     batch.push(timestamp, Some(key.as_bytes()), Some(value.as_bytes()), &[]);
     batch.build().expect("one record makes a batch")
 }
 
 /// Creates `orders` with offsets 0 to 15, in segments of four batches.
-async fn write_segments(cluster: &Cluster, replicas: &[i32], config: &str) -> Values {
+pub(crate) async fn write_segments(cluster: &Cluster, replicas: &[i32], config: &str) -> Values {
     cluster.create_topic("orders", &[replicas], &format!("segment.ms=300000 {config}")).await;
     let start = stream_client::wall_millis();
     for number in 0..16 {
@@ -47,7 +49,7 @@ async fn write_segments(cluster: &Cluster, replicas: &[i32], config: &str) -> Va
     (0..16).map(|number| (number, number.to_string())).collect()
 }
 
-async fn one_node(settings: &str, bugs: &'static str) -> Cluster {
+pub(crate) async fn one_node(settings: &str, bugs: &'static str) -> Cluster {
     let cluster = Cluster::new(&[1], &[1], &format!("{ALONE} {settings}"), bugs);
     cluster.start_all().await;
     cluster
@@ -62,7 +64,7 @@ fn lost(first: i64, last: i64) -> Vec<LostOffsets> {
     vec![LostOffsets { first, last, transactions: Vec::new() }]
 }
 
-async fn wait_for_problem(cluster: &Cluster, text: &str) {
+pub(crate) async fn wait_for_problem(cluster: &Cluster, text: &str) {
     retry(text, async || {
         let problems = cluster.problems().await;
         if problems.iter().any(|problem| problem.contains(text)) { Ok(()) } else { Err(problems) }
@@ -285,6 +287,31 @@ fn a_compacted_range_is_not_spliced_in() {
 }
 
 #[test]
+fn a_replica_keeps_its_intact_records_until_the_whole_copy_is_staged() {
+    script_finds(&[("a-whole-copy-is-not-staged", "the leader was needed")], async |bugs| {
+        let cluster = Cluster::with_controller(ALONE, bugs).await;
+        let values = write_compacted(&cluster, &[1, 2]).await;
+        cluster.stop(&[2]).await;
+        assert!(cluster.remove_segment(2, LOG, 2));
+        // Holds the replica at the moment when its damaged log is set aside.
+        let discard = cluster.pause_disk(2, |operation, path, _| {
+            path.to_string_lossy().contains("hanzo-set-aside") && operation == Operation::Create
+        });
+        cluster.start(&[2]).await;
+        discard.reached().await;
+        cluster.kill(&[1]).await;
+        drop(discard);
+        cluster.wait_for_line(DISCARDED).await;
+        let is_whole = eventually("the copy is installed", async || cluster.stored(2, LOG) == values);
+        let installed = tokio::time::timeout(std::time::Duration::from_secs(20), is_whole).await;
+        assert!(installed.is_ok(), "the leader was needed after the log was discarded");
+        cluster.start(&[1]).await;
+        cluster.elect("orders", 0, 2).await;
+        assert_eq!(cluster.read("orders", 0).await, values);
+    });
+}
+
+#[test]
 fn a_compacted_topic_keeps_its_lost_beginning_as_a_hole() {
     on_virtual_host(async || {
         let cluster = one_node("log.cleaner.threads=0", "").await;
@@ -301,14 +328,8 @@ fn a_compacted_topic_keeps_its_lost_beginning_as_a_hole() {
 #[test]
 fn a_damaged_segment_is_restored_from_the_tier() {
     script_finds(&[("a-repair-ignores-the-store", "given up")], async |bugs| {
-        let store = std::env::temp_dir().join(format!("hanzo-repair-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&store);
-        std::fs::create_dir_all(&store).expect("the temporary directory is writable");
-        let settings = format!(
-            "hanzo.store.url=file://{} remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200 \
-             hanzo.backup.interval.ms=0",
-            store.display()
-        );
+        let scratch = Scratch::create();
+        let settings = format!("{TIERING} hanzo.backup.interval.ms=0 {}", scratch.store("store"));
         let cluster = one_node(&settings, bugs).await;
         let values = write_segments(&cluster, &[1], "remote.storage.enable=true").await;
         eventually("the closed segments are tiered", async || {
@@ -327,13 +348,11 @@ fn a_damaged_segment_is_restored_from_the_tier() {
         cluster.wait_for_line("offsets 9 to 9 are restored from the object store").await;
         assert_eq!(cluster.read("orders", 0).await, values);
         cluster.wait_until_healthy().await;
-        drop(cluster);
-        let _ = std::fs::remove_dir_all(&store);
     });
 }
 
 /// A transactional producer that writes one record at a time.
-struct Producer<'a> {
+pub(crate) struct Producer<'a> {
     cluster: &'a Cluster,
     name: &'static str,
     id: ProducerId,
@@ -341,7 +360,7 @@ struct Producer<'a> {
 }
 
 impl<'a> Producer<'a> {
-    async fn new(cluster: &'a Cluster, name: &'static str) -> Producer<'a> {
+    pub(crate) async fn new(cluster: &'a Cluster, name: &'static str) -> Producer<'a> {
         let request = InitProducerIdRequest {
             transactional_id: Some(name.into()),
             transaction_timeout_ms: 600_000,
@@ -355,7 +374,7 @@ impl<'a> Producer<'a> {
         Producer { cluster, name, id: ProducerId(response.producer_id), epoch: ProducerEpoch(response.producer_epoch) }
     }
 
-    async fn begin(&self, value: &str) -> i64 {
+    pub(crate) async fn begin(&self, value: &str) -> i64 {
         let builder = BatchBuilder::new().producer(self.id, self.epoch, Sequence(0)).transactional(true);
         let mut request = produce_request("orders", 0, &batch_at(builder, stream_client::wall_millis(), "key", value));
         request.transactional_id = Some(self.name.into());
@@ -363,7 +382,7 @@ impl<'a> Producer<'a> {
     }
 
     /// Returns when the marker is at `offset`.
-    async fn end(&mut self, committed: bool, offset: i64) {
+    pub(crate) async fn end(&mut self, committed: bool, offset: i64) {
         let (producer_id, producer_epoch) = (self.id.get(), self.epoch.get());
         let request = EndTxnRequest { transactional_id: self.name.into(), producer_id, producer_epoch, committed };
         let response = retry("the transaction ends", async || {

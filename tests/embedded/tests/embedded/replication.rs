@@ -7,7 +7,10 @@ use stream_embedded::{
 use stream_types::ErrorCode;
 use stream_wire::fetch::FetchRequest;
 
-pub(crate) const EMPTY_REPLICA: &str = "a-follower-fetches-during-a-reset,an-incomplete-follower-stays-in-sync";
+/// As with a leader of 0.4.0. A staged copy would keep the fetcher away by itself.
+const UNSTAGED: &str = "a-whole-copy-is-not-staged";
+pub(crate) const EMPTY_REPLICA: &str =
+    "a-whole-copy-is-not-staged,a-follower-fetches-during-a-reset,an-incomplete-follower-stays-in-sync";
 const GUARD: &str = "fetches below the high watermark";
 
 #[test]
@@ -28,7 +31,7 @@ fn acknowledged_records_survive_the_leaders_power_loss() {
 #[test]
 fn a_replica_does_not_join_the_isr_while_its_log_is_reset() {
     script_finds(&[(EMPTY_REPLICA, "an empty replica is in sync")], reset_during_fetches);
-    on_threaded_host(reset_during_fetches(""));
+    on_threaded_host(reset_during_fetches(if stream_types::planted::ARE_AVAILABLE { UNSTAGED } else { "" }));
 }
 
 async fn reset_during_fetches(bugs: &'static str) {

@@ -1,0 +1,122 @@
+//! An object store in a real directory, and the operator's commands that read it.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use stream_client::{BackupRequest, RestoreReport, RestoreTopic};
+use stream_log::disk::file::FileDisk;
+use stream_server::offline::{RestoreOptions, restore_from_store};
+
+use crate::{Cluster, Files, retry};
+
+/// The status rounds the lag to a tenth of a second.
+const LAG_ROUNDING: Duration = Duration::from_millis(50);
+
+/// A real directory that is removed at the end. Create it before the clusters that use it.
+#[derive(Debug)]
+pub struct Scratch(PathBuf);
+
+impl Scratch {
+    pub fn create() -> Scratch {
+        let scratch = Scratch(std::env::temp_dir().join(format!("hanzo-{:016x}", stream_client::clock::random_u64())));
+        std::fs::create_dir(&scratch.0).expect("the temporary directory is writable");
+        scratch
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
+    /// Creates an empty store unless it exists, and returns the setting that names it.
+    pub fn store(&self, name: &str) -> String {
+        std::fs::create_dir_all(self.path(name)).expect("the temporary directory is writable");
+        format!("hanzo.store.url=file://{}", self.path(name).display())
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+impl Cluster {
+    /// `backup now`, on these brokers.
+    pub async fn back_up(&self, brokers: &[i32]) {
+        for broker in self.client.brokers().iter().filter(|broker| brokers.contains(&broker.id)) {
+            let back_up =
+                async || self.client.backup_request(broker, BackupRequest::Now, Duration::from_secs(30)).await;
+            retry("a backup is taken", async || back_up().await.map_err(|error| error.to_string())?).await;
+        }
+    }
+
+    /// By the brokers' own status, the store has every record that was committed before this time.
+    pub async fn backed_up_until(&self, brokers: &[i32]) -> Instant {
+        let mut until = Instant::now();
+        for broker in self.client.brokers().iter().filter(|broker| brokers.contains(&broker.id)) {
+            let covered = retry("rule 5: the status has the lag of the backup", async || {
+                let asked = Instant::now();
+                let findings = self.client.findings(broker, Duration::ZERO).await.unwrap_or_default();
+                let lag = findings.iter().find_map(|it| it.message.split_once("every record that is older than "));
+                let seconds = lag.and_then(|(_, lag)| lag.strip_suffix(" s")?.parse().ok());
+                seconds.map(|seconds| asked - Duration::from_secs_f64(seconds) - LAG_ROUNDING).ok_or(findings.clone())
+            });
+            until = until.min(covered.await);
+        }
+        until
+    }
+
+    /// Waits until these brokers report that their continuous backup has everything so far.
+    pub async fn wait_for_tail(&self, brokers: &[i32]) {
+        let now = Instant::now();
+        crate::eventually("the tail is uploaded", async || self.backed_up_until(brokers).await > now).await;
+    }
+
+    /// Fills the disk of node 1, which is the whole cluster, by `restore`, and starts it.
+    pub async fn start_from_store(&self, scratch: &Scratch) {
+        self.restore_and_start(scratch, false).await;
+    }
+
+    /// The same with `--force`, which does not watch the store for two of its periods.
+    pub async fn start_from_store_at_once(&self, scratch: &Scratch) {
+        self.restore_and_start(scratch, true).await;
+    }
+
+    async fn restore_and_start(&self, scratch: &Scratch, force: bool) {
+        let dir = scratch.path("restored");
+        let _ = std::fs::remove_dir_all(&dir);
+        let config = self.config_in(1, &dir);
+        let options = RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force };
+        let restored = tokio::task::spawn_blocking(move || restore_from_store(&config, options)).await;
+        restored.expect("it does not panic").expect("rule 4: the backup is restored");
+        self.restore_files(1, &Files::read(&FileDisk, &dir));
+        self.start_all().await;
+    }
+
+    /// Begins `topics restore TOPIC --as NAME`. The error is a refusal that waiting does not end.
+    pub async fn begin_restore(&self, topic: &str, name: &str) -> Result<RestoreReport, String> {
+        let request = RestoreTopic { topic: topic.to_owned(), name: name.to_owned(), at: None, dry_run: false };
+        retry("rule 4: the restore begins", async || match self.new_client().restore_topic(&request).await {
+            Ok(Ok(report)) => Ok(Ok(report)),
+            Ok(Err(refusal)) if !refusal.is_retriable => Ok(Err(refusal.message)),
+            other => Err(other),
+        })
+        .await
+    }
+
+    /// Waits as that command does.
+    pub async fn wait_for_restore(&self, name: &str) {
+        retry("rule 4: the restore ends", async || match self.new_client().restore_progress(name).await {
+            Ok(progress) if progress.is_complete => Ok(()),
+            other => Err(other),
+        })
+        .await;
+    }
+
+    /// Both steps.
+    pub async fn restore_topic(&self, topic: &str, name: &str) -> RestoreReport {
+        let report = self.begin_restore(topic, name).await.expect("the topic can be restored");
+        self.wait_for_restore(name).await;
+        report
+    }
+}

@@ -1,0 +1,166 @@
+//! Every volume is lost, and one node comes back from the object store.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::symlink;
+
+use stream_client::{ConfigResource, OffsetSpec};
+use stream_codec::batch::{Batch, BatchBuilder, Marker};
+use stream_embedded::{Cluster, Scratch, eventually, fetch_request, on_virtual_host, retry, script_finds};
+
+use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node, wait_for_problem};
+
+/// Only the tail can have what comes after the first checkpoint.
+pub(crate) const CONTINUOUS: &str =
+    "hanzo.cluster.id=one hanzo.backup.continuous=true hanzo.backup.interval.ms=3600000000";
+pub(crate) const TIERING: &str =
+    "hanzo.cluster.id=one remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200";
+
+pub(crate) async fn values(cluster: &Cluster, topic: &str) -> Vec<(i64, String)> {
+    cluster.read(topic, 0).await.into_iter().collect()
+}
+
+pub(crate) fn at(records: &[(i64, &str)]) -> Vec<(i64, String)> {
+    records.iter().map(|(offset, value)| (*offset, (*value).to_owned())).collect()
+}
+
+pub(crate) async fn commit(cluster: &Cluster, offset: i64) {
+    let offsets = BTreeMap::from([(("orders".to_owned(), 0), offset)]);
+    retry("the offset is committed", async || cluster.client.set_committed_offsets("readers", &offsets).await).await;
+}
+
+pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Option<i64> {
+    let offsets = retry("the commits are fetched", async || cluster.client.committed_offsets("readers").await).await;
+    offsets.get(&(topic.to_owned(), 0)).map(|commit| commit.offset)
+}
+
+pub(crate) async fn config(cluster: &Cluster, topic: &str, key: &str) -> Option<String> {
+    let describe = async || cluster.client.describe_configs(&ConfigResource::topic(topic), false).await;
+    retry("the topic is described", describe).await.into_iter().find(|entry| entry.name == key)?.value
+}
+
+/// Cuts the brokers off from the store in `name`, or ends that.
+pub(crate) fn set_store_down(scratch: &Scratch, name: &str, is_down: bool) {
+    let (store, hidden) = (scratch.path(name), scratch.path(&format!("{name}-hidden")));
+    let changed = match is_down {
+        true => std::fs::rename(&store, &hidden).and_then(|()| std::fs::write(&store, "")),
+        false => std::fs::remove_file(&store).and_then(|()| std::fs::rename(&hidden, &store)),
+    };
+    changed.expect("the temporary directory is writable");
+}
+
+async fn lose_volume(cluster: &Cluster, scratch: &Scratch) {
+    cluster.kill(&[1]).await;
+    cluster.start_from_store(scratch).await;
+}
+
+#[test]
+fn the_tail_has_records_commits_transactions_and_metadata() {
+    let bugs = [("the-tail-skips-an-offset", "records"), ("the-tail-has-no-metadata", "configuration")];
+    script_finds(&bugs, async |bugs| {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.create_topic("cache", &[&[1]], "hanzo.backup.enable=false").await;
+        let (mut whole, open) = (Producer::new(&cluster, "whole").await, Producer::new(&cluster, "open").await);
+        commit(&cluster, 0).await;
+        cluster.back_up(&[1]).await;
+        cluster.produce("cache", 0, "left out").await;
+        cluster.produce("orders", 0, "plain").await;
+        cluster.wait_for_tail(&[1]).await;
+        whole.begin("committed").await;
+        whole.end(true, 2).await;
+        open.begin("open").await;
+        commit(&cluster, 2).await;
+        cluster.alter_config(&ConfigResource::topic("orders"), "max.message.bytes=4321").await;
+        cluster.wait_for_tail(&[1]).await;
+        lose_volume(&cluster, &scratch).await;
+        let mut expected = at(&[(0, "plain"), (1, "committed")]);
+        assert_eq!(values(&cluster, "orders").await, expected, "records");
+        assert_eq!(config(&cluster, "orders", "max.message.bytes").await.as_deref(), Some("4321"), "configuration");
+        assert_eq!(committed(&cluster, "orders").await, Some(2));
+        assert_eq!(values(&cluster, "cache").await, []);
+        // A second volume is lost right after the restore.
+        expected.push((cluster.produce("orders", 0, "restored").await, "restored".to_owned()));
+        cluster.wait_for_tail(&[1]).await;
+        lose_volume(&cluster, &scratch).await;
+        assert_eq!(values(&cluster, "orders").await, expected);
+    });
+}
+
+#[test]
+fn an_absent_store_blocks_no_producer_and_is_reported() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.wait_for_tail(&[1]).await;
+        set_store_down(&scratch, "store", true);
+        let before = std::time::Instant::now();
+        cluster.produce("orders", 0, "during").await;
+        tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+        assert!(cluster.backed_up_until(&[1]).await < before, "the status claims a record that the store lacks");
+        wait_for_problem(&cluster, "backup-behind").await;
+        set_store_down(&scratch, "store", false);
+        cluster.wait_until_healthy().await;
+        cluster.wait_for_tail(&[1]).await;
+        lose_volume(&cluster, &scratch).await;
+        assert_eq!(values(&cluster, "orders").await, at(&[(0, "during")]));
+    });
+}
+
+#[test]
+fn a_former_leader_keeps_its_tail_until_the_new_one_has_a_backup() {
+    script_finds(&[("a-checkpoint-drops-the-tail-of-a-partition", "the tail is lost")], async |bugs| {
+        let scratch = Scratch::create();
+        let store = scratch.store("store");
+        for node in [1, 2] {
+            symlink(scratch.path("store"), scratch.path(&format!("store{node}"))).expect("it is writable");
+        }
+        let cluster = Cluster::new(&[1, 2], &[1], &format!("{CONTINUOUS} {store}{{id}}"), bugs);
+        cluster.start_all().await;
+        cluster.create_topic("orders", &[&[1, 2]], "").await;
+        cluster.back_up(&[1, 2]).await;
+        cluster.stop(&[2]).await;
+        set_store_down(&scratch, "store2", true);
+        cluster.start(&[2]).await;
+        cluster.produce("orders", 0, "in the tail").await;
+        cluster.wait_for_tail(&[1]).await;
+        cluster.elect("orders", 0, 2).await;
+        cluster.back_up(&[1]).await;
+        cluster.kill(&[1, 2]).await;
+        let restored = Cluster::new(&[1], &[1], &format!("{CONTINUOUS} {store}"), "");
+        restored.start_from_store(&scratch).await;
+        assert_eq!(values(&restored, "orders").await, at(&[(0, "in the tail")]), "the tail is lost");
+    });
+}
+
+#[test]
+fn a_tiered_transaction_stays_committed_without_its_marker() {
+    script_finds(&[("a-restore-aborts-a-tiered-transaction", "it is aborted")], async |bugs| {
+        let scratch = Scratch::create();
+        let settings = format!("{TIERING} hanzo.backup.interval.ms=3600000000 {}", scratch.store("store"));
+        let cluster = one_node(&settings, bugs).await;
+        cluster.create_topic("orders", &[&[1]], "remote.storage.enable=true segment.ms=300000").await;
+        let mut producer = Producer::new(&cluster, "tiered").await;
+        cluster.back_up(&[1]).await;
+        producer.begin("committed").await;
+        let later = batch_at(BatchBuilder::new(), stream_client::wall_millis() + SEGMENT_STEP_MS, "key", "lost");
+        cluster.produce_batch("orders", 0, &later).await;
+        producer.end(true, 2).await;
+        eventually("the first segment is tiered", async || {
+            let tiered = cluster.client.list_offsets("orders", &[(0, OffsetSpec::LatestTiered)]).await;
+            tiered.is_ok_and(|found| found[&0].offset == 0)
+        })
+        .await;
+        cluster.kill(&[1]).await;
+        cluster.start_from_store_at_once(&scratch).await;
+        assert_eq!(values(&cluster, "orders").await, at(&[(0, "committed")]));
+        let fetched = cluster.fetch_from(1, &fetch_request("orders", 0, 1)).await.records.and_then(|it| it.to_bytes());
+        let marker = Marker::of(&Batch::parse(&fetched.expect("a batch follows")).expect("it is whole"));
+        assert_eq!(
+            marker.map(|marker| marker.is_commit),
+            Some(true),
+            "it is aborted for a Fetch that reaches its marker"
+        );
+    });
+}
