@@ -20,7 +20,8 @@ schema_evolution: additive
 # Whoever is listed under credentials may write here what it could not process, producer or consumer; nobody else.
 dead_letter: {topic: dead_letter, writers: authenticated, retention: 30d}
 
-# `tiering: optional` applies where the brokers have tiered storage. A restore returns the other topics empty (docs/backup.md).
+# `tiering: optional` applies where the brokers have tiered storage. A restore returns the other topics empty, unless the brokers set
+# hanzo.backup.continuous=true (docs/backup.md).
 topics:
   events_plugin_ingestion:
     partitions: 16
@@ -43,9 +44,11 @@ topics:
     tiering: optional
     # Where the brokers have hanzo.store.url, they write it to the object store themselves (docs/archive.md).
     archive: {group: audit-archive, optional: true}
+    # Refuses to delete the topic or its records, even for super users (docs/operations.md).
+    # config: {hanzo.deletion.protection: true}
   agent_rpc_metering:
-    {partitions: 8, retention: 7d, key: agent_id, schema: schemas/agent_rpc_metering.json, validation: dead_letter}
-  dead_letter: {partitions: 1, retention: 30d, key: source_topic}
+    {partitions: 8, retention: 7d, key: agent_id, schema: schemas/agent_rpc_metering.json, validation: dead_letter, tiering: optional}
+  dead_letter: {partitions: 1, retention: 30d, key: source_topic, tiering: optional}
 
 groups:
   analytics-ingest: {topics: [events_plugin_ingestion], members: 4}

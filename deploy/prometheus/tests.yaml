@@ -688,6 +688,19 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="KafkaBackupOverdue"}', value: 1}
+  - name: "KafkaBackupBehind: a short outage of the store, and then an upload that has stopped"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_backup_lag_seconds{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x5 70 1x5 61+60x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="KafkaBackupBehind"}', value: 1}
   - name: "KafkaCaptureUnavailable: 503 for a short failover, and then for long"
     interval: 1m
     input_series:

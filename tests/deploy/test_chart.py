@@ -85,6 +85,7 @@ def test_replicas_that_could_not_form_one_cluster_are_refused(settings, missing)
     ("capture.enabled=true", "needs tokens"),
     ("capture.enabled=true,capture.tokens=a:b", "needs tokens"),
     ("objectStore.tieredStorage=true", "set objectStore.url"),
+    ("objectStore.continuousBackup=true", "set objectStore.url"),
     ("objectStore.url=s3://bucket", "needs credentials"),
     ("rest.enabled=true,listeners.client.protocol=SASL_PLAINTEXT,sasl.client.users={a},sasl.existingSecret=a", "needs SASL_SSL"),
 ])  # fmt: skip

@@ -43,13 +43,6 @@ def run(network: PodNetwork, *command: str, stdin: str = "") -> str:
     return done.stdout
 
 
-def wait_for_backup_of(network: PodNetwork, topic: str) -> None:
-    def has_topic() -> bool:
-        return topic in network.pods[0].exec("hanzo-stream", "restore", "--dry-run", "--data-dir", "/var/lib/kafka/data").stdout
-
-    wait_for(has_topic, 90, network.logs, every=0.2)
-
-
 def lose_volume_and_restore(network: PodNetwork, diagnostic: list[dict]) -> None:
     """The image of the tests has no `sleep`, so `restore` is the pod's first process."""
     assert container(diagnostic)["command"] == ["sleep", "infinity"]
@@ -93,17 +86,21 @@ def test_the_overlay(network, minio, endpoint, tmp_path):
     assert (stored["team_id"], stored["data"]["ip"]) == ("team_1", "203.0.113.9")
 
     run(network, "backup", "now", *ADMIN)
-    # A dry run names only the topics that come back empty.
-    wait_for_backup_of(network, "events_plugin_ingestion")
     overlay = tmp_path / "kubernetes/overlays/pipeline/kustomization.yaml"
     overlay.write_text(overlay.read_text().replace("components:\n", "components:\n  - ../../components/diagnostic-mode\n"))
     diagnostic = render(overlay.parent)
-    # A restore watches the store for two intervals.
-    container(diagnostic)["env"].append({"name": "KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS", "value": "1000"})
     lose_volume_and_restore(network, of_broker(diagnostic))
     network.apply(of_broker(objects))
     wait_for(lambda: network.curl(f"{url}:3000/e/", "--json", EVENT)[0] == 200, 120, network.logs)
     assert "hanzo.archive" in run(network, "topics", "describe", "audit_log", *ADMIN)
+    assert stored["id"] in run(network, "consume", "events_plugin_ingestion", "--from-beginning", "--exit-at-end", *ADMIN)
+
+
+def test_the_overlay_for_one_broker_turns_the_continuous_backup_on():
+    objects = render(KUBERNETES / "overlays/continuous-backup")
+    validate(objects)
+    variables = {variable["name"]: variable.get("value") for variable in container(objects)["env"]}
+    assert variables["KAFKA_CFG_HANZO_BACKUP_CONTINUOUS"] == "true" and "KAFKA_CFG_HANZO_STORE_URL" in variables
 
 
 def chart(*settings: str) -> list[dict]:
@@ -120,6 +117,7 @@ def test_the_chart(network, minio, endpoint):
         "capture.enabled=true,capture.tokens.phc_1=7,capture.topic=events,rest.enabled=true",
         f"objectStore.url={bucket.url},objectStore.endpoint={endpoint},objectStore.existingSecret=keys",
         f"objectStore.archiveUrl={bucket.url}/audit,objectStore.tieredStorage=true,objectStore.backupIntervalMs=1000",
+        "objectStore.continuousBackup=true",
     ]
     objects = chart(*settings)
     assert {3000, 8082} <= admitted_ports(objects, {})
@@ -131,8 +129,8 @@ def test_the_chart(network, minio, endpoint):
     assert network.curl("http://orders-rest.hanzo.svc:8082/topics/events", *records)[0] == 200, network.logs()
     assert sorted(json.loads(value)["team_id"] for value in values(wait_for_archived(bucket, "events", 2, "audit/"))) == ["7", "rest"]
 
-    wait_for_backup_of(network, "events")
+    run(network, "backup", "now")
     lose_volume_and_restore(network, chart(*settings, "diagnosticMode.enabled=true"))
     network.apply(objects)
     network.wait_until_ready()
-    assert "events" in run(network, "topics", "list")
+    assert len(run(network, "consume", "events", "--from-beginning", "--exit-at-end").splitlines()) == 2

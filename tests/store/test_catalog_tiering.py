@@ -4,7 +4,7 @@ from lib.backups import SETTINGS, lose_volume, run, wait_for_backup
 from lib.catalog import CATALOG
 from lib.health import status
 
-EMPTY = "agent_rpc_metering, dead_letter, events_plugin_ingestion"
+EMPTY = "events_plugin_ingestion"
 
 
 def test_the_shipped_catalog_tiers_usage_billing_and_audit_where_it_can(start_node, directory, tmp_path):
@@ -26,5 +26,6 @@ def test_the_shipped_catalog_tiers_usage_billing_and_audit_where_it_can(start_no
     node.command("apply", own)
     assert f"empty: {EMPTY};" in notes()
     wait_for_backup(node)
+    assert EMPTY in run(node.brokers[1], "backup list")
     lose_volume(node.brokers[1])
     assert f"  {EMPTY} (at their last offsets)" in run(node.brokers[1], "restore")

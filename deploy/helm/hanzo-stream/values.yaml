@@ -130,7 +130,8 @@ objectStore:
   existingSecret: ""
   serviceAccountName: ""
   archiveUrl: ""            # URL/archive
-  tieredStorage: false      # also enables backups
+  continuousBackup: false   # uploads the records of every topic about once a second
+  tieredStorage: false      # also enables backups, of tiered and compacted topics
   backupIntervalMs: 60000   # 0 disables backups
 
 # The pods only sleep, so that `kubectl exec` can run offline commands such as `hanzo-stream restore` on their volumes.

@@ -375,6 +375,14 @@ spec:
             summary: "the last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
             action: "A restore would lose everything since then. `hanzo-stream cluster status` says why backups do not complete."
 
+        - alert: KafkaBackupBehind
+          expr: hanzo_backup_lag_seconds > 60
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: "the continuous backup of {{ $labels.instance }} lacks the records of more than a minute"
+            action: "A lost volume would lose them. `hanzo-stream cluster status` says how far it is behind, and why."
+
         - alert: KafkaCaptureUnavailable
           expr: rate(hanzo_capture_requests_total{status="503"}[2m]) > 0
           for: 5m

@@ -148,6 +148,11 @@
 {{- end }}
 {{- if .tieredStorage }}
 - {name: KAFKA_CFG_REMOTE_LOG_STORAGE_SYSTEM_ENABLE, value: "true"}
+{{- end }}
+{{- if .continuousBackup }}
+- {name: KAFKA_CFG_HANZO_BACKUP_CONTINUOUS, value: "true"}
+{{- end }}
+{{- if or .tieredStorage .continuousBackup }}
 - {name: KAFKA_CFG_HANZO_BACKUP_INTERVAL_MS, value: "{{ int64 .backupIntervalMs }}"}
 {{- end }}
 {{- end }}
