@@ -138,6 +138,31 @@ def test_repair_log_names_a_transaction_that_has_lost_its_marker(node, is_commit
     assert read_committed(node.client(), Partition("payments", 0)) == [b"second"]
 
 
+def test_repair_log_leaves_a_gap_that_has_no_room_for_its_markers(node):
+    broker = node.brokers[1]
+    broker.expect_complaint("offsets? 2 .*missing|cannot open the log|set aside|are lost|given up")
+    node.create_topic("payments")
+    producers = [Producer({**node.client(), "transactional.id": name, "log_level": 0}) for name in ("first", "second")]
+    for producer in producers:
+        producer.init_transactions(SECONDS)
+        producer.begin_transaction()
+        producer.produce("payments", b"never committed")
+        assert producer.flush(SECONDS) == 0
+    segment = broker.data / "payments-0" / f"{0:020}.log"
+    start = segment.stat().st_size
+    write(node, b"lost", topic="payments")
+    end = segment.stat().st_size
+    write(node, b"intact", topic="payments")
+    broker.kill()
+    # Without its header, the lost batch may have been either producer's marker.
+    content = segment.read_bytes()
+    segment.write_bytes(content[:start] + bytes(end - start) + content[end:])
+    assert "`hanzo-stream cluster accept-loss payments-0 --force` gives it up" in offline(broker.data, "repair-log", "payments-0")
+    broker.start()
+    wait_for(lambda: "accept-loss payments-0" in findings(node, "problems").get("damaged-log", ""), SECONDS, broker.log_tail)
+    assert "--force" in node.refusal("cluster", "accept-loss", "payments-0", "--yes")
+
+
 def test_accepting_a_loss_names_what_it_refuses(node):
     for partition, code, reason in (("orders", 2, "as in orders-0"), ("orders-1", 1, "has 1 partitions"), ("other-0", 1, "other")):
         refused = node.run("cluster", "accept-loss", partition)

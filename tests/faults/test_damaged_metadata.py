@@ -111,6 +111,25 @@ def test_a_raised_retention_is_not_taken_for_a_torn_tail(node):
         wait_for(lambda: offset_for(connection, "orders", EARLIEST).offset == len(VALUES), 30, "the old retention applies")
 
 
+def test_a_revoked_acl_does_not_return_unnoticed(tmp_path):
+    authorizer = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
+    grant = ("--principal", "User:intern", "--topic", "salaries", "--operation", "Read")
+    with deployed(OneNode(tmp_path, SETTINGS | authorizer)) as node:
+        broker = node.brokers[1]
+        node.start()
+        node.command("acls", "add", *grant)
+        [segment] = metadata(node).glob("*.log")
+        revocation = len(segment.read_bytes().rstrip(b"\0"))
+        node.command("acls", "remove", *grant, "--yes")
+        broker.stop()
+        flip_bit(segment, revocation + 45)
+        assert "`hanzo-stream recover-metadata --dry-run`" in run(broker, "server", status=4)
+        assert "revoked" in run(broker, "recover-metadata", "--accept-loss")
+        broker.start()
+        assert "User:intern" in node.command("acls", "list")
+        wait_for_problems(node, [("deletion-suspended", "")])
+
+
 def test_entries_behind_the_damage_and_unknown_partitions_are_kept(node):
     broker = node.brokers[1]
     node.create_topic("forgotten", 2)

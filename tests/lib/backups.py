@@ -19,7 +19,13 @@ SETTINGS = {
     "offsets.topic.num.partitions": "2",
     "transaction.state.log.num.partitions": "2",
 }
-AGE = "hanzo_backup_age_seconds"
+CONTINUOUS = {
+    "hanzo.backup.continuous": "true",
+    "hanzo.backup.continuous.interval.ms": "100",
+    "offsets.topic.num.partitions": "2",
+    "transaction.state.log.num.partitions": "2",
+}
+AGE, LAG = "hanzo_backup_age_seconds", "hanzo_backup_lag_seconds"
 
 
 def wait_for_backup(deployment: Deployment) -> None:
@@ -32,6 +38,18 @@ def wait_for_backup(deployment: Deployment) -> None:
     wait_for(lambda: len(samples(deployment.scrape(), AGE)) == len(deployment.running()), 60, "backups run")
     called = time.time()
     wait_for(lambda: all(map(is_newer, deployment.running())), 90, "a new backup", every=0.1)
+
+
+def wait_for_tail(deployment: Deployment) -> None:
+    """Until every running broker reports that its continuous backup has everything before this call."""
+
+    def has_all(number: int) -> bool:
+        # The time before the scrape, or a slow one would overstate the coverage.
+        asked = time.monotonic()
+        return any(asked - lag > called for lag in samples(deployment.scrape(number), LAG))
+
+    called = time.monotonic()
+    wait_for(lambda: all(map(has_all, deployment.running())), 90, "the tail is uploaded", every=0.05)
 
 
 def manifests(store: ObjectStore, generation: int = 0, node: int = 1) -> list[str]:

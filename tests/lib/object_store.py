@@ -168,6 +168,10 @@ class Bucket(ObjectStore):
     def start(self) -> None:
         self._gateway.start()
 
+    def delay(self, seconds: float) -> None:
+        """Adds this latency to every request."""
+        self._gateway.latency_seconds = seconds
+
     def hang(self) -> None:
         """Accepts requests and never responds."""
         self._gateway.hangs = True

@@ -95,6 +95,8 @@ class Gateway:
         self.upstream_port, self.host, self.port, self.tls = upstream_port, host, free_port(), tls
         self.requests: list[tuple[str, str]] = []
         self.hangs = False
+        # Added to every request, for benchmarks.
+        self.latency_seconds = 0.0
         self.ignores_if_none_match = False
         # For each PUT that is to be stored and answered with 500: a text that its path contains.
         self.false_failures: list[str] = []
@@ -194,6 +196,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.rfile.read()
             self.close_connection = True
             return
+        time.sleep(gateway.latency_seconds)
         headers = {name.lower(): text for name, text in self.headers.items()}
         if error := gateway.error_for(Request(self.command, self.path, headers)):
             self.refuse(*error)
