@@ -137,6 +137,17 @@ def test_an_upload_that_hangs_without_an_error_shows_its_age(node_on, bucket):
     wait_for_tail(node)
 
 
+def test_a_broker_that_has_lost_the_store_reports_no_lag(node_on, directory, tmp_path):
+    node = node_on(directory, **CONTINUOUS)
+    node.expect_complaint("object store")
+    node.create_topic("orders")
+    wait_for_tail(node)
+    with beside(node, tmp_path / "mistake") as other:
+        run(other.brokers[1], "restore", "--force")
+    archive.send(node, "orders", [b"in no backup"])
+    wait_for(lambda: metric(node.scrape(), LAG) == float("inf"), 60, "the lag is unknown")
+
+
 def test_a_clone_is_restored_while_backups_expire(node_on, directory, tmp_path):
     node = node_on(directory, **CONTINUOUS, **{"hanzo.backup.retention.ms": "0", "hanzo.backup.interval.ms": "500"})
     node.create_topic("llm_usage", PARTITIONS)

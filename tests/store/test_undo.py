@@ -3,6 +3,7 @@
 import json
 import os
 import shlex
+import time
 from contextlib import closing
 
 import pytest
@@ -74,6 +75,7 @@ def test_purges_cost_no_backup_and_are_undone_with_a_queue_s_position(node_on, d
     node = node_on(directory, **CONTINUOUS | RARELY | SHARE_SETTINGS)
     values = [b"task %d" % number for number in range(10)]
     archive.send(node, node.create_topic("orders"), values)
+    assert "this is its last backup" in node.command("topics", "restore", "orders", "--as", "copy", "--dry-run")
     assert f"{UNDO} --as NAME" in preview(node, "topics", "purge", "orders")
     assert f"{UNDO} --as NAME" in preview(node, "topics", "alter", "orders", "--config", "retention.ms=1")
     with Router.of_address(node.bootstrap) as router:
@@ -84,8 +86,13 @@ def test_purges_cost_no_backup_and_are_undone_with_a_queue_s_position(node_on, d
             assert [delete_records(connection, "orders", offset) for offset in (2, 4, 6)] == [(0, 2), (0, 4), (0, 6)]
         wait_for_tail(node)
         assert manifests(directory) == before
-        node.command("topics", "restore", "orders", "--as", "before")
-        assert read(node, "before") == values[4:]
+        # Changes within one second are listed as one.
+        purged = time.monotonic()
+        wait_for(lambda: time.monotonic() > purged + 1, 10, "a second has passed")
+        with node.connect() as connection:
+            assert delete_records(connection, "orders", 7) == (0, 7)
+        assert "also kept" in node.command("topics", "restore", "orders", "--as", "before")
+        assert read(node, "before") == values[6:]
         assert ShareGroup(router, "workers", "before").offsets()[0][0] == 7
 
 

@@ -136,7 +136,7 @@ impl ListBackupsArguments {
             .collect();
         if !empty.is_empty() {
             eprintln!(
-                "note: a restore would return these topics empty: {}; see hanzo.backup.continuous",
+                "note: a restore would return these topics empty: {}; see hanzo.backup.continuous and hanzo.backup.enable",
                 crate::output::escaped(&empty.join(", "))
             );
         }

@@ -93,6 +93,12 @@ impl Store {
         Box::pin(self.check(publishes(key))).await
     }
 
+    /// Whether the last check has found that another cluster, or another copy of this one, has the store.
+    pub fn has_other_owner(&self) -> bool {
+        let last = self.shared.ownership.last.lock();
+        last.as_ref().is_some_and(|last| last.result.as_ref().is_err_and(|error| error.kind() == "store-owner"))
+    }
+
     /// The time since this process last renewed the claim.
     pub fn claim_age(&self) -> Option<Duration> {
         self.shared.ownership.renewed.lock().map(|(_, at)| at.elapsed())

@@ -64,7 +64,8 @@ impl Refills {
         broker.spawn("refill from a backup", async move {
             let _held = (running, refill.broker.permits.refills.acquire().await);
             if let Err(error) = Box::pin(refill.run(&backups)).await {
-                tracing::error!(partition = %refill.partition.id, "the lost log is not completely restored from its backup: {error}");
+                tracing::error!(partition = %refill.partition.id, "the lost log is not completely restored from its backup: {error}; \
+                    `hanzo-stream topics restore {} --as NAME --at TIME` reads what the backups have", refill.partition.id.topic);
             }
         });
         true

@@ -83,7 +83,7 @@ impl UndoCause {
         match self {
             UndoCause::Deletion => "deletion",
             UndoCause::Purge => "purge",
-            UndoCause::Retention => "lowered retention",
+            UndoCause::Retention => "retention change",
         }
     }
 }

@@ -297,6 +297,10 @@ impl<H: Host> Rounds<'_, H> {
     async fn attempt(&self, request: Request) -> Result<Response, StoreError> {
         let store = self.store;
         match &request {
+            // As for the tail: a data object publishes nothing, and the manifest that names it renews the claim first.
+            Request::Put(key, _) if self.tail.is_some() && matches!(Key::parse(key), Some(Key::Data(..))) => {
+                store.check_owner_recently().await?;
+            }
             Request::Put(key, _) | Request::Copy { key, .. } => match store.check_write(key).await {
                 // A cluster that has lost its quorum needs its backups most.
                 Err(StoreError::NoController) => store.check_owner().await?,

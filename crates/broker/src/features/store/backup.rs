@@ -1,6 +1,7 @@
 //! Gives the backup task this broker's metadata image and logs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
@@ -84,6 +85,13 @@ pub fn ambiguity(at: WallMillis, AmbiguousTime(first, second): AmbiguousTime) ->
 }
 
 impl StoreState {
+    /// How far the continuous backup is behind. Unknown in a store of another owner: a restore need not use what this broker wrote there.
+    pub(crate) fn backup_lag(&self) -> Option<Duration> {
+        self.backups
+            .lag(self.context.clock.wall())
+            .filter(|_| !self.client.as_ref().is_some_and(Store::has_other_owner))
+    }
+
     /// What this broker backs up of a topic.
     pub(crate) fn contents(&self, image: &MetadataImage, topic: &str) -> Contents {
         contents(image, &self.context.static_config, self.context.config.backup_tail_interval.is_some(), topic)

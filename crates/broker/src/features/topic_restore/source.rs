@@ -82,13 +82,21 @@ impl Search<'_> {
                 self.at_time(&catalog, &request.topic, self.last_seen(&catalog, &request.topic).await?).await?
             }
         };
-        for (_, change) in changes.iter().rev() {
-            let is_listed = |time: i64| time.abs_diff(change.time.0) < SAME_CHANGE_MS;
-            let is_chosen =
-                source.cause == Some(change.cause) && source.topic.id == change.topic_id && is_listed(source.time.0);
-            if !is_chosen
-                && !source.other_changes.iter().any(|(time, cause)| is_listed(*time) && cause == change.cause.name())
-            {
+        if request.at.is_none() && changes.is_empty() {
+            let newest = "no deletion, purge or retention change of it is kept, so this is its last backup: --at reaches records that had expired by then";
+            source.warnings.push(newest.to_owned());
+        }
+        let chosen = changes.iter().filter(|(_, it)| (Some(it.cause), it.time) == (source.cause, source.time));
+        let mut seen: Vec<_> = chosen.copied().collect();
+        for &(backup, change) in changes.iter().rev() {
+            // One broker sees a change once, and the others a little earlier or later.
+            let is_same = |(other_backup, other): &(&Summary, &Change)| {
+                let within_ms = if other_backup.writer == backup.writer { NAMED_MS } else { SAME_CHANGE_MS };
+                (other.topic_id, other.cause) == (change.topic_id, change.cause)
+                    && other.time.0.abs_diff(change.time.0) < within_ms
+            };
+            if !seen.iter().any(is_same) {
+                seen.push((backup, change));
                 source.other_changes.push((change.time.0, change.cause.name().to_owned()));
             }
         }
@@ -192,7 +200,9 @@ impl Search<'_> {
                 _ => {}
             }
         }
-        Err(RestoreRefusal::permanent(format!("no kept backup has a topic {name}")))
+        Err(RestoreRefusal::permanent(format!(
+            "no kept backup has a topic {name}: check its name, and that its records were backed up (docs/undo.md)"
+        )))
     }
 
     fn around(&self, backups: &Backups) -> Around {

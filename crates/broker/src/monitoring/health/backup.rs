@@ -20,7 +20,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let Some((interval, age_ms)) = broker.config.backup_interval.zip(age_ms) else { return Vec::new() };
     let node = broker.node_id().get();
     let checkpoint = finding(node, interval, age_ms, broker.store.backups.completed_at().is_some());
-    let lag = broker.store.backups.lag(broker.clock.wall());
+    let lag = broker.store.backup_lag();
     let continuous = broker.config.backup_tail_interval.map(|interval| lag_finding(node, interval, lag, age_ms));
     // While a continuous backup works, the age of its checkpoint says nothing about what would be lost.
     let checkpoint = Some(checkpoint).filter(|checkpoint| checkpoint.is_problem || continuous.is_none());
@@ -31,7 +31,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     continuous.into_iter().chain(checkpoint).chain(losses).collect()
 }
 
-/// Without a known lag, `age_ms` is the time since the broker's start.
+/// Without a known lag, `age_ms` counts: the age of the last backup, or of the process.
 fn lag_finding(node: i32, interval: Duration, lag: Option<Duration>, age_ms: i64) -> Finding {
     let message = match lag {
         Some(lag) if lag < BEHIND_MIN => {
@@ -41,7 +41,7 @@ fn lag_finding(node: i32, interval: Duration, lag: Option<Duration>, age_ms: i64
             "broker {node}: the object store may lack the records of the last {}",
             age_text(lag.as_millis() as i64)
         ),
-        None => format!("broker {node}: no backup is complete yet, {} after its start", age_text(age_ms)),
+        None => format!("broker {node}: the object store has no complete backup that this broker knows of"),
     };
     match lag.unwrap_or(Duration::from_millis(age_ms.unsigned_abs()))
         < interval.saturating_mul(BEHIND_INTERVALS).max(BEHIND_MIN)

@@ -44,7 +44,9 @@ impl MetadataSource {
             }
             MetadataSource::Backup => {
                 let store = store.ok_or_else(|| {
-                    refused("hanzo.store.url is not set: give the node's configuration with --config")
+                    refused(
+                        "hanzo.store.url is not set, so there is no backup: check --config, or choose another source",
+                    )
                 })?;
                 let newest = store.block_on(newest_backup(store))?;
                 let (manifest, image) =
@@ -107,6 +109,9 @@ fn describe_backup(manifest: &Manifest) -> String {
 
 fn describe_loss(salvage: &Salvage, skipped: usize) -> String {
     let Salvage { end_offset, lost_entries, .. } = salvage;
+    if *end_offset == 0 {
+        return "loses all metadata, and rebuilds only the topics, from their directories".to_owned();
+    }
     let dependent =
         if skipped > 0 { format!(", and {skipped} later records that depend on them") } else { String::new() };
     format!("loses at least {lost_entries} of {end_offset} entries{dependent}")
