@@ -21,6 +21,7 @@ DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream backup": "needs an object store: the suite store",
+    "hanzo-stream topics restore": "needs an object store: the suite store",
     "hanzo-stream capture": "runs until it is stopped: the suite capture",
     **{f"hanzo-stream mirror {name}": "needs two clusters: the suite mirror" for name in ("start", "verify", "promote", "demote")},
     "mirror status --wait": "needs two clusters",
