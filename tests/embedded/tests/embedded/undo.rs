@@ -109,6 +109,26 @@ fn a_deletion_does_not_wait_for_the_store_and_its_records_survive_a_crash() {
 }
 
 #[test]
+fn commits_return_although_their_coordinator_saw_the_deletion_first() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = Cluster::with_controller(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.produce("orders", 0, "record").await;
+        commit(&cluster, 1).await;
+        cluster.elect("__consumer_offsets", 0, 2).await;
+        cluster.cut(&[4], &[1]);
+        // The response is held back if broker 1 forwards the request.
+        let _ = cluster.client.delete_topic("orders").await;
+        eventually("the commit is deleted", async || committed(&cluster, "orders").await.is_none()).await;
+        cluster.back_up(&[2]).await;
+        cluster.heal_network();
+        cluster.restore_topic("orders", "orders").await;
+        assert_eq!(committed(&cluster, "orders").await, Some(1));
+    });
+}
+
+#[test]
 fn clients_cannot_use_a_topic_until_another_leader_has_completed_it() {
     on_virtual_host(async || {
         let scratch = Scratch::create();

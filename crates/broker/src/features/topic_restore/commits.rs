@@ -11,7 +11,7 @@ use stream_codec::stored::GroupRecord;
 use stream_coordinator::Machine;
 use stream_coordinator::share_state::ShareStates;
 use stream_metadata::MetadataImage;
-use stream_remote::backup::{Manifest, PartitionId, Piece, Writer};
+use stream_remote::backup::{PartitionId, Piece, Writer};
 use stream_store::{Concurrent, Store, StoreError};
 use stream_types::mirror::{GroupOffset, OffsetChange, OffsetCopy};
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, WallMillis, limits, planted};
@@ -143,16 +143,16 @@ fn records(batch: &Batch) -> Vec<Record> {
 fn reads_of(around: &Around, log: PartitionId) -> Vec<Read> {
     let (mut reads, mut from) = (Vec::new(), Offset::ZERO);
     let after = if planted::is("a-restore-misses-the-last-commits") { &[][..] } else { &around.after };
-    for (backups, is_after) in [(&around.before[..], false), (after, true)] {
-        let entries = backups.iter().filter_map(|(manifest, time): &(Manifest, WallMillis)| {
-            Some((manifest.writer, manifest.entry(log)?, *time))
-        });
-        let Some((writer, entry, time)) =
-            entries.max_by_key(|(writer, entry, _)| (writer.generation, entry.leader_epoch, entry.end))
+    for backups in [&around.before[..], after] {
+        let entries = backups.iter().filter_map(|(manifest, _)| Some((manifest.writer, manifest.entry(log)?)));
+        let Some((writer, entry)) =
+            entries.max_by_key(|(writer, entry)| (writer.generation, entry.leader_epoch, entry.end))
         else {
             continue;
         };
-        let until = if is_after { time } else { WallMillis(i64::MAX) };
+        // Also for the backup before: this broker may have seen the change earlier than the one whose time counts.
+        let saw_change = around.after.iter().find(|(manifest, _)| manifest.writer == writer);
+        let until = saw_change.map_or(WallMillis(i64::MAX), |(_, time)| *time);
         reads.extend(entry.pieces.iter().filter(|piece| piece.end > from).map(|piece| Read {
             log,
             writer,
