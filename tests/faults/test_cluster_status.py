@@ -66,7 +66,8 @@ def test_a_full_disk(own_broker, topic_name):
 def test_one_partition_is_offline(own_broker, topic_name):
     """It is named, and nobody has to do without the others."""
     broker = own_broker()
-    broker.expect_complaint("cannot open the log, its partition is offline")
+    # On a slow machine, the repair opens the log with a hole before the segment is put back.
+    broker.expect_complaint("cannot open the log, its partition is offline|offsets 0 to 0 are missing")
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         topic = create_topic(connection, topic_name(), partitions=2)

@@ -39,7 +39,8 @@ def produce_usage(deployment: Deployment, acknowledged: list, stop: threading.Ev
         if error is None:
             acknowledged.append((time.monotonic(), message.partition(), message.offset(), message.value()))
 
-    producer, events = Producer({**deployment.client(), "enable.idempotence": True, "compression.type": "lz4", "log_level": 0}), Generator(59)
+    producer = Producer({**deployment.client(), "enable.idempotence": True, "compression.type": "lz4", "log_level": 0})
+    events = Generator(59)
     while not stop.is_set():
         event = events.of("llm_usage")
         producer.produce("llm_usage", event.value, event.key, on_delivery=note)
