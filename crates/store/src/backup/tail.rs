@@ -1,6 +1,6 @@
 //! The rounds of a continuous backup between its checkpoints, and its heartbeat.
 //!
-//! A round costs one request. It relies on the periodic check of the claim, because its object is safe whoever owns the store: only a
+//! A round costs one request. It relies on the periodic check of the claim, because its object is safe in a store of any owner: only a
 //! checkpoint makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
 
 use std::sync::Arc;

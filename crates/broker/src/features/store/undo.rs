@@ -192,7 +192,7 @@ impl StoreState {
         let dir = log_dir.join(linked::DIR).join(format!("{}.{:016x}", undo.undo.time.0, clock::random_u64()));
         let disk = &*self.disk;
         let mut failure = match has_records {
-            true if self.is_short_of_space(log_dir) => Some("the disk is nearly full".to_owned()),
+            true if self.is_short_of_space(log_dir, MARGIN_BYTES_MAX) => Some("the disk is nearly full".to_owned()),
             true => disk.create_dir(&dir).err().map(|error| format!("cannot create {}: {error}", dir.display())),
             false => None,
         };
@@ -292,7 +292,7 @@ impl StoreState {
     fn evict_undos(&self) {
         let log_dirs: Vec<PathBuf> = self.context.disk_space.known().map(|(log_dir, ..)| log_dir.to_owned()).collect();
         for log_dir in log_dirs {
-            while self.is_short_of_space(&log_dir) {
+            while self.is_short_of_space(&log_dir, MARGIN_BYTES_MAX) {
                 let mut state = self.undos.state.lock();
                 let Some(held) = state.pending.iter_mut().find(|held| held.has_links && held.dir.starts_with(&log_dir))
                 else {
@@ -307,9 +307,10 @@ impl StoreState {
         }
     }
 
-    fn is_short_of_space(&self, log_dir: &Path) -> bool {
+    /// Whether the free space is within a margin of the disk's reserve: a twentieth of the disk, and at most `margin_bytes_max`.
+    pub(crate) fn is_short_of_space(&self, log_dir: &Path, margin_bytes_max: u64) -> bool {
         let Ok(Some(space)) = self.context.host.space(log_dir) else { return false };
-        let margin = (space.total_bytes / 20).min(MARGIN_BYTES_MAX);
+        let margin = (space.total_bytes / 20).min(margin_bytes_max);
         space.free_bytes <= self.context.config.disk_reserve_bytes.saturating_add(margin)
     }
 

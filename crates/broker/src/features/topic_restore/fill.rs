@@ -132,13 +132,8 @@ impl Fill {
     }
 
     async fn check_space(&self, reader: &LogReader) -> Result<(), RestoreRefusal> {
-        let (context, dir) = (Arc::clone(&self.restores.context), reader.dir());
-        let is_short = move || {
-            let space = dir.parent().and_then(|log_dir| context.host.space(log_dir).ok().flatten());
-            let margin =
-                |total: u64| context.config.disk_reserve_bytes.saturating_add((total / 20).min(MARGIN_BYTES_MAX));
-            Ok(space.is_some_and(|space| space.free_bytes <= margin(space.total_bytes)))
-        };
+        let (store, dir) = (Arc::clone(&self.restores.store), reader.dir());
+        let is_short = move || Ok(dir.parent().is_some_and(|dir| store.is_short_of_space(dir, MARGIN_BYTES_MAX)));
         match blocking(is_short).await {
             Ok(true) => Err(RestoreRefusal::retriable(format!(
                 "the disk of broker {} is nearly full",
