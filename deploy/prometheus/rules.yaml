@@ -248,6 +248,14 @@ groups:
           summary: "a mirror has the problem {{ $labels.kind }}"
           action: "`hanzo-stream mirror status` names the topic and the cause."
 
+      - alert: KafkaMirrorDiffers
+        expr: max by (job, namespace, kind) (hanzo_mirror_differences) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "after a switch to this cluster, its {{ $labels.kind }} would differ from the source's"
+          action: "`hanzo-stream mirror status` says how. Fix it, or accept it with `hanzo-stream mirror skip`."
+
       - alert: KafkaMirrorMissedRecords
         expr: max by (job, namespace, topic) (increase(hanzo_mirror_missed_records_total[1h])) > 0
         labels: {severity: critical}

@@ -460,6 +460,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 19m
         exp_samples: []
+  - name: "KafkaMirrorDiffers: fires and ends"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_mirror_differences{job="hanzo-stream",instance="kafka-0:8080",kind="users"}', values: '1x70 0x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="KafkaMirrorDiffers"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 75m
+        exp_samples: []
   - name: "KafkaMirrorMissedRecords: fires and ends"
     interval: 1m
     input_series:

@@ -68,5 +68,8 @@ class DelayingProxy:
                     self._held.append((upstream.dup(), request))
                     return
                 upstream = self._diversions.pop(struct.unpack_from(">h", request, 4)[0], upstream)
-                upstream.sendall(request)
-                client.sendall(read_frame(upstream))
+                client.sendall(self._exchange(upstream, request))
+
+    def _exchange(self, upstream: socket.socket, request: bytes) -> bytes:
+        upstream.sendall(request)
+        return read_frame(upstream)

@@ -44,6 +44,8 @@ def test_wrong_credentials_and_missing_acls_are_named(own_production, target, tm
     assert "the mirror's user needs" in target.refusal("mirror", "start", "events")
     source.allow("alice", "--cluster", "--group", "*", "--operation", "Describe")
     source.allow("alice", "--topic", "events", "--operation", "Describe", "--operation", "DescribeConfigs")
+    assert "has no authorizer" in target.refusal("mirror", "start", "events")
+    mirror(target, "skip", "acls")
     assert "the mirror's user needs Read" in target.refusal("mirror", "start", "events")
     source.allow("alice", "--topic", "events", "--operation", "Read")
     mirror(target, "start", "events")

@@ -108,7 +108,7 @@ def test_promotion_waits_for_the_source_and_then_watches_it(source, target):
         producer.commit_transaction(SECONDS)
         m.poll(member, 1)
         member.commit(asynchronous=False)
-    mirror(target, "promote", "events")
+    mirror(target, "promote", "events", "--quiet-time", "1s")
     assert m.committed(target, "billing", "events") == 2
     # Both single nodes would issue the same producer ids.
     assert m.write(target, "events", "de") + m.write(target, "events", "fg") == [4, 5, 6, 7]

@@ -34,7 +34,7 @@ def test_start_offsets_follow_the_source_and_a_rejoin(tmp_path):
             wait_for(lambda offset=offset: copied_witness.offsets() == {0: (offset, 10 - offset)}, SECONDS, "another round has copied")
         assert here.offsets() == {0: (8, 2)}
 
-        mirror(second, "promote", "--all")
+        mirror(second, "promote", "--all", "--quiet-time", "1s")
         m.write(first, "tasks", ["never-copied"] * 5)
         there.store(4, 14)
         m.write(second, "tasks", "klm")

@@ -22,6 +22,12 @@ def check_security_is_copied(primary, standby) -> None:
     primary.command("acls", "remove", "--principal", "User:alice", *ACL, "--yes")
     wait_for(lambda: "alice" not in standby.command("acls", "list"), SECONDS, "the ACL is removed")
     assert "bob" in standby.command("acls", "list")
+    for user in ("alice", "bob"):
+        standby.allow(user, "--cluster", "--operation", "Describe")
+    alice, bob = (standby.run("mirror", "status", user=user).stdout for user in ("alice", "bob"))
+    assert "role: standby" in alice and "events" not in alice and "events" in bob and "billing" not in bob
+    both = ("--principal", "User:alice", "--principal", "User:bob")
+    standby.command("acls", "remove", *both, "--cluster", "--operation", "Describe", "--yes")
     assert standby.run("mirror", "verify", "events", user="alice").returncode == 1
     assert standby.run("mirror", "verify", "events", user="bob").returncode == 0
 
@@ -60,6 +66,7 @@ def test_failover_and_the_way_back(own_production, tmp_path):
     m.commit(second, "billing", "events", 6)
 
     first.start()
+    m.wait_for_finding(first, "mirror-peer-promoted", "events")
     first.allow("bob", *ACL)
     assert "already has records" in first.refusal("mirror", "start", "events")
     mirror(first, "start", "--all", "--rejoin")

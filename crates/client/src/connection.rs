@@ -240,7 +240,10 @@ impl Connection {
     }
 
     /// The highest version of both sides, at most `max`.
-    pub(crate) fn version(&self, key: ApiKey, max: i16) -> Result<i16, ClientError> {
+    ///
+    /// # Errors
+    /// When the broker has no version that this client has too.
+    pub fn version(&self, key: ApiKey, max: i16) -> Result<i16, ClientError> {
         self.offered.choose(key, max).ok_or_else(|| ClientError::Unsupported {
             address: self.address.clone(),
             api: key.name(),

@@ -9,9 +9,15 @@ use stream_types::{LeaderEpoch, Now, Offset};
 use crate::{AppendError, Log};
 
 impl Log {
-    /// Appends batches at their own offsets, in this leader's `epoch`. Only checksums and the order of offsets are checked. Returns
-    /// the log's new end.
-    pub fn append_mirrored(&mut self, now: Now, epoch: LeaderEpoch, batches: &[Batch]) -> Result<Offset, AppendError> {
+    /// Appends batches at their own offsets, in this leader's `epoch`. Only checksums and the order of offsets are checked. If the other
+    /// cluster appended them `age_ms` ago, their event ids are remembered for the rest of the window.
+    pub fn append_mirrored(
+        &mut self,
+        now: Now,
+        epoch: LeaderEpoch,
+        batches: &[Batch],
+        age_ms: Option<i64>,
+    ) -> Result<(), AppendError> {
         let mut records = Vec::with_capacity(batches.iter().map(|batch| batch.bytes().len()).sum());
         for batch in batches {
             records.extend_from_slice(&BatchHeader { partition_leader_epoch: epoch, ..*batch.header() }.to_bytes());
@@ -19,7 +25,8 @@ impl Log {
         }
         // As for any leader that was elected before it had caught up.
         self.follow_tombstone_horizon(Offset::ZERO)?;
-        self.append_as_follower(now, &Bytes::from(records))
+        let sample = age_ms.and_then(|age_ms| self.sample_of_copy(now.monotonic, age_ms));
+        self.append_replicated(now, &Bytes::from(records), sample.as_slice())
     }
 
     /// Sets the promotion offset. Call it before a batch at that offset is appended.

@@ -5,8 +5,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use stream_types::mirror::MirrorState;
 
+use crate::peer::Role;
+
 /// Part of the stored reason of every topic that has failed because the logs have diverged.
 pub const TRUNCATED: &str = "the source was truncated";
+
+/// Part of the stored reason of every topic that has failed because its source has another history now.
+pub const RESTORED: &str = "the source was restored from a backup, or has recovered its metadata";
 
 /// Why a request has failed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -36,18 +41,39 @@ pub struct ChangeRequest {
     pub topics: Option<Vec<String>>,
     pub is_dry_run: bool,
     pub change: Change,
+    /// For a promotion: how long the source's ends have to stand still, instead of the default.
+    #[serde(default)]
+    pub quiet_ms: Option<u32>,
+}
+
+impl ChangeRequest {
+    /// A change of these topics, or of all.
+    pub fn new(topics: Option<Vec<String>>, change: Change) -> ChangeRequest {
+        ChangeRequest { topics, is_dry_run: false, change, quiet_ms: None }
+    }
 }
 
 /// What to do with the topics.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Change {
     Start(StartOptions),
-    Promote { timeout_ms: u32 },
-    RenewPromotion { timeout_ms: u32 },
+    Promote {
+        timeout_ms: u32,
+    },
+    RenewPromotion {
+        timeout_ms: u32,
+    },
     CancelPromotion,
     Force,
     Demote,
     UndoDemote,
+    /// Leaves these out of the copy and the review, or takes them in again.
+    Skip {
+        items: Vec<String>,
+        undo: bool,
+    },
+    /// Copies these groups again, which were deleted here.
+    ResumeGroups(Vec<String>),
 }
 
 /// The flags of `mirror start`.
@@ -56,6 +82,8 @@ pub struct StartOptions {
     pub except: Vec<String>,
     pub from_timestamp: Option<i64>,
     pub rejoin: bool,
+    #[serde(default)]
+    pub skip: Vec<String>,
 }
 
 /// The response to a [`ChangeRequest`].
@@ -79,6 +107,11 @@ pub struct Plan {
     pub acls: usize,
     pub quotas: usize,
     pub not_copied: Vec<String>,
+    /// What a rejoin removes here, because the new primary has removed it.
+    #[serde(default)]
+    pub removed: Vec<String>,
+    #[serde(default)]
+    pub differences: Vec<Finding>,
 }
 
 /// One topic of a [`Plan`].
@@ -94,6 +127,9 @@ pub struct PlannedTopic {
     pub set_aside_records: i64,
     /// The keys that are set here.
     pub configs: BTreeMap<String, String>,
+    /// Why the topic here is set aside as a whole, and copied from its beginning.
+    #[serde(default)]
+    pub replaced: Option<String>,
 }
 
 /// The state of all mirrors. Times are milliseconds since 1970.
@@ -112,6 +148,18 @@ pub struct Status {
     pub groups: Vec<GroupStatus>,
     pub problems: Vec<Finding>,
     pub notes: Vec<Finding>,
+    /// What clients would find different after a switch. The kind is what `mirror skip` takes.
+    #[serde(default)]
+    pub differences: Vec<Finding>,
+    #[serde(default)]
+    pub skipped: Vec<String>,
+    #[serde(default)]
+    pub role: Role,
+    #[serde(default)]
+    pub epoch: i64,
+    /// Every mirror partition has the records that the source had at this time.
+    #[serde(default)]
+    pub complete_timestamp: Option<i64>,
 }
 
 impl Status {
@@ -172,6 +220,9 @@ pub struct GroupStatus {
     pub offsets_equal: bool,
     /// By how many offsets the source is ahead.
     pub behind: i64,
+    /// The offsets that it has yet to read in the source, and that `--from` has left out.
+    #[serde(default)]
+    pub skipped_records: i64,
 }
 
 /// A problem or a note, as in `cluster status`.
@@ -180,6 +231,13 @@ pub struct Finding {
     pub kind: String,
     pub name: String,
     pub message: String,
+}
+
+impl Finding {
+    /// `name` is that of its topic or group, if it has one.
+    pub fn new(kind: &str, name: &str, message: impl Into<String>) -> Finding {
+        Finding { kind: kind.to_owned(), name: name.to_owned(), message: message.into() }
+    }
 }
 
 /// A request of `mirror verify`, which needs Read on its topics.

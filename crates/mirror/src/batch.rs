@@ -2,9 +2,14 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stream_codec::batch::{Batch, BatchHeader, Marker};
+use stream_codec::batch::{Batch, BatchHeader, BatchIter, Marker};
 use stream_log::{LogReader, ReadBound, ReadError};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
+
+/// A larger batch is not decompressed to look for schema ids.
+const SAMPLE_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// A higher number is more likely the beginning of another binary format.
+const SCHEMA_ID_MAX: i32 = 10_000_000;
 
 /// What identifies a batch in both clusters. Its leader epoch differs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -13,6 +18,9 @@ pub struct BatchSummary {
     producer: (ProducerId, ProducerEpoch, Sequence),
     /// Unless compaction has changed the batch.
     crc: Option<u32>,
+    /// Also of a batch that lacks records. Without compaction that is because they were repeats, so its copy lacks them too.
+    #[serde(default)]
+    stored_crc: Option<u32>,
 }
 
 impl BatchSummary {
@@ -22,6 +30,7 @@ impl BatchSummary {
             offsets: (header.base_offset, header.last_offset()),
             producer: (header.producer_id, header.producer_epoch, header.base_sequence),
             crc: (has_all_records(header) && !header.attributes.has_delete_horizon()).then_some(header.crc),
+            stored_crc: Some(header.crc),
         })
     }
 
@@ -44,6 +53,24 @@ impl BatchSummary {
                 || one.crc.zip(other.crc).is_some_and(|(a, b)| a != b)
         })
     }
+
+    pub(crate) fn has_other_bytes(self, other: BatchSummary) -> bool {
+        self.stored_crc.zip(other.stored_crc).is_some_and(|(one, other)| one != other)
+    }
+}
+
+/// The ids in the key and the value of the first record, if those are in Confluent's framing. `None` if there is no record.
+pub fn schema_ids(records: &Bytes) -> Option<Vec<i32>> {
+    let mut batches = BatchIter::new(records.clone()).map_while(Result::ok);
+    let batch = batches.find(|batch| batch.header().record_count > 0 && !batch.header().attributes.is_control())?;
+    let record = batch.records(SAMPLE_BYTES_MAX).ok().and_then(|mut records| records.next()?.ok());
+    let id = |payload: Bytes| match payload[..] {
+        // A number of eight bytes begins with a zero too.
+        [0, a, b, c, d, _, ..] if payload.len() != size_of::<i64>() => Some(i32::from_be_bytes([a, b, c, d])),
+        _ => None,
+    };
+    let payloads = record.into_iter().flat_map(|record| [record.key, record.value]).flatten();
+    Some(payloads.filter_map(id).filter(|id| (1..=SCHEMA_ID_MAX).contains(id)).collect())
 }
 
 pub(crate) fn has_all_records(header: &BatchHeader) -> bool {

@@ -4,18 +4,9 @@ use std::collections::BTreeMap;
 
 use stream_metadata::config_def::{StaticConfig, describe_topic_values, topic_key, validate_value};
 use stream_metadata::controller::ConfigValue;
-use stream_metadata::image::SCHEMAS_TOPIC;
+use stream_metadata::image::{SCHEMAS_TOPIC, is_local_topic_key};
 use stream_metadata::{ConfigResource, MetadataImage};
 
-/// The beginnings of keys that depend on a cluster's brokers or its object store.
-const LOCAL_KEYS: &[&str] = &[
-    "remote.",
-    "local.retention.",
-    "leader.replication.",
-    "follower.replication.",
-    "min.insync.replicas",
-    "hanzo.archive",
-];
 /// Before Kafka 4.0, it limited timestamps in both directions.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
@@ -68,7 +59,7 @@ pub fn compare(
 
 fn obstacle(topic: &str, key: &str, value: &str) -> Option<&'static str> {
     match topic_key(key) {
-        _ if LOCAL_KEYS.iter().any(|start| key.starts_with(start)) => Some("each cluster sets it for itself"),
+        _ if is_local_topic_key(key) => Some("each cluster sets it for itself"),
         None => Some("unknown here"),
         Some(row) if validate_value(row, value).is_err() => Some("invalid here"),
         Some(_) if (topic, key) == (SCHEMAS_TOPIC, "cleanup.policy") && value != "compact" => {

@@ -32,8 +32,10 @@ pub struct DueOffsets {
 impl GroupCopier {
     /// Keeps the survey, unless it is incomplete or an earlier one waits; whether it did.
     pub fn offer(&mut self, survey: &Survey) -> bool {
-        let is_complete =
-            survey.topics().all(|(topic, mirror)| !mirror.is_rejoining && survey.ends.contains_key(&topic.id));
+        let is_known = |id| survey.ends.contains_key(id) || survey.offline.contains(id);
+        let is_complete = survey.topics().all(|(topic, mirror)| !mirror.is_rejoining && is_known(&topic.id));
+        // The earlier one may wait for records that cannot be fetched any more.
+        self.pending.take_if(|pending| survey.offline.iter().any(|id| pending.ends.contains_key(id)));
         let is_kept = is_complete && self.pending.is_none();
         if is_kept {
             self.pending = Some(survey.clone());
@@ -49,7 +51,7 @@ impl GroupCopier {
             // After a failure, a deletion or a promotion the survey is void.
             image.mirror(before.id).filter(|now| now.state.is_copying() && now.started_at == mirror.started_at)?;
             let topic = image.topics().by_id(before.id)?;
-            if let Some((index, end)) = progress.first_behind(topic, &survey.ends[&topic.id]) {
+            if let Some((index, end)) = survey.ends.get(&topic.id).and_then(|ends| progress.first_behind(topic, ends)) {
                 // So it is if the source has lost that end before it was copied.
                 let is_lost = |own: &crate::Progress| {
                     own.verified_epoch.is_some_and(|epoch| epoch != end.leader_epoch)
@@ -99,6 +101,7 @@ impl GroupCopier {
                 }
                 self.dropped.insert(key);
             }
+            changes.retain(|change| !survey.is_offline(&change.partition));
             if !changes.is_empty() {
                 copies.push(OffsetCopy { group: id.clone(), is_share: group.is_share, is_rejoin: false, changes });
             }

@@ -6,8 +6,12 @@
 
 pub mod api;
 pub mod config;
+pub mod history;
+pub mod peer;
 pub mod rejoin;
+pub mod review;
 pub mod security;
+pub mod skip;
 pub mod status;
 pub mod verify;
 
@@ -18,9 +22,9 @@ mod promotion;
 mod source_topics;
 mod survey;
 
-pub use batch::{BatchSummary, abort_markers, placeholder};
+pub use batch::{BatchSummary, abort_markers, placeholder, schema_ids};
 pub use groups::{DueOffsets, GroupCopier};
-pub use partition::{Fetched, PartitionMirror, Progress, Query, Request, Response, Step};
+pub use partition::{Fetched, PartitionMirror, Progress, Query, Request, Response, Step, Urgency};
 pub use promotion::{PromotionGate, expired_promotions};
 pub use source_topics::SourceTopics;
 pub use survey::{ClusterProgress, SourceEnd, SourceGroup, Survey, group_scope};

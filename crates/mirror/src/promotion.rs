@@ -10,8 +10,10 @@ use stream_types::{Monotonic, Offset, TopicPartition, Uuid, WallMillis};
 
 use crate::{ClusterProgress, SourceEnd, SourceGroup, Survey};
 
-/// How long the source's ends have to stand still.
+/// How long the ends of a source have to stand still, unless it is demoted.
 const QUIET_TIME: Duration = Duration::from_secs(10);
+/// Longer than Kafka's default timeout of a transaction.
+const HANGING_TIME: Duration = Duration::from_secs(120);
 
 /// Follows the surveys, also before a promotion is requested.
 #[derive(Debug, Default)]
@@ -19,6 +21,8 @@ pub struct PromotionGate {
     /// The source's ends, and when they were first read.
     ends: BTreeMap<Uuid, (Vec<Offset>, Monotonic)>,
     obstacles: BTreeMap<Uuid, Vec<String>>,
+    /// The first offset of each partition's oldest open transaction in the source, and when that was first read.
+    open_transactions: BTreeMap<TopicPartition, (Offset, Monotonic)>,
 }
 
 impl PromotionGate {
@@ -27,11 +31,18 @@ impl PromotionGate {
         &self.obstacles
     }
 
+    /// The source's partitions whose oldest transaction has been open for long.
+    pub fn hanging_transactions(&self, now: Monotonic) -> Vec<String> {
+        let hanging = self.open_transactions.iter().filter(|(_, (_, since))| now.since(*since) >= HANGING_TIME);
+        hanging.map(|(partition, (offset, _))| format!("{partition} from offset {offset}")).collect()
+    }
+
     /// Returns the topics whose leaders may stop. That takes two surveys without an obstacle, because a listing misses the groups of a
     /// coordinator that moves meanwhile. The topics of one command stop together.
     pub fn review(&mut self, now: Monotonic, survey: &Survey, progress: &ClusterProgress) -> Vec<TopicTransition> {
         let before = std::mem::take(&mut self.obstacles);
         self.ends.retain(|id, _| survey.image.mirror(*id).is_some_and(|mirror| mirror.state.is_copying()));
+        self.note_open_transactions(now, survey);
         let mut of_groups = group_obstacles(survey);
         for (topic, mirror) in survey.topics() {
             let mut obstacles = Vec::from_iter(survey.topic_errors.get(&*topic.name).cloned());
@@ -61,12 +72,28 @@ impl PromotionGate {
             .collect()
     }
 
+    fn note_open_transactions(&mut self, now: Monotonic, survey: &Survey) {
+        let before = std::mem::take(&mut self.open_transactions);
+        for (topic, _) in survey.topics() {
+            let ends = topic.partitions.keys().zip(survey.ends.get(&topic.id).into_iter().flatten());
+            for (index, end) in ends.filter(|(_, end)| end.last_stable < end.high_watermark) {
+                let partition = TopicPartition::new(&*topic.name, *index);
+                let known = before.get(&partition).filter(|(offset, _)| *offset == end.last_stable);
+                self.open_transactions.insert(partition, known.copied().unwrap_or((end.last_stable, now)));
+            }
+        }
+    }
+
     fn recent_writes(&mut self, now: Monotonic, survey: &Survey, id: Uuid, ends: &[SourceEnd]) -> Option<String> {
         let ends: Vec<Offset> = ends.iter().map(|end| end.high_watermark).collect();
         let since = self.ends.get(&id).filter(|(known, _)| *known == ends).map_or(now, |(_, since)| *since);
         self.ends.insert(id, (ends, since));
-        (survey.began.monotonic.since(since) < QUIET_TIME).then(|| {
-            format!("its end in the source has not stood still for {} s yet: stop any producers", QUIET_TIME.as_secs())
+        let quiet_time = survey.quiet_times.get(&id).copied().unwrap_or(QUIET_TIME);
+        (survey.began.monotonic.since(since) < quiet_time && !survey.demoted.contains(&id)).then(|| {
+            format!(
+                "its end in the source has not stood still for {} s yet: stop any producers",
+                quiet_time.as_secs_f32()
+            )
         })
     }
 }
@@ -93,6 +120,7 @@ fn record_obstacle(topic: &TopicImage, ends: &[SourceEnd], progress: &ClusterPro
         let problem = match progress.get(topic, *index) {
             None => "has no leader here".to_owned(),
             Some(crate::Progress { error: Some(error), .. }) => format!("is not being copied: {error}"),
+            Some(crate::Progress { missing: Some(missing), .. }) => crate::status::missing_records(*missing),
             Some(_) if end.last_stable < end.high_watermark => {
                 format!("has an open transaction in the source, from offset {}", end.last_stable)
             }
@@ -143,7 +171,7 @@ fn group_obstacle(
         Some("has offsets in an open transaction in the source".to_owned())
     } else if has_moved {
         (own < Some(source)).then(|| {
-            format!("is ahead in the source, and is not copied since it was used here ({}): let it catch up here, or reset its offsets", offsets())
+            format!("is ahead in the source, and is not copied since it was used here ({}): let it catch up here, or copy it again with 'mirror resume'", offsets())
         })
     } else {
         (own != Some(source)).then(|| format!("is not copied yet ({})", offsets()))

@@ -2,9 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 use stream_metadata::controller::mirror::{RejoinPoint, TopicTransition, Transition};
-use stream_metadata::{MetadataImage, TopicImage};
+use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
 use stream_types::mirror::{GroupOffset, LocalGroup, OffsetChange, OffsetCopy};
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis, planted};
+
+use crate::history::{self, Evidence};
 
 /// What the new primary tells of a promoted topic.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -17,6 +19,12 @@ pub struct PromotedTopic {
     pub leader_epoch: LeaderEpoch,
     /// For each partition, where the copied records end.
     pub copied_ends: Vec<Offset>,
+    /// Where they began at the promotion. Release 0.4.0 sends neither this field nor the next.
+    #[serde(default)]
+    pub copied_starts: Vec<Offset>,
+    /// The `hanzo.*` keys that it had copied, and has removed since.
+    #[serde(default)]
+    pub removed_keys: Vec<String>,
 }
 
 impl PromotedTopic {
@@ -25,12 +33,19 @@ impl PromotedTopic {
         let mirror = image.mirror(topic.id)?;
         let copied_end =
             |index: &PartitionIndex| image.mirror_partition(topic.id, *index).copied_end.unwrap_or_default();
+        let is_removed = |key: &&String| image.configs().value(&ConfigResource::topic(&topic.name), key).is_none();
         Some(PromotedTopic {
             name: topic.name.to_string(),
             source_topic_id: mirror.source_topic_id,
             promoted_at: mirror.promoted_at?,
             leader_epoch: image.mirror_partition(topic.id, PartitionIndex(0)).promotion?.leader_epoch,
             copied_ends: topic.partitions.keys().map(copied_end).collect(),
+            copied_starts: topic
+                .partitions
+                .keys()
+                .map(|index| image.mirror_partition(topic.id, *index).start_offset)
+                .collect(),
+            removed_keys: mirror.copied_keys.iter().filter(is_removed).cloned().collect(),
         })
     }
 
@@ -56,7 +71,7 @@ impl PromotedTopic {
         usize::try_from(index.get()).ok().and_then(|index| self.copied_ends.get(index)).copied().unwrap_or_default()
     }
 
-    /// Where a log rejoins. The caller compares the batch before the common end. A compacted log with records of its own starts over,
+    /// Where a log rejoins if both have one history. A compacted log with records of its own starts over,
     /// because those may have replaced values that the source still has.
     pub fn point(&self, index: PartitionIndex, log_end: Offset, is_compacted: bool) -> RejoinPoint {
         let common_end = self.copied_end(index).min(log_end);
@@ -66,6 +81,55 @@ impl PromotedTopic {
             log_end,
         }
     }
+
+    /// Where a log rejoins, and the offset up to which the source's log start deletes nothing here.
+    ///
+    /// # Errors
+    /// When the source has lost records of which this log may be the last copy.
+    pub fn decide(&self, index: PartitionIndex, logs: &ComparedLogs) -> Result<(RejoinPoint, Offset), String> {
+        let ComparedLogs { own, source, evidence, .. } = logs;
+        let mut point = self.point(index, own.end, logs.is_compacted);
+        let (common_end, own_start) = (point.common_end, own.start.min(point.common_end));
+        let was_restored = history::was_restored(self.leader_epoch, logs.source_epoch, None);
+        let is_doubtful = own_start < common_end && *evidence != Evidence::Same;
+        if source.end < common_end || (was_restored && is_doubtful && own_start < source.start) {
+            return Err(format!(
+                "the source has lost records of partition {index} below the promotion offset {common_end}: save them here, and delete \
+                 the topic to mirror it again"
+            ));
+        }
+        if is_doubtful {
+            point.common_end = own_start;
+        }
+        if planted::is("a-rejoin-trusts-log-starts") {
+            return Ok((point, own_start));
+        }
+        if is_doubtful || logs.unexpired_start.max(source.start) < own_start {
+            point.offset = Offset::ZERO;
+        }
+        // The source's log start deletes here only what the source has had, and removed on purpose.
+        let had_from = usize::try_from(index.get()).ok().and_then(|index| self.copied_starts.get(index));
+        let had_from = had_from.filter(|_| !was_restored).map_or(source.start, |start| source.start.min(*start));
+        let start_offset = match point.offset {
+            Offset::ZERO => source.start,
+            _ if own_start == common_end => own_start,
+            _ => had_from.max(own_start),
+        };
+        Ok((point, start_offset))
+    }
+}
+
+/// One partition in both clusters.
+#[derive(Clone, Debug)]
+pub struct ComparedLogs {
+    pub own: std::ops::Range<Offset>,
+    pub source: std::ops::Range<Offset>,
+    pub source_epoch: LeaderEpoch,
+    /// The source's records below are older than `retention.ms`, and not worth a second copy of the partition.
+    pub unexpired_start: Offset,
+    pub is_compacted: bool,
+    /// Of the records below the promotion offset.
+    pub evidence: Evidence,
 }
 
 /// Lowers a group's offsets of rejoining topics to the common ends, and makes them copies.

@@ -9,6 +9,8 @@ use stream_types::{Monotonic, Uuid};
 /// A Kafka broker that has just started knows no topic for a moment.
 const MISSING_WAIT: Duration = Duration::from_secs(5);
 
+pub(crate) const RECREATED: &str = "the topic was deleted in the source, and created again";
+
 /// Since when the source denies knowing each topic.
 #[derive(Debug, Default)]
 pub struct SourceTopics(BTreeMap<Uuid, Monotonic>);
@@ -29,7 +31,7 @@ impl SourceTopics {
         match found {
             None => Some("the topic was deleted in the source"),
             Some(id) if SourceTopics::is_same(mirror.source_topic_id, id) => None,
-            Some(_) => Some("the topic was deleted in the source, and created again"),
+            Some(_) => Some(RECREATED),
         }
     }
 

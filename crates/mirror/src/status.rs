@@ -1,6 +1,6 @@
 //! What operators are told about mirrors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stream_metadata::config_def::{StaticConfig, effective_topic_config};
 use stream_metadata::image::MirrorTopic;
@@ -8,7 +8,9 @@ use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::MirrorState;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
-use crate::api::{Finding, GroupStatus, PartitionStatus, Status, TopicStatus};
+use crate::api::{Finding, GroupStatus, PartitionStatus, RESTORED, Status, TopicStatus};
+use crate::peer::Role;
+use crate::source_topics::RECREATED;
 use crate::{ClusterProgress, Survey};
 
 /// An error of a partition is a problem from this lag on. An election in the source takes less.
@@ -28,6 +30,7 @@ pub struct Round {
     pub skipped: Vec<String>,
     pub writable_topics: Vec<String>,
     pub groups: Vec<GroupStatus>,
+    pub differences: Vec<Finding>,
     pub obstacles: BTreeMap<Uuid, Vec<String>>,
     pub progress: ClusterProgress,
     pub synced_at: Option<WallMillis>,
@@ -42,11 +45,21 @@ pub fn groups(survey: &Survey) -> Vec<GroupStatus> {
         let pairs = || {
             group.offsets.iter().map(|(it, source)| (source.offset, survey.local_offset(id, it).map(|own| own.offset)))
         };
+        let skipped = group.offsets.iter().filter_map(|(partition, source)| {
+            let source_start =
+                survey.starts.get(&partition.topic)?.get(usize::try_from(partition.partition.get()).ok()?)?;
+            let next = source.offset.max(*source_start);
+            Some(survey.start_above(partition, next)?.get() - next.get())
+        });
+        let skipped_records = skipped.fold(0, i64::saturating_add);
         GroupStatus {
+            skipped_records,
             group: id.clone(),
             copied: !survey.has_moved(id),
             members_in_source: group.has_members,
-            offsets_equal: !group.is_unstable && pairs().all(|(source, own)| own == Some(source)),
+            offsets_equal: !group.is_unstable
+                && skipped_records == 0
+                && pairs().all(|(source, own)| own == Some(source)),
             behind: pairs()
                 .map(|(source, own)| source.0.saturating_sub(own.unwrap_or_default().0).max(0))
                 .fold(0, i64::saturating_add),
@@ -70,25 +83,50 @@ impl Round {
             timestamp: now.0,
             checked_timestamp: self.began.map(|at| at.0),
             synced_timestamp: self.synced_at.map(|at| at.0),
+            complete_timestamp: self.complete_at(image).map(|at| at.0),
+            skipped: image.mirror_skips().map(str::to_owned).collect(),
+            role: Role::of(image),
+            epoch: image.mirror_source().epoch,
             ..Status::default()
         };
+        self.add_findings(image, &mut status);
+        self.add_topics(image, config, &mut status);
+        status
+    }
+
+    /// Of the partition that is furthest behind.
+    fn complete_at(&self, image: &MetadataImage) -> Option<WallMillis> {
+        let topics = image.mirrors().filter(|(_, mirror)| mirror.state.is_copying());
+        let times = topics.flat_map(|(topic, _)| {
+            topic.partitions.keys().map(|index| {
+                let checkpoint = image.mirror_partition(topic.id, *index).observed.complete.map(|(at, _)| at);
+                self.progress.get(topic, *index).and_then(|it| it.complete_at).or(checkpoint)
+            })
+        });
+        times.min().flatten()
+    }
+
+    /// Those that are not about one mirror topic.
+    fn add_findings(&self, image: &MetadataImage, status: &mut Status) {
         if image.is_mirroring() {
             status.groups.clone_from(&self.groups);
-            status.notes.extend(
-                self.local_error
-                    .iter()
-                    .map(|error| finding("mirror-waiting", "", format!("the copying of group offsets waits: {error}"))),
-            );
-            status.problems.extend(self.source_error.iter().map(|error| finding("mirror-source", "", error.clone())));
+            status.differences.clone_from(&self.differences);
+            status.problems.extend(self.groups.iter().filter_map(split_group));
+            status.notes.extend(self.local_error.iter().map(|error| {
+                Finding::new("mirror-waiting", "", format!("the copying of group offsets waits: {error}"))
+            }));
             status
                 .problems
-                .extend(self.errors.iter().map(|(name, error)| finding("mirror-incomplete", name, error.clone())));
+                .extend(self.source_error.iter().map(|error| Finding::new("mirror-source", "", error.clone())));
+            status
+                .problems
+                .extend(self.errors.iter().map(|(name, error)| Finding::new("mirror-incomplete", name, error.clone())));
             status.notes.extend(
                 (!self.skipped.is_empty())
-                    .then(|| finding("mirror-skipped", "", format!("not copied: {}", self.skipped.join("; ")))),
+                    .then(|| Finding::new("mirror-skipped", "", format!("not copied: {}", self.skipped.join("; ")))),
             );
         } else if let Some(error) = &self.source_error {
-            status.notes.push(finding(
+            status.notes.push(Finding::new(
                 "mirror-waiting",
                 "",
                 format!("late records in the source would go unnoticed: {error}"),
@@ -97,26 +135,28 @@ impl Round {
         if status.all && !self.writable_topics.is_empty() {
             let (first, rest) = self.writable_topics.split_at(self.writable_topics.len().min(10));
             let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-            status.notes.push(finding(
+            status.notes.push(Finding::new(
                 "mirror-writable-topics",
                 "",
                 format!("not mirrors, and writable here: {}{more}", first.join(", ")),
             ));
         }
+    }
+
+    fn add_topics(&self, image: &MetadataImage, config: &StaticConfig, status: &mut Status) {
         let mut mirrors: Vec<_> = image.mirrors().collect();
         mirrors.sort_by_key(|(topic, _)| &topic.name);
         for (topic, mirror) in mirrors {
             let described = self.topic(image, topic, mirror);
             status.problems.extend(self.problem(topic, mirror));
             let second_copy = self.progress.second_copy(image, topic);
-            status.problems.extend(second_copy.map(|message| finding("mirror-incomplete", &topic.name, message)));
+            status.problems.extend(second_copy.map(|message| Finding::new("mirror-incomplete", &topic.name, message)));
             let retention =
                 described.lag_ms.and_then(|lag| retention_ms(image, config, &topic.name).filter(|ms| lag > ms / 2));
             status.notes.extend(retention.map(|ms| near_retention(&described, ms)));
             status.notes.extend(missed(image, topic).filter(|_| mirror.state.is_mirror()));
             status.topics.push(described);
         }
-        status
     }
 
     fn topic(&self, image: &MetadataImage, topic: &TopicImage, mirror: &MirrorTopic) -> TopicStatus {
@@ -185,20 +225,28 @@ impl Round {
         let name = &*topic.name;
         match mirror.state {
             MirrorState::Failed => {
-                let message = format!(
-                    "the mirror of {name} has failed, and keeps its records: {}; promote it with --force, or delete it",
-                    mirror.reason
-                );
-                Some(finding("mirror-failed", name, message))
+                let advice = match &mirror.reason {
+                    reason if reason.contains(RESTORED) => {
+                        "this may be the only complete copy, so promote this cluster with 'mirror promote --all --force' and have the \
+                         source rejoin it; if the source has lost nothing, 'mirror start --all' goes on".to_owned()
+                    }
+                    reason if reason == RECREATED => format!("'mirror start {name}' sets them aside, and copies the new topic"),
+                    _ => "promote it with --force, or delete it".to_owned(),
+                };
+                let message = format!("the mirror of {name} has failed, and keeps its records: {}; {advice}", mirror.reason);
+                Some(Finding::new("mirror-failed", name, message))
             }
             MirrorState::Promoted => self.late_records.get(&topic.id).map(|count| {
                 let message = format!("{name} is promoted, but the source has records that are not here (it has grown by {count} since): stop its producers there");
-                finding("mirror-late-records", name, message)
+                Finding::new("mirror-late-records", name, message)
             }),
             state if state.is_copying() && self.source_error.is_none() && !self.errors.contains_key(name) => {
                 let reports = topic.partitions.keys().filter_map(|index| self.progress.get(topic, *index));
+                if let Some((index, missing)) = reports.clone().find_map(|it| Some((it.partition, it.missing?))) {
+                    return Some(Finding::new("mirror-incomplete", name, format!("{name}-{index} {}", missing_records(missing))));
+                }
                 let (index, error) = reports.filter(|it| it.lag_ms >= STALLED_MILLIS).find_map(|it| Some((it.partition, it.error.as_ref()?)))?;
-                Some(finding("mirror-stalled", name, format!("{name}-{index} is not being copied: {error}")))
+                Some(Finding::new("mirror-stalled", name, format!("{name}-{index} is not being copied: {error}")))
             }
             _ => None,
         }
@@ -210,7 +258,7 @@ fn near_retention(topic: &TopicStatus, retention_ms: i64) -> Finding {
     let message = format!(
         "the mirror of {name} is {lag} s behind, and the source deletes records after {retention} s: raise retention.ms there"
     );
-    finding("mirror-near-retention", name, message)
+    Finding::new("mirror-near-retention", name, message)
 }
 
 fn missed(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
@@ -221,9 +269,47 @@ fn missed(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
         "the source deleted {count} records of {name} before they were copied, such as offsets {start} to {} of partition {index}",
         end.plus(-1)
     );
-    Some(finding("mirror-missed-records", name, message))
+    Some(Finding::new("mirror-missed-records", name, message))
 }
 
-fn finding(kind: &str, name: &str, message: String) -> Finding {
-    Finding { kind: kind.to_owned(), name: name.to_owned(), message }
+pub(crate) fn missing_records((start, end): (Offset, Offset)) -> String {
+    format!("lacks the source's offsets {start} to {}: delete the topic here and mirror it again", end.plus(-1))
+}
+
+/// A group that is no longer copied, although it goes on in the source. Both sides then process its records.
+fn split_group(group: &GroupStatus) -> Option<Finding> {
+    let id = &group.group;
+    (!group.copied && (group.members_in_source || group.behind > 0)).then(|| {
+        let message = format!(
+            "group '{id}' was used here, so its offsets are not copied, but it goes on in the source: stop it there, or stop it here \
+             and run 'hanzo-stream mirror resume {id}'"
+        );
+        Finding::new("mirror-group-split", id, message)
+    })
+}
+
+impl Status {
+    /// Removes the topics and groups for which the caller lacks Describe, and every line that names one. Their problems still count.
+    pub fn hide(&mut self, hidden: &BTreeSet<String>) {
+        let is_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
+        let names_hidden = |text: &str| {
+            let mut words = text.split(|letter| !is_name(letter));
+            words.any(|word| {
+                hidden.contains(word) || word.rsplit_once('-').is_some_and(|(topic, _)| hidden.contains(topic))
+            }) || hidden.iter().any(|name| !name.chars().all(is_name) && text.contains(name))
+        };
+        self.topics.retain(|topic| !hidden.contains(&topic.name));
+        self.groups.retain(|group| !hidden.contains(&group.group));
+        self.topics.iter_mut().for_each(|topic| topic.obstacles.retain(|obstacle| !names_hidden(obstacle)));
+        self.skipped.retain(|item| !names_hidden(item));
+        self.notes.retain(|note| !names_hidden(&note.message));
+        for finding in self.problems.iter_mut().chain(&mut self.differences).filter(|it| names_hidden(&it.message)) {
+            *finding = Finding::new(
+                &finding.kind,
+                "",
+                format!("{} concerns a topic or group that you may not describe", finding.kind),
+            );
+        }
+        self.problems.dedup();
+    }
 }

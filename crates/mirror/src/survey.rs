@@ -1,7 +1,8 @@
 //! One look at both clusters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_metadata::image::{MirrorMark, MirrorTopic};
 use stream_metadata::{MetadataImage, TopicImage};
@@ -21,6 +22,14 @@ pub struct Survey {
     pub source_groups: BTreeMap<String, SourceGroup>,
     /// By the topic's id here. A topic is missing unless all its partitions have responded.
     pub ends: BTreeMap<Uuid, Vec<SourceEnd>>,
+    /// The topics without ends for which groups have waited long enough. Only the offsets of other topics are copied.
+    pub offline: BTreeSet<Uuid>,
+    /// The topics of which every leader in the source has confirmed that it takes no records beyond those ends.
+    pub demoted: BTreeSet<Uuid>,
+    /// The source's log starts by the topic's name, if a group has an offset below the copied records.
+    pub starts: BTreeMap<String, Vec<Offset>>,
+    /// What the operator has chosen instead of the default.
+    pub quiet_times: BTreeMap<Uuid, Duration>,
     /// Why groups may be missing. Nothing is promoted then.
     pub group_errors: Vec<String>,
     /// Why topics, by name, are not copied as they are in the source.
@@ -73,7 +82,7 @@ impl ClusterProgress {
             let (name, copied) = (&topic.name, self.get(topic, *index).map_or(checkpoint, |it| it.high_watermark));
             (copied < end).then(|| {
                 format!(
-                    "{name}-{index} is being copied again: its offsets {copied} to {end} are only in hanzo-set-aside"
+                    "{name}-{index} is being copied again: it lacks offsets {copied} to {end}, and its old records are in hanzo-set-aside"
                 )
             })
         })
@@ -104,6 +113,16 @@ impl Survey {
     pub fn newly_moved(&self) -> Vec<String> {
         let groups = self.source_groups.iter().filter(|(id, group)| !group.offsets.is_empty() && self.has_moved(id));
         groups.map(|(id, _)| id).filter(|id| !self.image.has_mirror_mark(MirrorMark::MovedGroup(id))).cloned().collect()
+    }
+
+    /// Where `--from` has made the copy of a partition begin, if that is above `offset`.
+    pub fn start_above(&self, partition: &TopicPartition, offset: Offset) -> Option<Offset> {
+        let stored = self.image.mirror_partition(self.image.topic(&partition.topic)?.id, partition.partition);
+        Some(stored.start_offset).filter(|start| *start > offset && stored.truncation.is_none())
+    }
+
+    pub(crate) fn is_offline(&self, partition: &TopicPartition) -> bool {
+        self.image.topic(&partition.topic).is_some_and(|topic| self.offline.contains(&topic.id))
     }
 
     pub(crate) fn local_offset(&self, group: &str, partition: &TopicPartition) -> Option<&GroupOffset> {

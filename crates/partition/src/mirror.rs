@@ -22,6 +22,8 @@ pub struct MirrorAppend {
     pub log_end: Offset,
     /// With their final offsets.
     pub batches: Vec<Batch>,
+    /// How long ago the source appended them, if that is known.
+    pub age_ms: Option<i64>,
 }
 
 impl Assignment {
@@ -47,6 +49,11 @@ impl<Token> Replica<Token> {
     /// Whether another cluster assigns this partition's offsets.
     pub fn is_mirror(&self) -> bool {
         self.mirror_state().is_some_and(MirrorState::is_mirror)
+    }
+
+    /// Whether it refuses records for a planned switch.
+    pub fn is_demoted(&self) -> bool {
+        self.mirror_state() == Some(MirrorState::Demoted)
     }
 
     /// Whether a second copy has yet to reach offsets that consumers have seen.
@@ -99,13 +106,14 @@ impl<Token> Writer<'_, Token> {
         if !replica.state.lock().leader().is_some_and(|leader| leader.has_enough_replicas()) {
             return refuse(Refusal::NotEnoughReplicas);
         }
-        let result = log.append_mirrored(now, append.leader_epoch, &append.batches);
+        replica.dedup.configure(now, log);
+        let result = log.append_mirrored(now, append.leader_epoch, &append.batches, append.age_ms);
         let mut effects = replica
             .with_state(|state| state.leader().expect("roles change while nobody writes").appended(reader.log_end()));
         effects.has_appended = true;
         let need = replica.state.lock().sync_need();
         (effects.sync, effects.syncs_soon) = next_sync(log, need);
-        (result.map(drop).map_err(Refusal::Log), effects)
+        (result.map_err(Refusal::Log), effects)
     }
 
     /// Sets aside what the metadata orders, and takes up the assigned role. Does nothing while a sync is under way. `note_end` is as

@@ -205,6 +205,8 @@ kinds! {
     113 MirrorVerify: Broker, ReadTopics, Apply;
     /// A request of the mirror coordinator for leaders and group coordinators.
     114 MirrorPeer: Broker, ClusterAction, Exempt;
+    /// This cluster's role and epoch, and the demoted partitions that the receiver leads, for the other cluster of a pair.
+    115 MirrorRole: Broker, DescribeCluster, Apply;
     /// The records that a broker has set aside.
     126 ListSetAside: Broker, DescribeCluster, Apply;
     /// Deletes some of them. The request has their paths.

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use stream_client::{BackupRequest, RestoreReport, RestoreTopic};
+use stream_codec::batch::BatchIter;
 use stream_log::disk::file::FileDisk;
 use stream_server::offline::{RestoreOptions, restore_from_store};
 
-use crate::{Cluster, Files, retry};
+use crate::{Cluster, Files, retry, values_of};
 
 /// The status rounds the lag to a tenth of a second.
 const LAG_ROUNDING: Duration = Duration::from_millis(50);
@@ -31,6 +32,27 @@ impl Scratch {
     pub fn store(&self, name: &str) -> String {
         std::fs::create_dir_all(self.path(name)).expect("the temporary directory is writable");
         format!("hanzo.store.url=file://{}", self.path(name).display())
+    }
+
+    /// Every file below this directory.
+    pub fn files(&self, name: &str) -> Vec<PathBuf> {
+        let (mut files, mut dirs) = (Vec::new(), vec![self.path(name)]);
+        while let Some(dir) = dirs.pop() {
+            for path in std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+                if path.is_dir() { dirs.push(path) } else { files.push(path) }
+            }
+        }
+        files.sort();
+        files
+    }
+
+    /// The offsets and values in the tiered segments of a store.
+    pub fn tiered_records(&self, name: &str) -> Vec<(i64, String)> {
+        let segments = self.files(name).into_iter().filter(|path| path.extension().is_some_and(|it| it == "log"));
+        let batches = segments
+            .filter_map(|path| std::fs::read(path).ok())
+            .flat_map(|bytes| BatchIter::new(bytes.into()).map_while(Result::ok));
+        batches.flat_map(|batch| values_of(&batch)).collect()
     }
 }
 

@@ -3,10 +3,12 @@
 //! - Sent by transaction coordinators, which have ClusterAction, and by `kafka-transactions.sh abort`, for which Alter on the cluster
 //!   is enough (KIP-664).
 //! - The response leaves when every marker is committed or has failed; see `transactions/append_markers` for the errors.
+//! - An abort in a mirror topic is POLICY_VIOLATION.
 //! - v2: a marker of transaction version 2 needs a higher epoch than the transaction that it ends.
 
 use std::sync::Arc;
 
+use futures_util::future::OptionFuture;
 use stream_coordinator::{TxnMarker, TxnProducer};
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, limits};
@@ -47,12 +49,15 @@ async fn write_all(broker: &Arc<Broker>, body: &WriteTxnMarkersRequest) -> Vec<E
             let name = if topic.name.len() > limits::TOPIC_NAME_CHARS_MAX { "" } else { &topic.name };
             for index in &topic.partition_indexes {
                 let partition = TopicPartition::new(name, PartitionIndex(*index));
+                // Coordinators name the version, so this is an operator's abort. A mirror's transactions end in its source.
+                let is_refused = marker.transaction_version == 0 && broker.image().is_mirror(name);
                 let marker = match marker.transaction_version {
                     // Without it, a marker with the next epoch may be that of the open transaction.
                     0 => to_marker(marker),
                     _ => broker.transactions.excluding_hanging(&partition, to_marker(marker)),
                 };
-                writes.push(broker.transactions.append_marker(&partition, marker));
+                let write = (!is_refused).then(|| broker.transactions.append_marker(&partition, marker));
+                writes.push(async { OptionFuture::from(write).await.unwrap_or(ErrorCode::PolicyViolation) });
                 if writes.len() == limits::TXN_MARKERS_IN_FLIGHT_MAX {
                     for write in writes.drain(..) {
                         errors.push(write.await);

@@ -32,7 +32,7 @@ use crate::controller::{self, ControllerStart};
 use crate::coordinators::shards::{GroupCoordinator, GroupMetadata};
 use crate::coordinators::share_state::ShareState;
 use crate::coordinators::transactions::Transactions;
-use crate::features::mirror::Mirrors;
+use crate::features::mirror::{MirrorServices, Mirrors};
 use crate::features::registry::Schemas;
 use crate::features::retention_groups::RetentionGroups;
 use crate::features::share::Queues;
@@ -158,6 +158,18 @@ fn assemble(
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
     let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
     let queues = Queues::new(shared(), &share_state, &store, &validation, &memory);
+    let transactions = Transactions::start(shared(), Arc::clone(&groups), cores);
+    let credentials = Arc::new(Credentials::new(config, data_dir.directory_id, bearer_keys, &tokens));
+    let services = MirrorServices {
+        groups: Arc::clone(&groups),
+        share_state: Arc::clone(&share_state),
+        transactions: Arc::clone(&transactions),
+        retention_groups: Arc::clone(&retention_groups),
+        store: Arc::clone(&store),
+        schemas: Arc::clone(&schemas),
+        credentials: Arc::clone(&credentials),
+        audit: Arc::clone(&audit),
+    };
     let broker = Broker {
         context: shared(),
         incarnation_id: Uuid::from_random(clock::random_16()),
@@ -169,15 +181,9 @@ fn assemble(
         fetch_sessions: FetchSessions::new(config.network.fetch_sessions_max),
         long_requests: LazyRuntime::new(Arc::clone(&context.host), "long-request", limits::LONG_REQUEST_THREADS),
         producer_ids: ProducerIds::default(),
-        mirrors: Arc::new(Mirrors::new(
-            shared(),
-            Arc::clone(&groups),
-            Arc::clone(&share_state),
-            Arc::clone(&audit),
-            Arc::clone(&retention_groups),
-        )),
+        mirrors: Arc::new(Mirrors::new(shared(), services)),
         topic_restores: Arc::new(TopicRestores::new(shared(), Arc::clone(&store), Arc::clone(&groups))),
-        transactions: Transactions::start(shared(), Arc::clone(&groups), cores),
+        transactions,
         groups,
         group_metadata,
         lag: Lag::new(shared(), Arc::clone(&store), Arc::clone(&share_state)),
@@ -191,7 +197,7 @@ fn assemble(
         capture: Default::default(),
         rest: Default::default(),
         certificates,
-        credentials: Arc::new(Credentials::new(config, data_dir.directory_id, bearer_keys, &tokens)),
+        credentials,
         tokens,
         authorization: Arc::new(Authorization::new(config.authorizer.clone(), Arc::clone(&audit))),
         audit,

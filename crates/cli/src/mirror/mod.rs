@@ -2,15 +2,18 @@
 
 mod demote;
 mod promote;
+mod resume;
 mod session;
+mod skip;
 mod start;
 mod status;
 mod verify;
 
 use clap::{Args, Subcommand};
-use stream_mirror::api::{Change, ChangeRequest};
+use stream_mirror::api::{Change, ChangeRequest, Finding};
 
 use crate::error::CliError;
+use crate::output::escaped;
 
 /// The commands of `mirror`.
 #[derive(Debug, Subcommand)]
@@ -25,6 +28,10 @@ pub enum MirrorCommand {
     Promote(promote::PromoteArguments),
     /// Stop writes on a primary, for a planned switch to its mirror
     Demote(demote::DemoteArguments),
+    /// Leave ACLs, groups or other things out of the copy and the review
+    Skip(skip::SkipArguments),
+    /// Discard the offsets of a group that was used here, and copy it again
+    Resume(resume::ResumeArguments),
 }
 
 #[derive(Debug, Args)]
@@ -41,12 +48,17 @@ struct TopicSelection {
 impl TopicSelection {
     fn request(&self, change: Change, is_dry_run: bool) -> ChangeRequest {
         let topics = std::collections::BTreeSet::from_iter(self.topics.iter().cloned());
-        ChangeRequest { topics: (!self.all).then(|| Vec::from_iter(topics)), is_dry_run, change }
+        ChangeRequest { is_dry_run, ..ChangeRequest::new((!self.all).then(|| Vec::from_iter(topics)), change) }
     }
 }
 
 fn print_warnings(warnings: &[String]) {
-    warnings.iter().for_each(|warning| eprintln!("hanzo-stream: warning: {warning}"));
+    warnings.iter().for_each(|warning| eprintln!("hanzo-stream: warning: {}", escaped(warning)));
+}
+
+/// One line for each, with the item that `mirror skip` takes.
+fn difference_lines(differences: &[Finding]) -> String {
+    differences.iter().map(|it| format!("differs ({}): {}\n", it.kind, escaped(&it.message))).collect()
 }
 
 pub(crate) async fn run(command: MirrorCommand) -> Result<(), CliError> {
@@ -56,5 +68,7 @@ pub(crate) async fn run(command: MirrorCommand) -> Result<(), CliError> {
         MirrorCommand::Verify(arguments) => Box::pin(verify::run(&arguments)).await,
         MirrorCommand::Promote(arguments) => promote::run(&arguments).await,
         MirrorCommand::Demote(arguments) => demote::run(&arguments).await,
+        MirrorCommand::Skip(arguments) => skip::run(&arguments).await,
+        MirrorCommand::Resume(arguments) => Box::pin(resume::run(&arguments)).await,
     }
 }

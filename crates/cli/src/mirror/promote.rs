@@ -6,24 +6,27 @@ use clap::Args;
 use serde_json::json;
 use stream_mirror::api::{Change, ChangeRequest, Status, TopicStatus};
 use stream_types::mirror::MirrorState;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::TopicSelection;
 use super::session::{POLL_INTERVAL, Session, summary};
 use super::status::LagTrend;
 use crate::connection::ConnectionArguments;
-use crate::error::CliError;
-use crate::output::{Rows, cell, escaped, print_json};
-use crate::time::format_moment;
+use crate::error::{CliError, Tried};
+use crate::output::{Rows, cell, escaped, print, print_json};
+use crate::time::{format_moment, parse_duration};
 
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream mirror promote --all --dry-run
       what a promotion would wait for
   hanzo-stream mirror promote --all
-      after the source's clients have stopped; --timeout is 60s by default
+      waits until the source's clients have stopped, by default for 60s
   hanzo-stream mirror promote --all --force
       after the source was lost";
 
+/// Short, because producers wait for this command to return.
+const WAIT_INTERVAL: std::time::Duration = std::time::Duration::from_millis(150);
 const RENEW_INTERVAL: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Arguments of `mirror promote`.
@@ -35,6 +38,9 @@ pub struct PromoteArguments {
     /// Do not wait for the source: abort open transactions, and lose the records that are not copied yet
     #[arg(long)]
     force: bool,
+    /// How long the source must have had no writes, unless it is demoted [default: 10s]
+    #[arg(long, value_name = "TIME", conflicts_with = "force", value_parser = quiet_millis)]
+    quiet_time: Option<u32>,
     /// Check whether the topics could be promoted now, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -42,8 +48,30 @@ pub struct PromoteArguments {
     connection: ConnectionArguments,
 }
 
+fn quiet_millis(text: &str) -> Result<u32, String> {
+    u32::try_from(parse_duration(text)?.as_millis()).map_err(|_| format!("'{text}' is too long"))
+}
+
 pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, "promoting")?;
+    if arguments.force || arguments.dry_run {
+        return promote(&session, arguments).await;
+    }
+    let listen = |kind| signal(kind).tried(|| "listening for Ctrl-C".to_owned());
+    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut promotion = Box::pin(promote(&session, arguments));
+    // The promotion's own loop cancels, between two of its requests: a cancellation could overtake a request that was dropped.
+    for _ in 0..2 {
+        tokio::select! {
+            result = &mut promotion => return result,
+            _ = interrupt.recv() => session.interrupt(),
+            _ = terminate.recv() => session.interrupt(),
+        }
+    }
+    Err(session.refused("interrupted twice; the promotion may still complete within 20 seconds"))
+}
+
+async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), CliError> {
     let before = session.status(false).await?;
     // A request that is retried after a lost response does not name the topics that it has promoted.
     let mut names: BTreeSet<_> =
@@ -52,16 +80,21 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
         warn_of_losses(&before);
     }
     let status = loop {
-        let timeout_ms = millis_left(&session);
+        let timeout_ms = millis_left(session);
         let change = if arguments.force { Change::Force } else { Change::Promote { timeout_ms } };
-        let changed = session.change(&arguments.selection.request(change, arguments.dry_run)).await?;
+        let changed = session
+            .change(&ChangeRequest {
+                quiet_ms: arguments.quiet_time,
+                ..arguments.selection.request(change, arguments.dry_run)
+            })
+            .await?;
         session.check(&changed.refused)?;
         super::print_warnings(&changed.warnings);
         names.extend(changed.topics);
         if arguments.dry_run {
-            break preview(&session, arguments.force).await?;
+            break preview(session, arguments.force).await?;
         }
-        let status = wait(&session, &names, arguments.force).await?;
+        let status = wait(session, &names, arguments).await?;
         // The source may have got another topic meanwhile.
         let has_more = arguments.selection.all && status.copying().next().is_some();
         if !has_more || unpromoted(&status, &names).next().is_some() {
@@ -75,10 +108,15 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
         return Err(session.refused("there are no mirror topics"));
     }
     let topics: Vec<&TopicStatus> = status.topics.iter().filter(|topic| names.contains(&topic.name)).collect();
+    // The rounds end with the promotion, and their review with them.
+    let Status { differences, complete_timestamp, .. } = if arguments.dry_run { &status } else { &before };
     if arguments.connection.is_json() {
-        print_json(&json!({"topics": topics, "dry_run": arguments.dry_run}))?;
+        print_json(&json!({
+            "topics": topics, "dry_run": arguments.dry_run, "differences": differences, "complete_timestamp": complete_timestamp,
+        }))?;
     } else {
         table(&topics, arguments.force).print_or("every mirror topic is promoted already")?;
+        print(&super::difference_lines(differences))?;
     }
     match (obstacles(&status, &names), arguments.dry_run) {
         _ if unpromoted(&status, &names).next().is_none() => Ok(()),
@@ -86,6 +124,9 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
         (obstacles, true) => Err(session.refused(obstacles)),
         (obstacles, false) if arguments.force => {
             Err(session.refused(format!("not complete yet, and goes on: {obstacles}")))
+        }
+        (_, false) if session.is_interrupted() => {
+            Err(session.refused("interrupted, and cancelled: the topics stay mirrors"))
         }
         (obstacles, false) if obstacles.is_empty() => {
             Err(session.refused("not complete in time, and cancelled: use a longer --timeout"))
@@ -107,6 +148,12 @@ fn warn_of_losses(status: &Status) {
         eprintln!("hanzo-stream: warning: {}", escaped(&problem.message));
     }
     let time = status.synced_timestamp.map_or("an unknown time".to_owned(), format_moment);
+    if status.copying().next().is_some() {
+        let complete = status.complete_timestamp.map_or("an unknown time".to_owned(), format_moment);
+        eprintln!(
+            "hanzo-stream: warning: all partitions are complete up to {complete}; later transactions may be torn"
+        );
+    }
     eprintln!("hanzo-stream: warning: copied groups continue from their offsets of {time}");
 }
 
@@ -124,7 +171,8 @@ async fn preview(session: &Session, is_forced: bool) -> Result<Status, CliError>
     Ok(status)
 }
 
-async fn wait(session: &Session, names: &BTreeSet<String>, is_forced: bool) -> Result<Status, CliError> {
+async fn wait(session: &Session, names: &BTreeSet<String>, arguments: &PromoteArguments) -> Result<Status, CliError> {
+    let is_forced = arguments.force;
     let (mut trend, mut status) = (LagTrend::default(), session.status(false).await?);
     let mut renewed_at = session.elapsed();
     while unpromoted(&status, names).next().is_some() {
@@ -136,13 +184,12 @@ async fn wait(session: &Session, names: &BTreeSet<String>, is_forced: bool) -> R
         if !is_forced && session.elapsed() - renewed_at >= RENEW_INTERVAL {
             renewed_at = session.elapsed();
             let change = Change::RenewPromotion { timeout_ms: millis_left(session) };
-            session
-                .change(&ChangeRequest { topics: Some(names.iter().cloned().collect()), is_dry_run: false, change })
-                .await?;
+            let renewal = ChangeRequest::new(Some(names.iter().cloned().collect()), change);
+            session.change(&ChangeRequest { quiet_ms: arguments.quiet_time, ..renewal }).await?;
         }
         let causes = obstacles(&status, names);
         trend.report(session, &status, if causes.is_empty() { "the leaders are ending their copies" } else { &causes });
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(WAIT_INTERVAL).await;
         status = session.status(false).await?;
     }
     Ok(status)
@@ -151,7 +198,7 @@ async fn wait(session: &Session, names: &BTreeSet<String>, is_forced: bool) -> R
 /// A topic may have been promoted at the last moment, so the status is read again.
 async fn cancel(session: &Session, last: &Status, names: &BTreeSet<String>) -> Result<Status, CliError> {
     let topics = Some(unpromoted(last, names).map(|topic| topic.name.clone()).collect());
-    session.change(&ChangeRequest { topics, is_dry_run: false, change: Change::CancelPromotion }).await?;
+    session.change(&ChangeRequest::new(topics, Change::CancelPromotion)).await?;
     let mut status = session.status(false).await?;
     for topic in status.topics.iter_mut().filter(|topic| topic.is_copying()) {
         if let Ok(index) = last.topics.binary_search_by_key(&&topic.name, |before| &before.name) {

@@ -1,6 +1,7 @@
 //! Requests to the mirror coordinator, which is the active broker with the lowest id.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,6 +29,7 @@ pub(super) struct Session {
     pub(super) tried: &'static str,
     pub(super) timeout: Duration,
     clock: Clock,
+    is_interrupted: AtomicBool,
 }
 
 impl Session {
@@ -38,7 +40,13 @@ impl Session {
             request_timeout: timeout.max(Duration::from_secs(15)),
             ..connection.client()?.config().clone()
         };
-        Ok(Session { client: Client::new(config), tried, timeout, clock: Clock::start() })
+        Ok(Session {
+            client: Client::new(config),
+            tried,
+            timeout,
+            clock: Clock::start(),
+            is_interrupted: AtomicBool::new(false),
+        })
     }
 
     pub(super) fn elapsed(&self) -> Duration {
@@ -46,7 +54,16 @@ impl Session {
     }
 
     pub(super) fn time_left(&self) -> Duration {
-        self.timeout.saturating_sub(self.elapsed())
+        if self.is_interrupted() { Duration::ZERO } else { self.timeout.saturating_sub(self.elapsed()) }
+    }
+
+    /// Ends all waiting, as the timeout would.
+    pub(super) fn interrupt(&self) {
+        self.is_interrupted.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.is_interrupted.load(Ordering::Relaxed)
     }
 
     /// With `is_fresh`, the coordinator reads the source first.
@@ -73,7 +90,9 @@ impl Session {
             disconnects += usize::from(matches!(response, Err(stream_client::ClientError::Disconnected { .. })));
             match response {
                 Err(error) if error.code() == Some(ErrorCode::InvalidRequest) || disconnects > 5 => {
-                    return Err(self.refused("the broker is Apache Kafka, or runs a release without mirrors"));
+                    return Err(self.refused(
+                        "the broker is Apache Kafka, or runs a release without mirrors or without this command",
+                    ));
                 }
                 Err(error) if error.is_retriable() && !self.time_left().is_zero() => {}
                 response => {

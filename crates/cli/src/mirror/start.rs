@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
-use stream_mirror::api::{Change, Changed, StartOptions};
+use stream_mirror::api::{Change, Changed, PlannedTopic, StartOptions};
 
 use super::TopicSelection;
 use super::session::Session;
@@ -33,9 +33,12 @@ pub struct StartArguments {
     /// Begin at the first record of this time or later; schemas are always copied whole
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = moment)]
     from: Option<i64>,
-    /// Set aside this cluster's records above the source's promotion offsets, and mirror from there
+    /// Follow the cluster that was promoted in this one's place, and set aside the records that it lacks
     #[arg(long, conflicts_with = "from")]
     rejoin: bool,
+    /// Leave this out from now on, as 'mirror skip' does; may be repeated
+    #[arg(long, value_name = "ITEM", value_parser = stream_mirror::skip::parse)]
+    skip: Vec<String>,
     /// Print the report, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -53,8 +56,12 @@ fn moment(text: &str) -> Result<i64, String> {
 
 pub(super) async fn run(arguments: &StartArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, "starting the mirror")?;
-    let options =
-        StartOptions { except: arguments.except.clone(), from_timestamp: arguments.from, rejoin: arguments.rejoin };
+    let StartArguments { except, from, rejoin, skip, .. } = arguments;
+    if !skip.is_empty() {
+        // Release 0.4.0 refuses this request, and would ignore the option.
+        session.change(&arguments.selection.request(Change::Skip { items: skip.clone(), undo: false }, true)).await?;
+    }
+    let options = StartOptions { except: except.clone(), from_timestamp: *from, rejoin: *rejoin, skip: skip.clone() };
     let changed = session.change(&arguments.selection.request(Change::Start(options), arguments.dry_run)).await?;
     if arguments.connection.is_json() {
         let mut report = json!(changed.plan);
@@ -85,13 +92,18 @@ fn report(Changed { plan, refused, .. }: &Changed, is_dry_run: bool) -> String {
         plan.acls,
         plan.quotas,
     );
-    for topic in plan.topics.iter().filter(|topic| topic.set_aside_records > 0) {
-        text += &format!(
-            "to set aside: the records of {} that the source does not have ({})\n",
-            topic.name, topic.set_aside_records
-        );
+    for PlannedTopic { name, set_aside_records, replaced, .. } in &plan.topics {
+        if let Some(reason) = replaced {
+            text += &format!(
+                "to set aside: all of {name} ({set_aside_records}), because {reason}; no object in the store is deleted\n"
+            );
+        } else if *set_aside_records > 0 {
+            text +=
+                &format!("to set aside: the records of {name} that the source does not have ({set_aside_records})\n");
+        }
     }
+    text.extend(plan.removed.iter().map(|line| format!("to remove, as the source has: {}\n", escaped(line))));
     let refused = refused.iter().map(|(topic, reason)| format!("topic {topic}: {reason}"));
     text.extend(refused.chain(plan.not_copied.iter().cloned()).map(|line| format!("not copied: {}\n", escaped(&line))));
-    text
+    text + &super::difference_lines(&plan.differences)
 }

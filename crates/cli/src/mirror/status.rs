@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 use stream_mirror::api::Status;
+use stream_mirror::peer::Role;
 
 use super::session::{POLL_INTERVAL, Session};
 use crate::connection::ConnectionArguments;
@@ -132,6 +133,7 @@ fn render(status: &Status, trend: &LagTrend) -> String {
     for group in &status.groups {
         let offsets = match group.behind {
             _ if group.offsets_equal => "equal".to_owned(),
+            _ if group.skipped_records > 0 => format!("{} before --from", group.skipped_records),
             0 if group.copied => "different".to_owned(),
             0 => "ahead here".to_owned(),
             behind => format!("{behind} behind"),
@@ -144,5 +146,10 @@ fn render(status: &Status, trend: &LagTrend) -> String {
     text.extend(trend.describe(status).map(|line| format!("\n{line}\n")));
     text.extend(status.problems.iter().map(|problem| format!("problem: {}\n", escaped(&problem.message))));
     text.extend(status.notes.iter().map(|note| format!("note: {}\n", escaped(&note.message))));
+    text += &super::difference_lines(&status.differences);
+    text.extend((!status.skipped.is_empty()).then(|| format!("left out: {}\n", escaped(&status.skipped.join(", ")))));
+    if status.role != Role::Primary || status.epoch > 0 {
+        text += &format!("role: {}, epoch {}\n", status.role.name(), status.epoch);
+    }
     text
 }

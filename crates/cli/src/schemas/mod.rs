@@ -4,6 +4,7 @@ mod check;
 mod delete;
 mod file;
 mod get;
+mod import;
 mod list;
 mod register;
 
@@ -24,6 +25,8 @@ pub enum SchemasCommand {
     Check(check::CheckArguments),
     /// Delete a subject, or one of its versions
     Delete(delete::DeleteArguments),
+    /// Copy all schemas of another registry, with their ids
+    Import(import::ImportArguments),
 }
 
 pub(crate) async fn run(command: SchemasCommand) -> Result<(), CliError> {
@@ -33,5 +36,6 @@ pub(crate) async fn run(command: SchemasCommand) -> Result<(), CliError> {
         SchemasCommand::Register(arguments) => register::run(arguments).await,
         SchemasCommand::Check(arguments) => check::run(arguments).await,
         SchemasCommand::Delete(arguments) => delete::run(arguments).await,
+        SchemasCommand::Import(arguments) => Box::pin(import::run(arguments)).await,
     }
 }

@@ -44,7 +44,7 @@ impl Client {
         let target = Target::Node(coordinator);
         let connection = self.connection(target, self.config().timeout).await?;
         if connection.version(ApiKey::OffsetFetch, BY_NAME)? < SEVERAL_GROUPS {
-            return Ok(self.committed_one_by_one(groups).await);
+            return self.committed_one_by_one(target, groups).await;
         }
         let all_of = |id: &&str| OffsetFetchRequestGroup { group_id: (*id).into(), topics: None, ..Default::default() };
         let request = |_| OffsetFetchRequest { groups: groups.iter().map(all_of).collect(), ..Default::default() };
@@ -89,20 +89,23 @@ impl Client {
         Ok(found)
     }
 
-    async fn committed_one_by_one(&self, groups: &[&str]) -> PositionsByGroup {
+    async fn committed_one_by_one(&self, target: Target, groups: &[&str]) -> Result<PositionsByGroup, ClientError> {
         let mut found = BTreeMap::new();
         for &group in groups {
-            let positions = self.committed_offsets(group).await.map(|offsets| {
-                let offsets = offsets.into_iter();
-                offsets.map(|((topic, partition), at)| GroupPosition {
-                    topic,
-                    partition,
-                    offset: at.offset,
-                    ..Default::default()
+            let request = |_| OffsetFetchRequest { group_id: group.into(), topics: None, ..Default::default() };
+            let response = self.call_versioned(target, SEVERAL_GROUPS - 1, request).await?;
+            let positions = response.topics.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|partition| GroupPosition {
+                    topic: topic.name.to_string(),
+                    partition: partition.partition_index,
+                    offset: partition.committed_offset,
+                    lag: None,
+                    error_code: partition.error_code,
                 })
             });
-            found.insert(group.to_owned(), positions.map(Iterator::collect));
+            let checked = ClientError::check(group_name(group), response.error_code, None);
+            found.insert(group.to_owned(), checked.map(|()| positions.collect()));
         }
-        found
+        Ok(found)
     }
 }

@@ -31,6 +31,8 @@ pub struct Registry {
     connections: Arc<Connections>,
 }
 
+/// The error of a subject without a mode of its own.
+const NO_MODE: i64 = 40409;
 const LENIENT: &str = "LENIENT";
 
 /// Whether a schema could be the next version of its subject.
@@ -90,16 +92,24 @@ impl Registry {
     /// # Errors
     /// Nobody answers, or the registry refuses.
     pub async fn versions(&self, deleted: bool) -> Result<Vec<SchemaVersion>, RegistryError> {
+        Ok(self.described_versions(deleted).await?.into_iter().map(|(version, _)| version).collect())
+    }
+
+    /// The same, each with the registry's whole response.
+    ///
+    /// # Errors
+    /// As [`Registry::versions`].
+    pub async fn described_versions(&self, deleted: bool) -> Result<Vec<(SchemaVersion, Value)>, RegistryError> {
         let mut seen = BTreeSet::new();
         let mut versions = Vec::new();
         loop {
             let offset = versions.len();
             let path = format!("/schemas?deleted={deleted}&offset={offset}&limit={PAGE}");
             let page = self.get(&path).await?;
-            for version in page.as_array().ok_or_else(|| self.unreadable())? {
-                let version = SchemaVersion::read(version).ok_or_else(|| self.unreadable())?;
+            for described in page.as_array().ok_or_else(|| self.unreadable())? {
+                let version = SchemaVersion::read(described).ok_or_else(|| self.unreadable())?;
                 if seen.insert((version.subject.clone(), version.version)) {
-                    versions.push(version);
+                    versions.push((version, described.clone()));
                 }
             }
             // The end; or a registry that does not know pages, and has given everything at once.
@@ -174,6 +184,26 @@ impl Registry {
         let path = format!("/subjects/{}/versions?normalize={normalize}", part(subject));
         let answer = self.connections.ask(Method::POST, &path, Some(schema.body())).await?;
         schema::number(&answer["id"]).ok_or_else(|| self.unreadable())
+    }
+
+    /// Registers a version that another registry has `described`, with its id and number. The subject is in IMPORT mode meanwhile.
+    ///
+    /// # Errors
+    /// The id or the number stands for another schema, or the registry cannot be reached or refuses.
+    pub async fn import(&self, subject: &str, described: &Value) -> Result<(), RegistryError> {
+        let fields = ["id", "version", "schemaType", "schema", "references", "metadata", "ruleSet"];
+        let body = fields.into_iter().filter_map(|name| Some((name, described.get(name)?.clone()))).collect();
+        let mode_path = format!("/mode/{}", part(subject));
+        let before = match self.get(&mode_path).await {
+            Err(error) if error.is_missing() || error.code() == Some(NO_MODE) => None,
+            mode => Some(mode?).filter(|mode| mode["mode"] != "IMPORT"),
+        };
+        self.connections.ask(Method::PUT, &format!("{mode_path}?force=true"), Some(json!({"mode": "IMPORT"}))).await?;
+        let registered =
+            self.connections.ask(Method::POST, &format!("/subjects/{}/versions", part(subject)), Some(body)).await;
+        let restored =
+            self.connections.ask(if before.is_some() { Method::PUT } else { Method::DELETE }, &mode_path, before).await;
+        registered.and(restored).map(drop)
     }
 
     /// Whether a schema could be registered, as the subject's level wants it.

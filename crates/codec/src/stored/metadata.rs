@@ -314,6 +314,7 @@ messages! {
         is_all: bool;
         except: Vec<Str>;
         first_producer_id: i64;
+        @0 epoch: i64 = 0;
     }
 
     /// Ours: the state of a mirrored, promoted or demoted topic. State -1 makes it an ordinary one.
@@ -355,7 +356,7 @@ messages! {
         promotion_epoch: i32;
     }
 
-    /// Ours: a group that a mirror no longer copies, or an ACL or a quota that it has copied.
+    /// Ours: a fact that a mirror keeps about something other than a topic, such as an ACL that it has copied.
     MirrorMarkRecord, versions 0..=0, flexible 0 {
         kind: i8;
         name: Str;

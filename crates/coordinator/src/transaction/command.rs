@@ -28,6 +28,8 @@ pub enum TxnCommand {
     Describe(Str),
     /// The transactional ids of this shard.
     List(Arc<ListTransactions>),
+    /// Abort the open transactions that include one of these topics, and fence their producers.
+    FenceWriters(Arc<BTreeSet<String>>),
 }
 
 impl TxnCommand {
@@ -39,7 +41,7 @@ impl TxnCommand {
             }
             TxnCommand::AddPartitions(add) | TxnCommand::Verify(add) => add.partitions.len(),
             TxnCommand::MarkersWritten(written) => written.results.len(),
-            TxnCommand::List(_) => usize::MAX,
+            TxnCommand::List(_) | TxnCommand::FenceWriters(_) => usize::MAX,
         }
     }
 }

@@ -46,6 +46,7 @@ impl<Token> Transactions<Token> {
             }
             TxnCommand::Describe(id) => self.describe(id).map(TxnReply::Described),
             TxnCommand::List(filters) => Ok(TxnReply::Listed(self.list(now, filters))),
+            TxnCommand::FenceWriters(topics) => self.fence_writers(now, topics, step).map(|()| TxnReply::Done),
         }
     }
 

@@ -19,6 +19,7 @@ mod delayed_end;
 mod describe;
 mod end;
 mod expire;
+mod fence_writers;
 mod handle;
 mod init_producer;
 mod markers;

@@ -11,7 +11,7 @@ use crate::TxnProducer;
 pub enum TxnReply {
     /// To `InitProducer`: the id and epoch to use.
     Initialized(TxnProducer),
-    /// To `AddPartitions`, `RejectBatch` and `MarkersWritten`.
+    /// To `AddPartitions`, `RejectBatch`, `FenceWriters` and `MarkersWritten`.
     Done,
     /// To `Verify`: whether each partition is part of the open transaction.
     Verified(Vec<bool>),

@@ -24,7 +24,11 @@ impl<Token> Transactions<Token> {
             TxnCommand::RejectBatch(reject) => &reject.transactional_id,
             TxnCommand::End(end) => &end.transactional_id,
             // A verification that waited could admit a late batch into the next transaction.
-            TxnCommand::Verify(_) | TxnCommand::MarkersWritten(_) | TxnCommand::Describe(_) | TxnCommand::List(_) => {
+            TxnCommand::Verify(_)
+            | TxnCommand::MarkersWritten(_)
+            | TxnCommand::Describe(_)
+            | TxnCommand::List(_)
+            | TxnCommand::FenceWriters(_) => {
                 return None;
             }
         };

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchIter};
 use stream_types::{Monotonic, Now, Offset};
 
-use super::samples::is_expired;
+use super::samples::{interval_ms, is_expired};
 use super::{BatchIds, Dedup, SampleAge};
 use crate::check::CheckedBatch;
 use crate::error::{AppendError, ReadError};
@@ -70,6 +70,14 @@ impl Log {
             dedup.publish(now.monotonic, &self.reader);
         }
         appended
+    }
+
+    /// The sample for records that a mirror is about to append, unless the last one covers them.
+    pub(crate) fn sample_of_copy(&self, now: Monotonic, age_ms: i64) -> Option<SampleAge> {
+        let (dedup, offset) = (self.dedup.as_ref()?, self.log_end());
+        let last_age = dedup.samples.age_of(now, offset);
+        let is_due = last_age.is_none_or(|last| last - age_ms >= interval_ms(dedup.config.window_ms));
+        is_due.then_some(SampleAge { offset, age_ms })
     }
 
     fn follow_samples(&mut self, now: Now, mut samples: Vec<SampleAge>) {

@@ -96,6 +96,6 @@ pub(super) fn millis(now: Monotonic) -> i64 {
     now.0.as_millis() as i64
 }
 
-fn interval_ms(window_ms: i64) -> i64 {
+pub(super) fn interval_ms(window_ms: i64) -> i64 {
     (window_ms / SAMPLES_PER_WINDOW).max(INTERVAL_MIN_MS)
 }

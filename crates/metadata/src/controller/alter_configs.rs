@@ -18,7 +18,7 @@ use crate::config_def::{
     retention_groups, topic_key,
 };
 use crate::deletion_protection;
-use crate::image::{ConfigResource, ConfigResourceType, SCHEMAS_TOPIC, TopicImage};
+use crate::image::{ConfigResource, ConfigResourceType, MirrorMark, SCHEMAS_TOPIC, TopicImage};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::ConfigRecord;
 
@@ -99,13 +99,52 @@ impl Controller {
     /// Replaces the configuration of resources.
     pub fn alter_configs(&self, command: &AlterConfigs) -> Decision<AlterConfigsReply> {
         let requested = command.resources.iter().map(|(resource, wanted)| (resource, wanted.as_slice()));
-        self.decide(requested, command.validate_only, |resource, wanted| self.replacing(resource, wanted))
+        self.decide(requested, command.validate_only, |resource, wanted| {
+            self.unless_copied(resource, self.replacing(resource, wanted)?)
+        })
     }
 
     /// Changes the configuration of resources key by key.
     pub fn incremental_alter_configs(&self, command: &IncrementalAlterConfigs) -> Decision<AlterConfigsReply> {
         let requested = command.resources.iter().map(|(resource, changes)| (resource, changes.as_slice()));
-        self.decide(requested, command.validate_only, |resource, changes| self.changing(resource, changes))
+        self.decide(requested, command.validate_only, |resource, changes| {
+            self.unless_copied(resource, self.changing(resource, changes)?)
+        })
+    }
+
+    /// The records of a mirror's own change, which may be of keys that are closed to clients.
+    pub(super) fn copy_configs(
+        &self,
+        resource: &ConfigResource,
+        values: &[ConfigValue],
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
+        self.check_resource(resource)?;
+        self.checked_records(resource, &values.iter().cloned().collect())
+    }
+
+    /// Refuses a change that the mirror would undo within seconds.
+    fn unless_copied(&self, resource: &ConfigResource, changes: Changes) -> Result<Changes, ApiError> {
+        let name = &resource.name;
+        let is_undone = |(key, value): &(&String, &Option<String>)| {
+            let is_copied = match resource.kind {
+                ConfigResourceType::Topic => topic_key(key).is_some() && self.image.is_copied_key(name, key),
+                ConfigResourceType::Group => {
+                    self.image.mirror_source().all_except.is_some()
+                        && self.image.has_mirror_mark(MirrorMark::GroupKey(name, key))
+                        && !self.image.has_mirror_mark(MirrorMark::Skipped("group-configs"))
+                }
+                _ => false,
+            };
+            is_copied && self.image.configs().value(resource, key) != value.as_deref()
+        };
+        match changes.iter().find(is_undone) {
+            Some((key, _)) => {
+                let message =
+                    format!("{key} of {name} follows the mirror's source: change it there, or after the promotion");
+                Err(ApiError::new(ErrorCode::PolicyViolation, message))
+            }
+            None => Ok(changes),
+        }
     }
 
     fn decide<'a, T: 'a>(

@@ -1,5 +1,6 @@
 //! Mirror topics: their source, their states, and what was copied with them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -7,14 +8,33 @@ use stream_types::cow_map::CowMap;
 use stream_types::mirror::{MirrorRole, MirrorState, Promotion, Truncation};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
-use super::{MetadataImage, QuotaEntity, TopicImage};
+use super::{ConfigResourceType, MetadataImage, QuotaEntity, TopicImage};
+use crate::acl::AclBinding;
+
+/// The beginnings of topic keys that depend on a cluster's brokers or its object store.
+const LOCAL_KEYS: &[&str] = &[
+    "remote.",
+    "local.retention.",
+    "leader.replication.",
+    "follower.replication.",
+    "min.insync.replicas",
+    "hanzo.archive",
+];
+
+/// Whether a mirror leaves this topic key to each cluster.
+pub fn is_local_topic_key(key: &str) -> bool {
+    LOCAL_KEYS.iter().any(|start| key.starts_with(start))
+}
+
+/// A [`MirrorMark`] as it is stored, and sent to the other cluster.
+pub type MarkKey = (i8, String);
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct MirrorsImage {
     pub(crate) source: MirrorSource,
     pub(crate) topics: CowMap<Uuid, MirrorTopic>,
     pub(crate) partitions: CowMap<(Uuid, PartitionIndex), MirrorPartition>,
-    pub(crate) marks: CowMap<(i8, String), ()>,
+    pub(crate) marks: CowMap<MarkKey, ()>,
 }
 
 /// The one cluster that is mirrored.
@@ -25,6 +45,8 @@ pub struct MirrorSource {
     pub all_except: Option<Vec<String>>,
     /// Brokers discard blocks of lower producer ids, which the source may have issued.
     pub first_producer_id: i64,
+    /// Counts the switches between two of our clusters. A standby has its primary's, and its promotion adds one.
+    pub epoch: i64,
 }
 
 /// A topic that is mirrored, promoted or demoted.
@@ -51,7 +73,8 @@ pub struct MirrorTopic {
 /// One partition of such a topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MirrorPartition {
-    /// Where copying begins: the source's log start at that time, or the offset of `--from`.
+    /// Where copying begins: the source's log start at that time, or the offset of `--from`. After a promotion, the log start at that
+    /// moment.
     pub start_offset: Offset,
     /// Records of earlier leader epochs are not copies.
     pub first_epoch: LeaderEpoch,
@@ -93,13 +116,28 @@ pub enum MirrorMark<'a> {
     Acl(Uuid),
     /// This quota of a sorted entity is a copy.
     Quota(&'a QuotaEntity, &'a str),
+    /// Both clusters had this ACL. Unlike the id, that outlasts its deletion here. This kind and the next need `hanzo.version` 3.
+    SharedAcl(AclBinding<'a>),
+    /// This key of a group is a copy.
+    GroupKey(&'a str, &'a str),
+    /// A mirror of the source's topic with this id was promoted.
+    PromotedSource(Uuid),
+    /// The topic with this id is about to be removed, and its files and objects stay.
+    SetAside(Uuid),
+    /// The operator has left this out of the copy and the review.
+    Skipped(&'a str),
 }
 
 impl MirrorMark<'_> {
     pub(crate) const MOVED_GROUP: i8 = 0;
+    pub(crate) const PROMOTED_SOURCE: i8 = 5;
+    pub(crate) const SKIPPED: i8 = 7;
+    /// The kinds that name something which both clusters had.
+    const SHARED: std::ops::RangeInclusive<i8> = 2..=5;
 
     /// As it is stored.
-    pub(crate) fn key(self) -> (i8, String) {
+    pub fn key(self) -> MarkKey {
+        let joined = |parts: &[&str]| parts.iter().map(|part| format!("{}:{part},", part.len())).collect::<String>();
         match self {
             MirrorMark::MovedGroup(group) => (Self::MOVED_GROUP, group.to_owned()),
             MirrorMark::Acl(id) => (1, id.to_string()),
@@ -107,6 +145,14 @@ impl MirrorMark<'_> {
                 let parts = entity.iter().map(|(kind, name)| (kind, name.as_deref().unwrap_or_default()));
                 (2, parts.map(|(kind, name)| format!("{kind}:{}:{name},", name.len())).collect::<String>() + key)
             }
+            MirrorMark::SharedAcl(acl) => {
+                let numbers = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
+                (3, joined(&[acl.resource_name, acl.principal, acl.host]) + &numbers.map(|it| it.to_string()).join(","))
+            }
+            MirrorMark::GroupKey(group, key) => (4, joined(&[group]) + key),
+            MirrorMark::PromotedSource(id) => (Self::PROMOTED_SOURCE, id.to_string()),
+            MirrorMark::SetAside(id) => (6, id.to_string()),
+            MirrorMark::Skipped(item) => (Self::SKIPPED, item.to_owned()),
         }
     }
 }
@@ -192,5 +238,41 @@ impl MetadataImage {
     /// Whether this is recorded.
     pub fn has_mirror_mark(&self, mark: MirrorMark<'_>) -> bool {
         self.mirrors.marks.get(&mark.key()).is_some()
+    }
+
+    /// What the operator has left out.
+    pub fn mirror_skips(&self) -> impl Iterator<Item = &str> {
+        let marks = self.mirrors.marks.iter_from(&(MirrorMark::SKIPPED, String::new()));
+        marks.take_while(|(key, ())| key.0 == MirrorMark::SKIPPED).map(|(key, ())| key.1.as_str())
+    }
+
+    /// The group, key and value of every group's own configuration.
+    pub fn group_keys(&self) -> impl Iterator<Item = (&str, &str, &str)> {
+        let configs = self.configs.parts().iter().flat_map(|part| part.iter());
+        let groups = configs.filter(|(resource, _)| resource.kind == ConfigResourceType::Group);
+        groups.flat_map(|(group, own)| own.iter().map(|(key, value)| (&*group.name, &**key, &**value)))
+    }
+
+    /// What this cluster had from its source, and has removed since.
+    pub fn removed_copies(&self) -> BTreeSet<MarkKey> {
+        let marks = self.mirrors.marks.keys().filter(|key| MirrorMark::SHARED.contains(&key.0));
+        let mut removed: BTreeSet<MarkKey> = marks.cloned().collect();
+        let acls = self.security.acls.values().map(|acl| MirrorMark::SharedAcl(acl.into()));
+        let quotas = self.security.quotas.keys().map(|(entity, key)| MirrorMark::Quota(entity, key));
+        let group_keys = self.group_keys().map(|(group, key, _)| MirrorMark::GroupKey(group, key));
+        let topics = self.mirrors().map(|(_, mirror)| MirrorMark::PromotedSource(mirror.source_topic_id));
+        for existing in acls.chain(quotas).chain(group_keys).chain(topics) {
+            removed.remove(&existing.key());
+        }
+        removed
+    }
+
+    /// Whether the source decides this key of a topic, so that a change here would be undone.
+    pub(crate) fn is_copied_key(&self, topic: &str, key: &str) -> bool {
+        let mirror = self.topic(topic).and_then(|topic| self.mirror(topic.id)).filter(|it| it.state.is_copying());
+        mirror.is_some_and(|mirror| match key.starts_with("hanzo.") {
+            true => mirror.copied_keys.iter().any(|copied| copied == key),
+            false => !is_local_topic_key(key),
+        })
     }
 }

@@ -18,6 +18,7 @@ impl MetadataImage {
             cluster_id: record.cluster_id.to_string(),
             all_except: record.is_all.then(|| record.except.iter().map(Str::to_string).collect()),
             first_producer_id: record.first_producer_id,
+            epoch: record.epoch,
         };
     }
 
@@ -105,6 +106,7 @@ impl MirrorSource {
             is_all: self.all_except.is_some(),
             except: self.all_except.iter().flatten().map(Str::from).collect(),
             first_producer_id: self.first_producer_id,
+            epoch: self.epoch,
         })
     }
 }

@@ -37,7 +37,9 @@ pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
-pub use mirror::{MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation};
+pub use mirror::{
+    MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation, is_local_topic_key,
+};
 pub(crate) use mirror_records::mark_record;
 pub use recovery::{DiskState, PartitionRecovery, RecordLoss, ReplicaEvidence};
 pub use security::{QuotaEntity, SecurityImage};

@@ -262,12 +262,17 @@ impl MetadataImage {
             return Err(unknown);
         }
         let topic = Arc::make_mut(&mut self.topics).remove(topic_id).ok_or(unknown)?;
-        let deleted = Arc::make_mut(&mut self.deleted_topics);
-        deleted.push_back(topic_id);
-        if deleted.len() > limits::DELETED_TOPICS_MAX {
-            deleted.pop_front();
+        if self.has_mirror_mark(super::MirrorMark::SetAside(topic_id)) {
+            // Brokers delete only the files and objects of topics that are listed as deleted. These become strays.
+            self.forget_manifests(topic_id);
+        } else {
+            let deleted = Arc::make_mut(&mut self.deleted_topics);
+            deleted.push_back(topic_id);
+            if deleted.len() > limits::DELETED_TOPICS_MAX {
+                deleted.pop_front();
+            }
+            self.remove_tiered_topic(&topic);
         }
-        self.remove_tiered_topic(&topic);
         self.remove_archive_progress(topic_id);
         self.remove_mirror(&topic);
         self.remove_topic_restore(topic_id);

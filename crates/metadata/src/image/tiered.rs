@@ -118,6 +118,10 @@ impl MetadataImage {
         }
     }
 
+    pub(super) fn forget_manifests(&mut self, topic_id: Uuid) {
+        Arc::make_mut(&mut self.tiered).topics.remove(&topic_id);
+    }
+
     pub(super) fn tiered_records(&self, records: &mut Vec<MetadataRecord>) {
         records.extend(self.tiered_entries().map(|(id, index, range)| manifest_record(id, index, &range)));
         let removal = |topic_id| MetadataRecord::from(TieredTopicRemovalRecord { topic_id, is_complete: false });

@@ -12,6 +12,7 @@ mod progress;
 mod records;
 mod report;
 mod request;
+mod urgency;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ pub use progress::Progress;
 pub use records::Fetched;
 pub use report::Step;
 pub use request::{Query, Request, Response};
+pub use urgency::Urgency;
 
 /// Copies one partition. It reads only what its log has in memory.
 #[derive(Debug)]
@@ -40,6 +42,8 @@ pub struct PartitionMirror {
     stored: MirrorPartition,
     /// `delete.retention.ms`, if the topic is compacted.
     tombstone_retention_ms: Option<i64>,
+    /// Neither tiered storage, the archive nor a retention group keeps the log from starting over.
+    may_copy_again: bool,
 
     phase: Phase,
     /// Counts the restarts of the phases, which void the requests in flight.
@@ -64,6 +68,8 @@ pub struct PartitionMirror {
     short_since: Option<Monotonic>,
     /// Since when the source returns nothing below this high watermark.
     empty_since: Option<(Monotonic, Offset)>,
+    /// The schema ids of one record, and when it was fetched.
+    schema_sample: Option<(Monotonic, Vec<i32>)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,6 +111,7 @@ impl PartitionMirror {
             state: image.mirror(log.topic_id()).map_or(MirrorState::Failed, |mirror| mirror.state),
             stored,
             tombstone_retention_ms: None,
+            may_copy_again: false,
             phase: Phase::Compare,
             attempt: 0,
             event: has_own_records
@@ -121,6 +128,7 @@ impl PartitionMirror {
             copy_began: observed.complete.is_none().then_some(stored.copy_began),
             short_since: None,
             empty_since: None,
+            schema_sample: None,
             log,
         }
     }
@@ -130,6 +138,11 @@ impl PartitionMirror {
         self.state = image.mirror(self.log.topic_id()).map_or(MirrorState::Failed, |mirror| mirror.state);
         self.stored = image.mirror_partition(self.log.topic_id(), self.index);
         self.tombstone_retention_ms = tombstone_retention_ms;
+        self.may_copy_again = image.topics().by_id(self.log.topic_id()).is_some_and(|topic| {
+            image.tiered(topic.id, self.index).is_none()
+                && image.archive_limit(&topic.name, self.index).is_none_or(|limit| limit >= self.log.log_end())
+                && image.hold_settings(&topic.name).is_none()
+        });
         let recorded = self.stored.missed.map(|(_, end)| end);
         self.event.take_if(|event| matches!(event, LeaderEvent::Missed { end, .. } if Some(*end) <= recorded));
     }
@@ -147,8 +160,14 @@ impl PartitionMirror {
     /// Where the log is to start, if that is later than now.
     pub fn due_log_start(&self) -> Option<Offset> {
         let start = self.source_start.min(self.log.high_watermark());
-        (self.phase == Phase::Copy && self.event.is_none() && self.is_copying() && start > self.log.log_start())
-            .then_some(start)
+        // A former primary keeps the records that its source never had, until the source deletes later ones.
+        let is_kept = self.source_start <= self.stored.start_offset
+            && self.stored.truncation.is_some_and(|truncation| truncation.offset > Offset::ZERO);
+        (self.is_verified() && self.is_copying() && !is_kept && start > self.log.log_start()).then_some(start)
+    }
+
+    fn is_verified(&self) -> bool {
+        self.phase == Phase::Copy && self.event.is_none()
     }
 
     /// The next offset to copy.
@@ -162,6 +181,6 @@ impl PartitionMirror {
     }
 
     fn append(&self, log_end: Offset, batches: Vec<Batch>) -> MirrorAppend {
-        MirrorAppend { leader_epoch: self.leader_epoch, log_end, batches }
+        MirrorAppend { leader_epoch: self.leader_epoch, log_end, batches, age_ms: None }
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use stream_metadata::image::SourceObservation;
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
-use super::{PartitionMirror, Phase};
+use super::PartitionMirror;
 
 const PENDING_ENDS_MAX: usize = 32;
 /// An end of the source that is older says nothing about the lag in records.
@@ -27,6 +27,15 @@ pub struct Progress {
     pub lag_ms: i64,
     /// Why the last request or append has failed.
     pub error: Option<String>,
+    /// The first offset and the end of the source's records that are below this log's start, although `--from` did not exclude them.
+    #[serde(default)]
+    pub missing: Option<(Offset, Offset)>,
+    /// The time up to which the source's records are copied: by this broker's clock, or during a long copy by their timestamps.
+    #[serde(default)]
+    pub complete_at: Option<WallMillis>,
+    /// In a sample of the records.
+    #[serde(default)]
+    pub schema_ids: Vec<i32>,
 }
 
 impl PartitionMirror {
@@ -34,14 +43,19 @@ impl PartitionMirror {
     pub fn progress(&mut self, now: WallMillis) -> Progress {
         self.note_committed();
         let (high_watermark, observed) = (self.log.high_watermark(), self.observed);
-        let is_verified = self.phase == Phase::Copy && self.event.is_none();
+        let is_verified = self.is_verified();
         let is_known = is_verified && now.0 - observed.seen_at.0 <= OBSERVATION_MILLIS_MAX;
-        let lag_records = is_known.then(|| (observed.end.get() - high_watermark.max(self.source_start).get()).max(0));
+        let missing = Some((self.source_start, self.log.log_start())).filter(|(start, end)| is_verified && start < end);
+        let missing_count = missing.map_or(0, |(start, end)| end.get() - start.get());
+        let behind = (observed.end.get() - high_watermark.max(self.source_start).get()).max(0);
+        let lag_records = is_known.then_some(behind + missing_count);
         // During the first copy only the records tell their age.
         let began = self.copy_began.unwrap_or(self.stored.copy_began);
         let by_records =
             self.last_copied.map(|last| last.timestamp).filter(|at| at.0 > 0).map_or(began, |at| at.min(began));
         let complete_at = observed.complete.map_or(by_records, |(at, _)| at);
+        let copied = self.last_copied.filter(|last| last.timestamp.0 > 0 && last.end <= high_watermark);
+        let copied_until = copied.map(|last| last.timestamp.min(observed.seen_at));
         Progress {
             topic_id: self.log.topic_id(),
             partition: self.index,
@@ -53,6 +67,9 @@ impl PartitionMirror {
             lag_records,
             lag_ms: if lag_records == Some(0) { 0 } else { (now.0 - complete_at.0).max(1) },
             error: self.error.clone(),
+            missing,
+            complete_at: observed.complete.map(|(at, _)| at).max(copied_until),
+            schema_ids: self.schema_sample.iter().flat_map(|(_, ids)| ids.clone()).collect(),
         }
     }
 

@@ -10,12 +10,15 @@ use stream_types::{Monotonic, Now, Offset, WallMillis, planted};
 
 use super::{LastCopied, PartitionMirror, Phase, Request};
 use crate::api::TRUNCATED;
-use crate::batch::{BatchSummary, abort_markers, has_all_records, placeholder};
+use crate::batch::{BatchSummary, abort_markers, has_all_records, placeholder, schema_ids};
 
 /// How long a compacted source has to return nothing below its high watermark before those offsets count as removed.
 const EMPTY_TAIL_WAIT: Duration = Duration::from_secs(10);
 /// A copy of a compacted partition may take this long, however short `delete.retention.ms` is.
 const COPY_WINDOW_MILLIS_MIN: i64 = 10_000;
+
+/// How often a record is searched for schema ids.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A successful Fetch of one partition.
 #[derive(Clone, Debug)]
@@ -38,6 +41,17 @@ impl PartitionMirror {
         }
         self.short_since = None;
         self.note_committed();
+        let log_start = self.log.log_start();
+        if self.may_copy_again && log_start == request.log_end && log_start > fetched.log_start.max(self.source_start) {
+            // As after a restore of this cluster without its records. Nothing is given up: the log is empty.
+            self.event = Some(LeaderEvent::Outdated { log_end: request.log_end });
+            return None;
+        }
+        if self.schema_sample.as_ref().is_none_or(|(at, _)| now.monotonic.since(*at) >= SAMPLE_INTERVAL)
+            && let Some(ids) = schema_ids(&fetched.records)
+        {
+            self.schema_sample = Some((now.monotonic, ids));
+        }
         let batches =
             self.batches_to_append(now, request, fetched).map_err(|event| self.event = Some(event)).ok()??;
         if !self.overlaps_source() {
@@ -53,7 +67,10 @@ impl PartitionMirror {
             timestamp: WallMillis(last.max_timestamp),
         });
         self.commit_first = request.log_end;
-        Some(self.append(request.log_end, batches))
+        // The source appended them after this log was last complete, whatever their producer's clock says.
+        let appended_at = self.observed.complete.map_or(0, |(at, _)| at.0).max(last.max_timestamp);
+        let age_ms = Some(now.wall.0.saturating_sub(appended_at).max(0));
+        Some(MirrorAppend { age_ms, ..self.append(request.log_end, batches) })
     }
 
     /// `None` if the response does not tell whether the logs agree.

@@ -1,6 +1,7 @@
 //! What a leader does without the source: reports to the controller, and its part in a promotion.
 
 use stream_metadata::controller::mirror::{LeaderEvent, LeaderReport};
+use stream_metadata::image::SourceObservation;
 use stream_partition::MirrorAppend;
 use stream_types::mirror::{MirrorState, Promotion};
 use stream_types::{WallMillis, planted};
@@ -49,7 +50,11 @@ impl PartitionMirror {
         if self.state == MirrorState::Forcing && is_recorded && !batches.is_empty() {
             return Some(Step::Append(self.append(log_end, batches)));
         }
-        Some(self.report(Some(LeaderEvent::Stopped { log_end, is_final: batches.is_empty() })))
+        Some(self.report(Some(LeaderEvent::Stopped {
+            log_start: self.log.log_start(),
+            log_end,
+            is_final: batches.is_empty(),
+        })))
     }
 
     /// Intervals are aligned, so that all partitions of a broker share one command.
@@ -62,6 +67,9 @@ impl PartitionMirror {
 
     fn report(&self, event: Option<LeaderEvent>) -> Step {
         let (topic_id, leader_epoch) = (self.log.topic_id(), self.leader_epoch);
-        Step::Report(LeaderReport { topic_id, partition: self.index, leader_epoch, observed: self.observed, event })
+        // A restored source's epoch is recorded only together with the failure. A promotion then skips past it too.
+        let observed =
+            SourceObservation { leader_epoch: self.observed.leader_epoch.max(self.source_epoch), ..self.observed };
+        Step::Report(LeaderReport { topic_id, partition: self.index, leader_epoch, observed, event })
     }
 }

@@ -7,7 +7,7 @@ use stream_partition::MirrorAppend;
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, WallMillis};
 
 use super::{Fetched, PartitionMirror, Phase};
-use crate::api::TRUNCATED;
+use crate::api::{RESTORED, TRUNCATED};
 
 const BACKOFF: Duration = Duration::from_millis(250);
 /// How long the source has to end below this log before the topic fails. A deposed leader may do so for a moment.
@@ -58,6 +58,16 @@ impl Request {
 }
 
 impl PartitionMirror {
+    /// The highest leader epoch of the source's partition so far; `None` if it was never read.
+    pub fn known_source_epoch(&self) -> Option<LeaderEpoch> {
+        (self.observed.seen_at.0 > 0).then_some(self.observed.leader_epoch)
+    }
+
+    /// The source has another history, and a leader with this epoch. Nothing more is fetched or deleted.
+    pub fn on_restored_source(&mut self, epoch: LeaderEpoch) {
+        (self.source_epoch, self.event) = (epoch, Some(LeaderEvent::Failed(RESTORED.to_owned())));
+    }
+
     /// The source's metadata names a leader with this epoch.
     pub fn set_source_epoch(&mut self, epoch: LeaderEpoch) {
         self.observed.leader_epoch = self.observed.leader_epoch.max(epoch);

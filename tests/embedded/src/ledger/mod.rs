@@ -61,6 +61,8 @@ struct Run {
     /// The cluster that clients use.
     cluster: Cluster,
     standby: Option<Cluster>,
+    /// The ids of these two.
+    names: [&'static str; 2],
     model: RefCell<Model>,
     reached: RefCell<BTreeSet<&'static str>>,
     /// Producers pause while this is set: some races need a partition whose end stands still.

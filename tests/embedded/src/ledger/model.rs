@@ -33,7 +33,7 @@ pub(super) struct PartitionModel {
     purged_below: i64,
     /// The group that holds retention has tried to commit up to here.
     pub(super) released_below: i64,
-    /// These records were first written to another cluster, which alone knows their event ids.
+    /// These records were restored, so their event ids may be unknown.
     pub(super) inherited_below: i64,
 }
 
@@ -105,10 +105,12 @@ impl Model {
 
     /// Clients go on in a standby or a restored cluster. It may deliver accepted records of the queue again.
     pub(super) fn move_to_another_cluster(&mut self) {
-        for model in &mut self.partitions {
-            model.accepted.clear();
-            model.inherited_below = model.end();
-        }
+        self.partitions.iter_mut().for_each(|model| model.accepted.clear());
+    }
+
+    /// The records come from a backup, which does not say when they were appended.
+    pub(super) fn forget_event_ids(&mut self) {
+        self.partitions.iter_mut().for_each(|model| model.inherited_below = model.end());
     }
 
     /// From `safe_end` on, the log may have been cut anywhere, and transactions torn. `read` is what is left. Returns the acknowledged

@@ -45,10 +45,6 @@ const REFUSED: [(Feature, Feature); 2] = [(Compaction, Tiering), (Compaction, De
 const EXCLUDED: &[(Feature, Feature)] = &[
     // A restart forgets the event ids of records that are only in tiered storage (docs/deduplication.md).
     (Tiering, Deduplication),
-    // A standby follows a restored source as if it had the same history.
-    (Restore, Standby),
-    // An old primary cannot rejoin if it has tiered the records that the standby lacks (docs/mirror.md).
-    (Failover, Tiering),
 ];
 
 impl Feature {

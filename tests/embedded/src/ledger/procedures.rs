@@ -8,21 +8,16 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures_util::future::{OptionFuture, join_all};
-use serde_json::json;
-use stream_client::{OffsetSpec, Target};
-use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, StartOptions, Status};
+use stream_client::OffsetSpec;
+use stream_mirror::api::Change;
 use stream_sim::random::{Random, Stream};
 use stream_types::ErrorCode;
-use stream_wire::node_message::MessageKind;
 
 use super::model::Record;
 use super::{Feature, PARTITIONS, Run, TOPIC, setup};
 use crate::requests::unless;
-use crate::{Cluster, Operation, eventually, retry};
-
-const PROMOTION_TIMEOUT_MS: u32 = 80_000;
+use crate::{Cluster, Operation, PROMOTE, eventually, retry};
 
 impl Run {
     pub(super) async fn perform(&mut self, procedure: Feature) {
@@ -35,6 +30,12 @@ impl Run {
             Feature::Switchover => Box::pin(self.switch_over()).await,
             Feature::Failover => Box::pin(self.fail_over(&mut random)).await,
             other => unreachable!("{other:?} is not a procedure"),
+        }
+        if self.standby.is_some()
+            && matches!(procedure, Feature::Restore | Feature::Switchover | Feature::Failover)
+            && random.chance(500)
+        {
+            Box::pin(self.switch_over()).await;
         }
     }
 
@@ -62,6 +63,7 @@ impl Run {
         cluster.start(&down).await;
         cluster.wait_for_restore(TOPIC).await;
         self.model.borrow_mut().move_to_another_cluster();
+        self.model.borrow_mut().forget_event_ids();
         self.audit_records(cluster).await.unwrap_or_else(|broken| panic!("after {report:?}: {broken}"));
         self.audit_metadata(cluster).await;
         self.delete_standby_copy().await;
@@ -86,32 +88,67 @@ impl Run {
     async fn delete_standby_copy(&self) {
         let Some(standby) = &self.standby else { return };
         eventually("rule 5: the standby reports that its source is gone", async || {
-            mirror_status(standby).await.is_ok_and(|status| status.topics.iter().any(|it| it.reason.is_some()))
+            standby.mirror_status().await.is_ok_and(|status| status.topics.iter().any(|it| it.reason.is_some()))
         })
         .await;
         self.audit_records(standby).await.expect("rule 2: the standby keeps the last copy");
         delete_topic(standby).await;
     }
 
-    /// Every volume is lost, and one node is restored from the object store.
+    /// Every volume of a cluster is lost, and one node is restored from the object store.
     async fn restore(&mut self, random: &mut Random) {
         let is_continuous = self.plan.has(Feature::Continuous);
-        match is_continuous {
-            true => self.cluster.wait_for_tail(self.cluster.brokers()).await,
-            false => self.cluster.back_up(self.cluster.brokers()).await,
+        for cluster in [&self.cluster].into_iter().chain(&self.standby) {
+            match is_continuous {
+                true => cluster.wait_for_tail(cluster.brokers()).await,
+                false => cluster.back_up(cluster.brokers()).await,
+            }
+        }
+        if self.standby.is_some() {
+            return Box::pin(self.restore_one_of_two(random)).await;
         }
         let safe_ends = self.load_until_disaster(random, is_continuous).await;
-        self.cluster = setup::restored_cluster(&self.plan, &self.scratch, self.bugs);
-        self.cluster.start_from_store(&self.scratch).await;
+        self.restore_cluster().await;
         self.take_stock(safe_ends).await;
+    }
+
+    /// The cluster that was not lost keeps all its records, and is the primary afterwards.
+    async fn restore_one_of_two(&mut self, random: &mut Random) {
+        let story = random.below(3);
+        if story == 0 {
+            self.swap_clusters();
+            self.cluster.kill(&self.cluster.nodes()).await;
+            self.restore_cluster().await;
+            return self.swap_clusters();
+        }
+        let safe_ends = self.load_until_disaster(random, false).await;
+        if story == 1 {
+            self.restore_cluster().await;
+            self.standby.as_ref().expect("there are two clusters").wait_for_mirror_problem("mirror-failed").await;
+            self.promote_standby(Change::Force).await;
+        } else {
+            self.standby.as_ref().expect("there are two clusters").promote(Change::Force).await;
+            self.restore_cluster().await;
+            self.swap_clusters();
+        }
+        self.take_stock(safe_ends).await;
+        self.old_primary().rejoin().await;
+    }
+
+    /// Replaces the cluster that clients use.
+    async fn restore_cluster(&mut self) {
+        self.cluster = setup::restored_cluster(&self.plan, self.names[0], &self.scratch, self.bugs);
+        self.scratch.set_source(self.names[1], &self.cluster);
+        self.cluster.start_from_store(&self.scratch).await;
+        self.model.borrow_mut().forget_event_ids();
     }
 
     /// The planned switch, which loses nothing.
     async fn switch_over(&mut self) {
-        change_mirrors(&self.cluster, Change::Demote).await;
-        self.promote_standby(Change::Promote { timeout_ms: PROMOTION_TIMEOUT_MS }).await;
+        self.cluster.change_mirrors(Change::Demote).await;
+        self.promote_standby(PROMOTE).await;
         self.model.borrow_mut().move_to_another_cluster();
-        self.rejoin().await;
+        self.old_primary().rejoin().await;
     }
 
     /// The primary dies while the standby may lag. When it has rejoined, its disks must still hold what the standby lacked.
@@ -127,13 +164,20 @@ impl Run {
         drop(lag);
         self.promote_standby(Change::Force).await;
         let lost = self.take_stock(safe_ends).await;
-        let old_primary = self.standby.as_ref().expect("the clusters have changed places");
+        let old_primary = self.old_primary();
         old_primary.start_all().await;
-        self.rejoin().await;
+        old_primary.wait_for_mirror_problem("mirror-peer-promoted").await;
+        let replaced =
+            old_primary.rejoin().await.plan.topics.into_iter().any(|it| it.name == TOPIC && it.replaced.is_some());
         retry("the old primary follows", async || self.audit_records(old_primary).await).await;
         for (partition, offset, record) in lost {
             let stored = |node: &i32| old_primary.stored_anywhere(*node, &format!("{TOPIC}-{partition}"));
-            let copies: BTreeSet<_> = old_primary.brokers().iter().flat_map(stored).collect();
+            let mut copies: BTreeSet<_> = old_primary.brokers().iter().flat_map(stored).collect();
+            copies.extend(if replaced {
+                self.scratch.tiered_records(&format!("{}-store", self.names[1]))
+            } else {
+                Vec::new()
+            });
             assert!(
                 copies.contains(&(offset, record.value.clone())),
                 "rule 2: the rejoin has destroyed {record:?} at offset {offset}"
@@ -186,50 +230,18 @@ impl Run {
 
     /// The clusters then change places.
     async fn promote_standby(&mut self, change: Change) {
-        let standby = self.standby.as_mut().expect("a promotion needs a standby");
-        let topics = change_mirrors(standby, change).await.topics;
-        let change = Change::RenewPromotion { timeout_ms: PROMOTION_TIMEOUT_MS };
-        let renewal = json!(ChangeRequest { topics: Some(topics), is_dry_run: false, change });
-        retry("rule 4: the standby is promoted", async || {
-            let status = mirror_status(standby).await?;
-            let Some(topic) = status.copying().next() else { return Ok(()) };
-            call(standby, MessageKind::MirrorChange, &renewal).await?;
-            Err(format!("{topic:?}"))
-        })
-        .await;
-        std::mem::swap(standby, &mut self.cluster);
+        self.standby.as_ref().expect("a promotion needs a standby").promote(change).await;
+        self.swap_clusters();
     }
 
-    async fn rejoin(&self) {
-        let standby = self.standby.as_ref().expect("the old primary is the standby");
-        change_mirrors(standby, Change::Start(StartOptions { rejoin: true, ..Default::default() })).await;
+    fn swap_clusters(&mut self) {
+        std::mem::swap(self.standby.as_mut().expect("there are two clusters"), &mut self.cluster);
+        self.names.reverse();
     }
-}
 
-/// `hanzo-stream mirror start --all`, or another such command, until it succeeds for every topic.
-pub(super) async fn change_mirrors(cluster: &Cluster, change: Change) -> Changed {
-    cluster.note(format_args!("mirrors: {change:?}"));
-    let request = json!(ChangeRequest { topics: None, is_dry_run: false, change });
-    retry("rule 4: the mirrors are changed", async || {
-        let changed = call(cluster, MessageKind::MirrorChange, &request).await?;
-        let changed: Changed = serde_json::from_value(changed).map_err(|error| error.to_string())?;
-        if changed.refused.is_empty() { Ok(changed) } else { Err(format!("{:?}", changed.refused)) }
-    })
-    .await
-}
-
-async fn mirror_status(cluster: &Cluster) -> Result<Status, String> {
-    let is_fresh = json!(false);
-    serde_json::from_value(call(cluster, MessageKind::MirrorStatus, &is_fresh).await?)
-        .map_err(|error| error.to_string())
-}
-
-/// Calls the mirror coordinator, which is the first broker.
-async fn call(cluster: &Cluster, kind: MessageKind, request: &serde_json::Value) -> Result<serde_json::Value, String> {
-    let response = cluster.client.mirror_request(Target::Node(1), kind, Bytes::from(request.to_string())).await;
-    let response = response.map_err(|error| error.to_string())?;
-    let result: Result<_, Refusal> = serde_json::from_slice(&response).map_err(|error| error.to_string())?;
-    result.map_err(|refusal| refusal.message)
+    fn old_primary(&self) -> &Cluster {
+        self.standby.as_ref().expect("the clusters have changed places")
+    }
 }
 
 async fn delete_topic(cluster: &Cluster) {

@@ -8,7 +8,6 @@ use stream_client::{ConfigResource, NewSchema, OffsetSpec, Registry, ResourceTyp
 use stream_mirror::api::Change;
 
 use super::model::Model;
-use super::procedures::change_mirrors;
 use super::producers::DEAD_LETTERS;
 use super::queue::WORKERS;
 use super::{Fault, Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
@@ -27,17 +26,15 @@ impl Run {
         let cluster = Cluster::new(plan.brokers, plan.voters, &settings, bugs);
         let standby = plan.has(Feature::Standby).then(|| {
             let standby = Cluster::new(&[1], &[1], &broker_settings(&plan, STANDBY, 1, &scratch), bugs);
-            for (name, source) in [(PRIMARY, &standby), (STANDBY, &cluster)] {
-                let servers = format!("bootstrap.servers={}", source.client.config().bootstrap.join(","));
-                std::fs::write(scratch.path(&format!("{name}.properties")), servers).expect("it is writable");
-            }
+            scratch.set_source(PRIMARY, &standby);
+            scratch.set_source(STANDBY, &cluster);
             standby
         });
         for cluster in [&cluster].into_iter().chain(&standby) {
             cluster.start_all().await;
-            let workers = ConfigResource { resource_type: ResourceType::Group, name: WORKERS.to_owned() };
-            cluster.alter_config(&workers, QUEUE_CONFIG).await;
         }
+        let workers = ConfigResource { resource_type: ResourceType::Group, name: WORKERS.to_owned() };
+        cluster.alter_config(&workers, QUEUE_CONFIG).await;
         if plan.has(Feature::Validation) {
             register_schema(&cluster).await;
             let config = if plan.has(Feature::Tiering) { "remote.storage.enable=true" } else { "" };
@@ -45,7 +42,7 @@ impl Run {
         }
         create_topic(&cluster, &plan).await;
         if let Some(standby) = &standby {
-            change_mirrors(standby, Change::Start(Default::default())).await;
+            standby.change_mirrors(Change::Start(Default::default())).await;
         }
         Run {
             model: RefCell::new(Model::new(plan.has(Feature::Compaction))),
@@ -54,6 +51,7 @@ impl Run {
             round: 0,
             cluster,
             standby,
+            names: [PRIMARY, STANDBY],
             reached: RefCell::default(),
             is_quiet: false.into(),
             reads_the_past: true.into(),
@@ -75,9 +73,9 @@ impl Run {
     }
 }
 
-/// One node with an empty disk, in place of the primary.
-pub(super) fn restored_cluster(plan: &Plan, scratch: &Scratch, bugs: &'static str) -> Cluster {
-    Cluster::new(&[1], &[1], &broker_settings(plan, PRIMARY, 1, scratch), bugs)
+/// One node with an empty disk, in place of the cluster `name`.
+pub(super) fn restored_cluster(plan: &Plan, name: &str, scratch: &Scratch, bugs: &'static str) -> Cluster {
+    Cluster::new(&[1], &[1], &broker_settings(plan, name, 1, scratch), bugs)
 }
 
 /// With replicas on every broker.
@@ -127,11 +125,7 @@ fn broker_settings(plan: &Plan, name: &str, brokers: usize, scratch: &Scratch) -
             Feature::FollowerFetching => {
                 settings += " broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
             }
-            Feature::Standby => {
-                let source = scratch.path(&format!("{name}.properties"));
-                settings +=
-                    &format!(" hanzo.mirror.source.file={} hanzo.mirror.sync.interval.ms=500", source.display());
-            }
+            Feature::Standby => settings += &format!(" {}", scratch.source_file(name)),
             Feature::Acls => {
                 settings += " authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS"
             }

@@ -8,11 +8,13 @@ mod elections;
 mod groups;
 mod idle_partitions;
 mod ledger;
+mod migration;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
 mod queues;
 mod repair;
 mod replication;
+mod standby;
 mod transactions;
 mod truncation;
 mod undo;

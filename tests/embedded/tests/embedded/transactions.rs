@@ -19,9 +19,9 @@ const ID: &str = "aggregator";
 const BEFORE_KIP_890: (i16, i16) = (11, 4);
 const KIP_890: (i16, i16) = (12, 5);
 
-/// It writes to `orders-0` on broker 1, and its coordinator is broker 3.
+/// It writes to `orders-0` on broker 1, and its coordinator is the last broker.
 #[derive(Clone)]
-struct Producer<'a> {
+pub(crate) struct Producer<'a> {
     cluster: &'a Cluster,
     transactional_id: Option<Str>,
     versions: (i16, i16),
@@ -34,6 +34,12 @@ impl Producer<'_> {
         Producer::init(cluster, None, KIP_890).await
     }
 
+    /// In a cluster of one node.
+    pub(crate) async fn alone(cluster: &Cluster) -> Producer<'_> {
+        retry("the coordinator is found", async || cluster.transaction_coordinator(ID).await).await;
+        Producer::init(cluster, Some(ID.into()), KIP_890).await
+    }
+
     async fn transactional(cluster: &Cluster, versions: (i16, i16)) -> Producer<'_> {
         retry("the coordinator is found", async || cluster.transaction_coordinator(ID).await).await;
         cluster.elect("__transaction_state", 0, 3).await;
@@ -43,7 +49,7 @@ impl Producer<'_> {
     async fn init(cluster: &Cluster, transactional_id: Option<Str>, versions: (i16, i16)) -> Producer<'_> {
         let request = InitProducerIdRequest { transactional_id, transaction_timeout_ms: 600_000, ..Default::default() };
         let response = retry("the producer gets its id", async || {
-            let response = cluster.client.call(Target::Node(3), &request).await?;
+            let response = cluster.client.call(coordinator(cluster), &request).await?;
             ClientError::check("InitProducerId", response.error_code, None).map(|()| response)
         })
         .await;
@@ -65,7 +71,7 @@ impl Producer<'_> {
         self.cluster.try_to_produce(1, self.versions.0, &request).await
     }
 
-    async fn produce(&self, sequence: i32, value: &str) -> i64 {
+    pub(crate) async fn produce(&self, sequence: i32, value: &str) -> i64 {
         retry("the batch is acknowledged", async || self.send(&self.batch(sequence, value)).await).await
     }
 
@@ -87,13 +93,17 @@ impl Producer<'_> {
     }
 
     /// One attempt.
-    async fn commit(&mut self, client: &Client) -> Result<(), ClientError> {
+    pub(crate) async fn commit(&mut self, client: &Client) -> Result<(), ClientError> {
         let (producer_id, producer_epoch) = (self.id, self.epoch);
         let request = |_| EndTxnRequest { transactional_id: ID.into(), producer_id, producer_epoch, committed: true };
-        let response = client.call_versioned(Target::Node(3), self.versions.1, request).await?;
+        let response = client.call_versioned(coordinator(self.cluster), self.versions.1, request).await?;
         self.epoch = self.epoch.max(response.producer_epoch);
         ClientError::check("EndTxn", response.error_code, None)
     }
+}
+
+fn coordinator(cluster: &Cluster) -> Target {
+    Target::Node(*cluster.brokers().last().expect("there is a broker"))
 }
 
 async fn last_stable_offset(cluster: &Cluster) -> i64 {

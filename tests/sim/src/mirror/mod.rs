@@ -129,6 +129,7 @@ impl World<'_> {
             existing: own.map(|own| (own.id, None)),
             source_topic_id: source.id,
             partitions,
+            replaces: None,
         };
         let source_cluster_id = self.primary.image.cluster_id().to_owned();
         let start = StartMirrors {
@@ -136,7 +137,7 @@ impl World<'_> {
             all_except: Some(Vec::new()),
             is_automatic: false,
             topics: vec![new],
-            validate_only: false,
+            ..StartMirrors::default()
         };
         self.link = copy::Link::default();
         self.standby.alter(self.now, AlterMirrors::Start(start))

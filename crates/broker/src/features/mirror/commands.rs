@@ -7,13 +7,14 @@ use stream_metadata::controller::mirror::AlterMirrors;
 use stream_metadata::controller::mirror::{TopicTransition, Transition, check_mirrors_enabled};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{MetadataImage, TopicImage};
-use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};
-use stream_mirror::rejoin::PromotedTopic;
+use stream_mirror::api::{Change, ChangeRequest, Changed, RESTORED, Refusal, Status};
 use stream_mirror::status::Round;
+use stream_mirror::{review, security, skip};
 use stream_types::WallMillis;
 use stream_types::mirror::MirrorState;
 
 use super::Mirrors;
+use super::security::Caller;
 use super::source::Source;
 
 /// A status does not wait longer for a round with a source that hangs.
@@ -40,18 +41,10 @@ impl Mirrors {
         // Taken first: every broker that reports has then applied the states that the status shows.
         let image = self.context.image();
         let round = Round { progress: self.progress().await, ..Round::clone(&self.round.borrow()) };
-        Ok(round.status(&image, &self.context.static_config, now))
+        Ok(self.status_of(&round, &image, now))
     }
 
-    /// For a former primary. Outdated offsets would make it set aside too much.
-    pub(crate) async fn promotions(&self) -> Result<Vec<PromotedTopic>, stream_types::ErrorCode> {
-        self.context.metadata.catch_up().await?;
-        let image = self.context.image();
-        Ok(image.mirrors().filter_map(|(topic, _)| PromotedTopic::of(&image, topic)).collect())
-    }
-
-    /// `users` are those whose passwords are in this broker's configuration.
-    pub(crate) async fn change(&self, request: &ChangeRequest, users: &[String]) -> Result<Changed, Refusal> {
+    pub(crate) async fn change(&self, request: &ChangeRequest, caller: Caller<'_>) -> Result<Changed, Refusal> {
         self.context
             .metadata
             .catch_up()
@@ -59,18 +52,48 @@ impl Mirrors {
             .map_err(|_| Refusal::retriable("this cluster has no active controller"))?;
         check_mirrors_enabled(&self.context.image()).map_err(|error| error.message)?;
         let changed = match &request.change {
-            Change::Start(options) => Box::pin(self.start_topics(request, options, users)).await,
+            Change::Start(options) => Box::pin(self.start_topics(request, options, caller)).await,
             Change::Promote { timeout_ms } => self.change_states(request, self.promotion(*timeout_ms)).await,
             Change::RenewPromotion { timeout_ms } => return self.renew(request, self.promotion(*timeout_ms)).await,
             Change::CancelPromotion => self.change_states(request, Transition::Cancel).await,
             Change::Force => self.change_states(request, Transition::Force).await,
             Change::Demote => self.change_states(request, Transition::Demote).await,
             Change::UndoDemote => self.change_states(request, Transition::UndoDemote).await,
+            Change::Skip { items, undo } => {
+                skip::check(&self.context.image(), items)?;
+                self.submit_unless_dry_run(request, AlterMirrors::Skip { items: items.clone(), is_skipped: !undo })
+                    .await
+            }
+            Change::ResumeGroups(groups) => {
+                self.submit_unless_dry_run(
+                    request,
+                    AlterMirrors::MarkGroups { groups: groups.clone(), have_moved: false },
+                )
+                .await
+            }
         };
         self.needs_round.notify_one();
         // When the command returns, the other brokers have applied it too.
         self.progress().await;
         changed
+    }
+
+    async fn submit_unless_dry_run(&self, request: &ChangeRequest, command: AlterMirrors) -> Result<Changed, Refusal> {
+        let refused = if request.is_dry_run { Vec::new() } else { self.submit(command).await? };
+        Ok(Changed { refused: refused.into_iter().collect(), ..Changed::default() })
+    }
+
+    /// A dry run leaves a promotion that is under way alone.
+    fn note_quiet_time(&self, image: &MetadataImage, request: &ChangeRequest, transitions: &[TopicTransition]) {
+        let mut quiet_times = self.quiet_times.lock();
+        quiet_times.retain(|id, _| image.mirror(*id).is_some_and(|mirror| mirror.state.is_mirror()));
+        let is_promoting = |id| image.mirror(id).is_some_and(|mirror| mirror.state == MirrorState::Promoting);
+        for id in transitions.iter().map(|it| it.topic_id).filter(|id| !request.is_dry_run || !is_promoting(*id)) {
+            match request.quiet_ms {
+                Some(millis) => quiet_times.insert(id, Duration::from_millis(millis.into())),
+                None => quiet_times.remove(&id),
+            };
+        }
     }
 
     fn promotion(&self, timeout_ms: u32) -> Transition {
@@ -86,7 +109,8 @@ impl Mirrors {
             let mirror = image.mirror(topic_id).filter(|mirror| mirror.state == MirrorState::Promoting)?;
             Some(TopicTransition { topic_id, epoch: Some(mirror.epoch), transition: promotion.clone() })
         };
-        let renewals = request.topics.iter().flatten().filter_map(renewal).collect();
+        let renewals = request.topics.iter().flatten().filter_map(renewal).collect::<Vec<_>>();
+        self.note_quiet_time(&image, request, &renewals);
         self.submit_transitions(renewals).await.map(|_| Changed::default())
     }
 
@@ -117,14 +141,9 @@ impl Mirrors {
         if transition == Transition::UndoDemote && !changed.topics.is_empty() {
             self.check_other_cluster(&image, &mut changed).await;
         }
-        if transition == Transition::Force
-            && image.is_mirror(SCHEMAS_TOPIC)
-            && changed.topics.iter().any(|name| name == SCHEMAS_TOPIC)
-        {
-            changed.warnings.push(
-                "the ids of schemas that were not copied will be issued again: restart clients, which cache them"
-                    .to_owned(),
-            );
+        if matches!(transition, Transition::Promote { .. } | Transition::Force) {
+            self.note_quiet_time(&image, request, &transitions);
+            changed.warnings = promotion_warnings(&image, &changed.topics, transition == Transition::Force);
         }
         if transition == Transition::Force && request.topics.is_none() {
             let progress = self.progress().await;
@@ -191,10 +210,32 @@ impl Mirrors {
             (_, Some(mirror)) if mirror.state == MirrorState::Demoted => {
                 Err("it is demoted: 'mirror demote --undo' allows writes again".to_owned())
             }
-            (Transition::Promote { .. }, Some(mirror)) if mirror.state == MirrorState::Failed => {
-                Err(format!("it has failed ({}): delete it, or promote it with --force", mirror.reason))
-            }
+            (Transition::Promote { .. }, Some(mirror)) if mirror.state == MirrorState::Failed => Err(format!(
+                "it has failed ({}): mirror it again with 'mirror start {name}', delete it, or promote it with --force",
+                mirror.reason
+            )),
             _ => Ok(topic),
         }
     }
+}
+
+/// What the operator may not expect of these topics once they are promoted.
+fn promotion_warnings(image: &MetadataImage, topics: &[String], is_forced: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if is_forced && image.is_mirror(SCHEMAS_TOPIC) && topics.iter().any(|name| name == SCHEMAS_TOPIC) {
+        warnings.push(
+            "the ids of schemas that were not copied will be issued again: restart clients, which cache them"
+                .to_owned(),
+        );
+    }
+    for name in topics {
+        let mirror = image.topic(name).and_then(|topic| image.mirror(topic.id));
+        let failed = mirror.filter(|it| it.state == MirrorState::Failed && !it.reason.contains(RESTORED));
+        warnings
+            .extend(failed.map(|it| format!("{name} becomes writable with its old records, although {}", it.reason)));
+    }
+    warnings.extend(review::list(security::copied_write_denials(image, topics)).map(|all| {
+        format!("ACLs that were copied from the source keep producers out here too: {all}; 'acls remove' deletes them after the promotion")
+    }));
+    warnings
 }

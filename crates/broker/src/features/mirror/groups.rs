@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use stream_client::ClientError;
+use stream_client::{ClientError, ListedGroup};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::topic_key;
 use stream_metadata::controller::mirror::AlterMirrors;
+use stream_metadata::features::has_version_3;
 use stream_metadata::image::ARCHIVE_GROUP_KEY;
 use stream_mirror::api::Refusal;
+use stream_mirror::skip::{self, Skips};
 use stream_mirror::{SourceGroup, Survey, group_scope, rejoin};
 use stream_types::mirror::{GroupOffset, GroupScope, LocalGroup, OffsetCopy};
 use stream_types::{Offset, PartitionIndex, TopicPartition};
@@ -17,9 +19,10 @@ use super::Mirrors;
 use super::peers::PeerQuery;
 use super::source::{Source, unreadable};
 use crate::coordinators::internal_topics::InternalTopic;
-use crate::coordinators::shards::OFFSETS_TOPIC;
+use crate::coordinators::shards::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 const GROUPS_AT_ONCE: usize = 64;
+const GROUPS_PER_REQUEST: usize = 200;
 /// A busy transactional application has stable offsets only between its transactions.
 const STABLE_ATTEMPTS: usize = 4;
 const STABLE_BACKOFF: std::time::Duration = std::time::Duration::from_millis(30);
@@ -47,12 +50,20 @@ impl Mirrors {
         copied == copies.len()
     }
 
-    /// Lowers the group offsets of rejoining topics. It needs no source, and can be repeated.
+    /// Fences the transactions of rejoining topics, and lowers their group offsets. It needs no source, and can be repeated.
     pub(super) async fn complete_rejoins(&self) -> Result<(), Refusal> {
         let image = self.context.image();
         let scope = group_scope(&image, true);
         if scope.topics.is_empty() {
             return Ok(());
+        }
+        // Now that no batch is accepted any more. A transaction that has committed meanwhile is set aside like any earlier one.
+        let responses = self.call_all(PeerQuery::FenceWriters(scope.topics.keys().cloned().collect())).await;
+        let fenced: BTreeSet<i32> = responses.into_iter().flat_map(|response| response.fenced).collect();
+        if has_version_3(&image)
+            && image.topic(TRANSACTIONS_TOPIC).is_some_and(|it| fenced.len() < it.partition_count())
+        {
+            return Err(Refusal::retriable("the open transactions of a rejoin are not aborted yet"));
         }
         let groups = self.local_groups(&scope).await?;
         let copies: Vec<_> = groups.values().filter_map(|group| rejoin::lowered_offsets(&image, group)).collect();
@@ -70,13 +81,26 @@ impl Mirrors {
 
 impl Source {
     /// Adds the source's groups to a survey that has the local ones.
-    pub(super) async fn read_groups(&self, scope: &GroupScope, survey: &mut Survey) -> Result<(), String> {
+    pub(super) async fn read_groups(
+        &self,
+        scope: &GroupScope,
+        skips: &Skips,
+        survey: &mut Survey,
+    ) -> Result<(), String> {
+        if skips.has(skip::GROUPS) {
+            return Ok(());
+        }
         // Only OffsetFetch proves that offsets are gone: a listing lacks the groups of a coordinator that is down.
         let known = survey.local_groups.values().filter(|group| !group.offsets.is_empty());
         let mut has_members: BTreeMap<String, bool> = known.clone().map(|group| (group.id.clone(), false)).collect();
         let mut share_groups: BTreeSet<String> =
             known.filter(|group| group.is_share).map(|group| group.id.clone()).collect();
-        for group in self.client.list_groups().await.map_err(unreadable)? {
+        let mut listed = self.client.list_groups().await.map_err(unreadable)?;
+        listed.retain(|group| !skips.has_group(&group.group_id));
+        let unknown: Vec<_> = listed.iter().filter(|group| !has_members.contains_key(&group.group_id)).collect();
+        let unrelated = self.unrelated_groups(scope, unknown).await?;
+        has_members.retain(|id, _| !skips.has_group(id));
+        for group in listed.into_iter().filter(|group| !unrelated.contains(&group.group_id)) {
             if group.is_share() {
                 share_groups.insert(group.group_id.clone());
             } else {
@@ -103,7 +127,11 @@ impl Source {
                 match group {
                     Ok(group) => drop(survey.source_groups.insert(id.clone(), group)),
                     Err(error) if error.is_unreachable() => return Err(unreadable(error)),
-                    Err(error) => survey.group_errors.push(unreadable(error)),
+                    Err(error) => survey.group_errors.push(format!(
+                        "{}; 'mirror skip {}' leaves that group out",
+                        unreadable(error),
+                        skip::group(id)
+                    )),
                 }
             }
         }
@@ -112,6 +140,34 @@ impl Source {
             survey.group_errors.push("a group coordinator of the mirror's source is offline".to_owned());
         }
         Ok(())
+    }
+
+    /// Those of `groups` that have no offset in the scope. One request covers many groups, where reading one takes two.
+    async fn unrelated_groups(
+        &self,
+        scope: &GroupScope,
+        mut groups: Vec<&ListedGroup>,
+    ) -> Result<BTreeSet<String>, String> {
+        let (kind, mut unrelated) = (|group: &ListedGroup| (group.coordinator, group.is_share()), BTreeSet::new());
+        groups.sort_by_key(|group| kind(group));
+        for some in
+            groups.chunk_by(|one, next| kind(one) == kind(next)).flat_map(|same| same.chunks(GROUPS_PER_REQUEST))
+        {
+            let ids: Vec<&str> = some.iter().map(|group| group.group_id.as_str()).collect();
+            let found = match kind(some[0]) {
+                (coordinator, true) => self.client.share_positions(coordinator, &ids).await,
+                (coordinator, false) => self.client.committed_positions(coordinator, &ids).await,
+            };
+            for (id, positions) in found.map_err(unreadable)? {
+                // After an error the group is read by itself, with retries.
+                if positions
+                    .is_ok_and(|all| all.iter().all(|it| it.error_code == 0 && !scope.topics.contains_key(&it.topic)))
+                {
+                    unrelated.insert(id);
+                }
+            }
+        }
+        Ok(unrelated)
     }
 
     async fn group(&self, scope: &GroupScope, id: &str, listed: SourceGroup) -> Result<SourceGroup, ClientError> {

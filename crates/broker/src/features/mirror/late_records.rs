@@ -8,7 +8,7 @@ use stream_mirror::{BatchSummary, SourceTopics};
 use stream_types::mirror::MirrorState;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
-use super::source::{Source, unreadable};
+use super::source::Source;
 use super::{Mirrors, PartitionKey};
 
 const WATCH_MILLIS: i64 = 24 * 60 * 60 * 1000;
@@ -77,7 +77,6 @@ async fn is_copy(
     if own.end < end {
         return Ok(Some(false));
     }
-    let header = source.header_at(topic, key.1.get(), end.plus(-1)).await.map_err(unreadable)?;
-    let other = header.and_then(|header| BatchSummary::of(&header.ok()?, end));
+    let other = source.batch_before(topic, key.1.get(), end).await?;
     Ok(own.batch.and(other).map(|_| !BatchSummary::differ(own.batch, other)))
 }

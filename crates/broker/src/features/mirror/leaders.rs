@@ -10,7 +10,7 @@ use stream_metadata::controller::mirror::{AlterMirrors, LeaderEvent};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::{PartitionMirror, Progress, Step};
 use stream_partition::MirrorAppend;
-use stream_types::{Offset, PartitionIndex, Uuid};
+use stream_types::{Monotonic, Offset, PartitionIndex, Uuid};
 use tokio::time::{sleep, timeout};
 
 use super::{Mirrors, PARTITIONS_PER_COMMAND};
@@ -33,10 +33,10 @@ pub(super) struct Led {
 pub(super) struct LedState {
     pub(super) machine: PartitionMirror,
     pub(super) source_leader: Option<i32>,
-    /// Topics that the source deletes soonest are copied first.
+    /// As in the source.
     pub(super) retention_ms: i64,
-    /// The last Fetch in which it had room for a batch.
-    pub(super) served_turn: u64,
+    /// When a Fetch last had room for one of its batches, or it was not behind.
+    pub(super) served_at: Monotonic,
     /// How far the topic's retention groups have just been seen to have read.
     held_from: Option<Offset>,
 }
@@ -62,7 +62,7 @@ pub(super) async fn follow_metadata(mirrors: Arc<Mirrors>) {
 pub(super) async fn check_holds(mirrors: Arc<Mirrors>) {
     loop {
         drop(mirrors.led.subscribe().wait_for(|led| !led.is_empty()).await);
-        let (all_led, groups) = (mirrors.all_led(), Arc::clone(&mirrors.retention_groups));
+        let (all_led, groups) = (mirrors.all_led(), Arc::clone(&mirrors.services.retention_groups));
         let _ = tokio::task::spawn_blocking(move || {
             for led in all_led {
                 let due = led.state.lock().machine.due_log_start();
@@ -111,7 +111,7 @@ fn log_event(partition: &Partition, event: Option<&LeaderEvent>) {
             format!("has missed offsets {start} to {}: the source deleted them first", end.plus(-1))
         }
         Some(LeaderEvent::Outdated { .. }) => {
-            "may have missed tombstones or markers, and copies the partition again".to_owned()
+            "may lack tombstones, markers or its oldest records, and copies the partition again".to_owned()
         }
         Some(LeaderEvent::Stopped { .. }) | None => return,
     };
@@ -222,7 +222,7 @@ impl Mirrors {
             machine,
             source_leader: None,
             retention_ms: i64::MAX,
-            served_turn: 0,
+            served_at: self.context.clock.monotonic(),
             held_from: None,
         });
         Some(Arc::new(Led { partition, source_topic_id: image.mirror(topic.id)?.source_topic_id, state }))

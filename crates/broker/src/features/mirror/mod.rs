@@ -11,8 +11,12 @@ mod late_records;
 mod leaders;
 mod peers;
 mod plan;
+mod rejoin;
+mod review;
+mod role;
 mod rounds;
 mod routes;
+mod security;
 mod share_groups;
 mod source;
 mod source_leader;
@@ -21,13 +25,15 @@ mod verify;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition};
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_mirror::api::{Refusal, Status};
+use stream_mirror::rejoin::PromotedTopic;
 use stream_mirror::status::Round;
-use stream_types::{PartitionIndex, Uuid};
+use stream_types::{PartitionIndex, Uuid, WallMillis};
 use tokio::sync::{Notify, watch};
 
 pub(crate) use peers::PeerRequest;
@@ -36,9 +42,13 @@ use crate::context::Context;
 use crate::controller::LEADERLESS_MAX;
 use crate::coordinators::shards::GroupCoordinator;
 use crate::coordinators::share_state::ShareState;
+use crate::coordinators::transactions::Transactions;
+use crate::features::registry::Schemas;
 use crate::features::retention_groups::RetentionGroups;
+use crate::features::store::StoreState;
 use crate::replication::Throttle;
 use crate::security::audit::AuditTrail;
+use crate::security::credentials::Credentials;
 
 /// The one refusal after which a change may have happened.
 pub(crate) const UNCONFIRMED: &str = "this cluster's controller has not confirmed the change";
@@ -47,14 +57,24 @@ const PARTITIONS_PER_COMMAND: usize = 2_000;
 
 type PartitionKey = (Uuid, PartitionIndex);
 
+/// The other parts of the broker that mirrors use.
+#[derive(Debug)]
+pub(crate) struct MirrorServices {
+    pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) share_state: Arc<ShareState>,
+    pub(crate) transactions: Arc<Transactions>,
+    pub(crate) retention_groups: Arc<RetentionGroups>,
+    pub(crate) store: Arc<StoreState>,
+    pub(crate) schemas: Arc<Schemas>,
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) audit: Arc<AuditTrail>,
+}
+
 /// This broker's part in mirroring.
 #[derive(Debug)]
 pub(crate) struct Mirrors {
     context: Arc<Context>,
-    groups: Arc<GroupCoordinator>,
-    share_state: Arc<ShareState>,
-    audit: Arc<AuditTrail>,
-    retention_groups: Arc<RetentionGroups>,
+    services: MirrorServices,
     led: watch::Sender<Arc<BTreeMap<PartitionKey, Arc<leaders::Led>>>>,
     /// `hanzo.mirror.bytes.per.second`
     throttle: Throttle,
@@ -63,33 +83,33 @@ pub(crate) struct Mirrors {
     round: watch::Sender<Arc<Round>>,
     /// Kept between the requests of `mirror verify`.
     verify_source: Mutex<Option<source::Source>>,
+    /// Of `promote --quiet-time`, by topic. Each renewal repeats it, and a new coordinator waits the default until then.
+    quiet_times: Mutex<BTreeMap<Uuid, Duration>>,
+    /// The topics that the other cluster has promoted, as last seen.
+    peer_promotions: Mutex<Vec<PromotedTopic>>,
 }
 
 impl Mirrors {
-    pub(crate) fn new(
-        context: Arc<Context>,
-        groups: Arc<GroupCoordinator>,
-        share_state: Arc<ShareState>,
-        audit: Arc<AuditTrail>,
-        retention_groups: Arc<RetentionGroups>,
-    ) -> Mirrors {
+    pub(crate) fn new(context: Arc<Context>, services: MirrorServices) -> Mirrors {
         Mirrors {
             context,
-            groups,
-            share_state,
-            audit,
-            retention_groups,
+            services,
             led: watch::Sender::default(),
             throttle: Throttle::default(),
             needs_routes: Notify::new(),
             needs_round: Notify::new(),
             round: watch::Sender::default(),
             verify_source: Mutex::default(),
+            quiet_times: Mutex::default(),
+            peer_promotions: Mutex::default(),
         }
     }
 
     /// Starts the tasks when the cluster gets its first mirror. Call it once the broker is registered.
     pub(crate) fn start(self: &Arc<Self>) {
+        if self.context.config.mirror_source_file.is_some() {
+            self.context.spawn("mirror peer", role::watch_peer(Arc::clone(self)));
+        }
         let mirrors = Arc::clone(self);
         self.context.spawn("mirror start", async move {
             let (context, shared) = (&mirrors.context, || Arc::clone(&mirrors));
@@ -105,7 +125,13 @@ impl Mirrors {
     /// The status as of the last round, if this broker is the coordinator.
     pub(crate) fn last_status(&self, image: &MetadataImage) -> Option<Status> {
         let round = Arc::clone(&self.round.borrow());
-        self.is_coordinator(image).then(|| round.status(image, &self.context.static_config, self.context.clock.wall()))
+        self.is_coordinator(image).then(|| self.status_of(&round, image, self.context.clock.wall()))
+    }
+
+    fn status_of(&self, round: &Round, image: &MetadataImage, now: WallMillis) -> Status {
+        let mut status = round.status(image, &self.context.static_config, now);
+        status.problems.splice(..0, self.second_primary(image));
+        status
     }
 
     /// It does no harm if two brokers believe so for a while: every change that they request is conditional.

@@ -1,13 +1,16 @@
 //! The mirror coordinator's requests to all brokers. Each responds for the partitions and the groups that it leads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use stream_codec::batch::BatchIter;
+use stream_coordinator::transaction::{TxnCommand, TxnReply};
 use stream_coordinator::{GroupCommand, GroupReply};
 use stream_mirror::{BatchSummary, ClusterProgress, Progress};
 use stream_rpc::{Lane, NodeRequest, Route, json_content};
+use stream_store::read::RemoteRead;
 use stream_types::mirror::{GroupScope, LocalGroup, OffsetCopy};
 use stream_types::{ErrorCode, Offset};
 use stream_wire::node_message::MessageKind;
@@ -33,6 +36,8 @@ pub(super) enum PeerQuery {
     Logs(Vec<(PartitionKey, Offset)>),
     Groups(GroupScope),
     CopyOffsets(GroupScope, Vec<OffsetCopy>),
+    /// Aborts the open transactions with these topics. Release 0.4.0 does not respond.
+    FenceWriters(BTreeSet<String>),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -44,6 +49,8 @@ pub(crate) struct PeerResponse {
     pub(super) groups: BTreeMap<i32, Vec<LocalGroup>>,
     /// The groups whose offsets are committed.
     pub(super) copied: usize,
+    /// The partitions of `__transaction_state` that have no such transaction left.
+    pub(super) fenced: Vec<i32>,
 }
 
 /// A leader's log in this cluster.
@@ -98,16 +105,24 @@ impl Mirrors {
                 PeerQuery::Logs(partitions) => {
                     let context = Arc::clone(&self.context);
                     let read = move || {
-                        partitions
+                        let logs = partitions
                             .into_iter()
-                            .filter_map(|(key, end)| Some((key, read_log(&context, key, end)?)))
-                            .collect()
+                            .filter_map(|(key, end)| Some((key, end, read_log(&context, key, end)?)));
+                        logs.collect::<Vec<_>>()
                     };
-                    response.logs = tokio::task::spawn_blocking(read).await.unwrap_or_default();
+                    for (key, end, log) in tokio::task::spawn_blocking(read).await.unwrap_or_default() {
+                        response.logs.extend(self.with_tiered_batch(key, end, log).await.map(|log| (key, log)));
+                    }
+                }
+                PeerQuery::FenceWriters(topics) => {
+                    let command = TxnCommand::FenceWriters(Arc::new(topics));
+                    for (shard, reply) in self.services.transactions.coordinator.submit_to_each(&command) {
+                        response.fenced.extend((reply.wait().await == Ok(TxnReply::Done)).then_some(shard));
+                    }
                 }
                 PeerQuery::Groups(scope) => {
                     for (shard, reply) in
-                        self.groups.submit_to_each(&GroupCommand::ListMirrored(Arc::new(scope.clone())))
+                        self.services.groups.submit_to_each(&GroupCommand::ListMirrored(Arc::new(scope.clone())))
                     {
                         if let Ok(GroupReply::ListMirrored(groups)) = reply.wait().await
                             && let Some(groups) = self.with_start_offsets(&scope, groups).await
@@ -125,6 +140,20 @@ impl Mirrors {
         timeout(ROUTE.timeout, serve).await.map_err(|_| ErrorCode::RequestTimedOut)
     }
 
+    /// Adds the last batch below `end` if it is only in tiered storage. `None` if that cannot be read now.
+    async fn with_tiered_batch(&self, (topic_id, index): PartitionKey, end: Offset, log: LocalLog) -> Option<LocalLog> {
+        let (partition, end) = (self.context.partitions.get(topic_id, index)?, end.min(log.end));
+        if end <= log.start || end > partition.reader()?.local_start() {
+            return Some(log);
+        }
+        let (reader, source) = self.services.store.remote_reads.source(&self.context.image(), &partition)?;
+        let RemoteRead::Records(records) = reader.read_wait(&source, end.plus(-1), 1).await.ok()? else {
+            return Some(log);
+        };
+        let first = records.parts.into_iter().flat_map(BatchIter::new).next().transpose().ok()?;
+        Some(LocalLog { batch: first.and_then(|batch| BatchSummary::of(batch.header(), end)), ..log })
+    }
+
     async fn store_offsets(&self, scope: Arc<GroupScope>, copies: Vec<OffsetCopy>) -> usize {
         let (image, mut replies, mut stored) = (self.context.image(), Vec::new(), 0);
         let mut resets = Vec::new();
@@ -138,8 +167,11 @@ impl Mirrors {
                     resets.push(self.copy_start_offsets(&scope, copy));
                     continue;
                 }
-                replies
-                    .push(self.groups.submit(&copy.group.clone(), GroupCommand::CopyOffsets(Arc::clone(&scope), copy)));
+                replies.push(
+                    self.services
+                        .groups
+                        .submit(&copy.group.clone(), GroupCommand::CopyOffsets(Arc::clone(&scope), copy)),
+                );
             }
         }
         for reply in replies {

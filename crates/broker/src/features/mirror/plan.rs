@@ -4,31 +4,32 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_client::{OffsetSpec, Topic};
-use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::NewTopic;
 use stream_metadata::controller::mirror::{NewMirror, NewMirrorPartition};
+use stream_metadata::features::require_version_3;
 use stream_metadata::image::{SCHEMAS_TOPIC, SourceObservation};
-use stream_metadata::{MetadataImage, TopicImage};
-use stream_mirror::api::TRUNCATED;
+use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
 use stream_mirror::api::{PlannedTopic, Refusal, StartOptions};
 use stream_mirror::rejoin::PromotedTopic;
-use stream_mirror::{BatchSummary, SourceTopics, config};
+use stream_mirror::{SourceTopics, config};
 use stream_types::mirror::MirrorState;
 use stream_types::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::peers::LocalLog;
-use super::source::{Source, TopicOffsets, unreadable};
+use super::rejoin::Replacement;
+use super::review::replication_factor;
+use super::source::{Configs, Source, TopicOffsets};
 use super::{Mirrors, PartitionKey};
 use crate::coordinators::internal_topics::InternalTopic;
 
 /// What is known of some of the source's topics, and of their namesakes here.
 pub(super) struct Planner<'a> {
-    mirrors: &'a Mirrors,
-    source: &'a Source,
-    image: Arc<MetadataImage>,
+    pub(super) mirrors: &'a Mirrors,
+    pub(super) source: &'a Source,
+    pub(super) image: Arc<MetadataImage>,
     defaults: BTreeMap<String, String>,
-    configs: BTreeMap<String, Result<BTreeMap<String, String>, String>>,
-    starts: TopicOffsets,
+    pub(super) configs: Configs,
+    pub(super) starts: TopicOffsets,
     ends: TopicOffsets,
     /// With `--from`; -1 where no record is that late.
     by_time: Option<TopicOffsets>,
@@ -44,6 +45,8 @@ pub(super) struct TopicPlan {
     pub(super) skipped_configs: Vec<String>,
     /// For each partition, the offsets that `--from` leaves out.
     pub(super) skipped_offsets: Vec<std::ops::Range<Offset>>,
+    /// The keys that a rejoin removes.
+    pub(super) removed_keys: Vec<String>,
 }
 
 impl<'a> Planner<'a> {
@@ -73,7 +76,8 @@ impl<'a> Planner<'a> {
                     .map(|index| ((own.id, *index), promoted.map_or(Offset::ZERO, |it| it.copied_end(*index)))),
             );
         }
-        let (configs, logs) = (source.configs(topics).await?, mirrors.local_logs(wanted).await);
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let (configs, logs) = (source.configs(&names).await?, mirrors.local_logs(wanted).await);
         let defaults = config::defaults(&image, &mirrors.context.static_config);
         Ok(Planner { mirrors, source, image, defaults, configs, starts, ends, by_time, promotions, logs })
     }
@@ -89,38 +93,68 @@ impl<'a> Planner<'a> {
         }
     }
 
-    pub(super) async fn plan(&self, topic: &Topic) -> Result<TopicPlan, Refusal> {
-        let (context, name, own) = (&self.mirrors.context, &topic.name, self.image.topic(&topic.name));
+    /// With `is_removed`, the topic of that name here is about to be set aside.
+    pub(super) async fn plan(&self, topic: &Topic, is_removed: bool) -> Result<TopicPlan, Refusal> {
+        let (name, own) = (&topic.name, self.image.topic(&topic.name).filter(|_| !is_removed));
         let offline = || Refusal::retriable(format!("a partition of {name} has no leader in the source"));
         let mut partitions = self.new_partitions(topic).ok_or_else(offline)?;
-        let copy =
-            config::compare(&self.image, &self.defaults, name, self.configs.get(name).cloned().ok_or_else(offline)??);
-        if let Some(own) = own {
-            self.continue_logs(topic, own, &mut partitions).await?;
-        }
+        let values = self.configs.get(name).cloned().ok_or_else(offline)??;
+        let promoted = self.promotions.as_ref().and_then(|all| all.get(name)).filter(|_| own.is_some());
+        let is_set = |key: &&String| self.image.configs().value(&ConfigResource::topic(name), key).is_some();
+        let removed_keys =
+            promoted.iter().flat_map(|it| &it.removed_keys).filter(is_set).filter(|key| !values.contains_key(*key));
+        let removed_keys: Vec<String> = removed_keys.cloned().collect();
+        // A new topic has none of its namesake's keys.
+        let empty = is_removed.then(MetadataImage::default);
+        let mut copy = config::compare(empty.as_ref().unwrap_or(&self.image), &self.defaults, name, values);
+        copy.changes.extend(removed_keys.iter().map(|key| (key.clone(), None)));
+
         let mut summary = PlannedTopic { name: name.clone(), partitions: partitions.len(), ..PlannedTopic::default() };
         summary.configs = copy.changes.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+        let replacement = match own {
+            Some(own) => self.continue_logs(topic, own, &mut partitions).await?,
+            None => None,
+        };
         for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
-            let own_end = own.and_then(|own| self.logs.get(&(own.id, index))).map(|log| log.end);
-            let first =
-                partition.rejoin.map(|point| point.offset).or(partition.start_offset).or(own_end).unwrap_or_default();
-            summary.records += (partition.observed.end.get() - first.get()).max(0);
-            summary.set_aside_records +=
-                partition.rejoin.map_or(0, |point| point.log_end.get() - point.common_end.get());
+            let log = own.and_then(|own| self.logs.get(&(own.id, index)));
+            let copy_start = partition.rejoin.map(|point| point.offset).max(partition.start_offset);
+            summary.records +=
+                (partition.observed.end.get() - copy_start.or(log.map(|it| it.end)).unwrap_or_default().get()).max(0);
+            summary.set_aside_records += match (&replacement, log) {
+                (Some(_), Some(log)) => log.end.get() - log.start.get(),
+                _ => partition
+                    .rejoin
+                    .zip(log)
+                    .map_or(0, |(point, log)| log.end.get() - point.common_end.max(log.start).get()),
+            };
         }
-        let settings =
-            if name == SCHEMAS_TOPIC { InternalTopic::Schemas.settings(context) } else { context.default_topic(name) };
         let skipped = |(start, it): (&Offset, &NewMirrorPartition)| {
             *start..it.start_offset.filter(|_| it.rejoin.is_none()).unwrap_or(*start)
         };
         let skipped_offsets = self.starts.get(name).into_iter().flatten().zip(&partitions).map(skipped).collect();
+        summary.replaced = replacement.as_ref().map(|it| it.reason.clone());
         let new = NewMirror {
-            topic: NewTopic { configs: copy.changes, ..settings },
+            topic: NewTopic { configs: copy.changes, ..self.settings(topic) },
             existing: own.map(|own| (own.id, self.image.mirror(own.id).map(|mirror| mirror.epoch))),
             source_topic_id: topic.id,
             partitions,
+            replaces: replacement.map(|it| it.common_ends),
         };
-        Ok(TopicPlan { new, summary, skipped_configs: copy.skipped, skipped_offsets })
+        Ok(TopicPlan { new, summary, skipped_configs: copy.skipped, skipped_offsets, removed_keys })
+    }
+
+    /// Without `default.replication.factor`, a topic gets as many replicas as it has in the source.
+    fn settings(&self, topic: &Topic) -> NewTopic {
+        let context = &self.mirrors.context;
+        if topic.name == SCHEMAS_TOPIC {
+            return InternalTopic::Schemas.settings(context);
+        }
+        let mut settings = context.default_topic(&topic.name);
+        if settings.replication_factor < 0 {
+            let replicas = replication_factor(topic).min(self.image.brokers().count());
+            settings.replication_factor = i16::try_from(replicas).unwrap_or(i16::MAX);
+        }
+        settings
     }
 
     /// As for a topic that is new here.
@@ -148,25 +182,24 @@ impl<'a> Planner<'a> {
         topic: &Topic,
         own: &TopicImage,
         partitions: &mut [NewMirrorPartition],
-    ) -> Result<(), Refusal> {
+    ) -> Result<Option<Replacement>, Refusal> {
         let logs: Option<Vec<LocalLog>> =
             own.partitions.keys().map(|index| self.logs.get(&(own.id, *index)).copied()).collect();
         let logs = logs.ok_or_else(|| Refusal::retriable(format!("a partition of {} has no leader here", own.name)))?;
         if let Some(failed) = self.image.mirror(own.id).filter(|mirror| mirror.state == MirrorState::Failed) {
             if !SourceTopics::is_same(failed.source_topic_id, topic.id) {
-                return Err("it mirrors an earlier topic of this name: delete it here, or promote it with --force"
-                    .to_owned()
-                    .into());
+                let reason = "it mirrors an earlier topic of this name".to_owned();
+                require_version_3(&self.image, "setting it aside")
+                    .map_err(|advice| format!("{reason}: delete it here; {advice}"))?;
+                return Ok(Some(Replacement { reason, common_ends: Vec::new() }));
             }
-            if failed.reason.contains(TRUNCATED) {
-                self.check_last_batches(topic, own, &logs).await?;
-            }
+            self.check_history(topic, own, &failed.reason, &logs).await?;
             partitions
                 .iter_mut()
                 .zip(&logs)
                 .filter(|(_, log)| log.end > Offset::ZERO)
                 .for_each(|(it, _)| it.start_offset = None);
-            return Ok(());
+            return Ok(None);
         }
         let promoted = match self.promotions.as_ref().map(|all| all.get(&topic.name)) {
             Some(Some(promoted)) => promoted.check(&self.image, own).map(|()| promoted),
@@ -179,59 +212,9 @@ impl<'a> Planner<'a> {
             None => Err("it already has records here: delete it, or use --rejoin on a former primary".to_owned()),
         };
         match promoted {
-            Ok(promoted) => self.rejoin(topic, promoted, &logs, partitions).await,
-            Err(_) if logs.iter().all(|log| log.end == Offset::ZERO) => Ok(()),
+            Ok(promoted) => self.rejoin(topic, own, promoted, &logs, partitions).await,
+            Err(_) if logs.iter().all(|log| log.end == Offset::ZERO) => Ok(None),
             Err(reason) => Err(reason.into()),
         }
-    }
-
-    /// After a divergence, a batch that cannot be compared counts as different.
-    async fn check_last_batches(&self, topic: &Topic, own: &TopicImage, logs: &[LocalLog]) -> Result<(), Refusal> {
-        for (index, log) in (0..).zip(logs).filter(|(_, log)| log.start < log.end) {
-            let key = (own.id, PartitionIndex(index));
-            let here = self.mirrors.local_logs(vec![(key, log.end)]).await.get(&key).and_then(|log| log.batch);
-            let header = self.source.header_at(topic, index, log.end.plus(-1)).await.map_err(unreadable)?;
-            let there = header.and_then(|header| BatchSummary::of(&header.ok()?, log.end));
-            if here.and(there).is_none() || BatchSummary::differ(here, there) {
-                return Err(format!("{TRUNCATED}, and lacks the last record of partition {index}").into());
-            }
-        }
-        Ok(())
-    }
-
-    async fn rejoin(
-        &self,
-        topic: &Topic,
-        promoted: &PromotedTopic,
-        logs: &[LocalLog],
-        partitions: &mut [NewMirrorPartition],
-    ) -> Result<(), Refusal> {
-        let is_compacted = effective_topic_config(&self.image, &self.mirrors.context.static_config, &topic.name)
-            .cleanup_policy
-            .compact;
-        for ((index, log), partition) in (0..).zip(logs).zip(partitions) {
-            let point = promoted.point(PartitionIndex(index), log.end, is_compacted);
-            let (end, last) = (point.common_end, point.common_end.plus(-1));
-            if partition.observed.end < end {
-                return Err(format!(
-                    "the source has lost records of partition {index} below the promotion offset {end}"
-                )
-                .into());
-            }
-            if log.batch.is_some() {
-                let header = self
-                    .source
-                    .header_at(topic, index, last)
-                    .await
-                    .map_err(|error| Refusal::retriable(unreadable(error)))?;
-                if BatchSummary::differ(log.batch, header.and_then(|header| BatchSummary::of(&header.ok()?, end))) {
-                    return Err(format!("the clusters have different records at offset {last} of partition {index}, below the promotion offset").into());
-                }
-            }
-            partition.start_offset = Some(log.start.min(point.offset));
-            partition.observed.complete = (point.offset == end).then_some((promoted.promoted_at, end));
-            partition.rejoin = Some(point);
-        }
-        Ok(())
     }
 }

@@ -1,31 +1,37 @@
 //! The mirror coordinator's rounds: each reads both clusters, and has this one follow the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_client::Topic;
+use stream_client::{OffsetSpec, Topic};
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::mirror::{AlterMirrors, SecurityCopy, TopicTransition, Transition};
-use stream_mirror::api::Refusal;
+use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition, Transition};
+use stream_metadata::features::has_version_3;
+use stream_mirror::api::{RESTORED, Refusal};
+use stream_mirror::review::{self, TopicFacts};
+use stream_mirror::skip::{self, Skips};
 use stream_mirror::status::{self, Round};
 use stream_mirror::{
-    GroupCopier, PromotionGate, SourceTopics, Survey, config, expired_promotions, group_scope, security,
+    GroupCopier, PromotionGate, SourceTopics, Survey, config, expired_promotions, group_scope, history, security,
 };
-use stream_types::mirror::MirrorState;
-use stream_types::{ErrorCode, WallMillis};
+use stream_types::mirror::{GroupScope, MirrorState};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, WallMillis};
 use tokio::time::{sleep, timeout};
 
 use super::Mirrors;
 use super::late_records::{self, LateRecords};
-use super::source::{Source, unreadable};
+use super::security::SecurityRead;
+use super::source::{Configs, Source, unreadable};
 
 /// Also when `mirror status` requests one round after another.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PROMOTION_INTERVAL: Duration = Duration::from_secs(1);
+const PROMOTION_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a round looks whether the mirrors have reached its ends, before it leaves its offsets to a later one.
 const REACH_ATTEMPTS: usize = 5;
 const STALE_MILLIS: i64 = 120_000;
+/// Longer than an election in the source.
+const OFFLINE_WAIT: Duration = Duration::from_secs(15);
 
 /// What one round passes to the next. A new coordinator begins without it.
 #[derive(Default)]
@@ -40,6 +46,8 @@ struct Coordinator {
     unstable: BTreeMap<String, Option<WallMillis>>,
     /// When the records were last far behind, which explains old group offsets.
     lagged_at: Option<WallMillis>,
+    /// Since when the end of each of these topics is unknown in the source.
+    offline_since: BTreeMap<String, Monotonic>,
 }
 
 /// Why a round has ended early.
@@ -70,7 +78,9 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
             drop(context.metadata.changes().wait_for(|image| mirrors.has_rounds(image)).await);
         }
         let before = Arc::clone(&mirrors.round.borrow());
-        let mut round = Round { began: Some(context.clock.wall()), groups: before.groups.clone(), ..Round::default() };
+        let mut round = Round { began: Some(context.clock.wall()), ..Round::default() };
+        // While the source is down, its last review is the best that a forced promotion has.
+        (round.groups, round.differences) = (before.groups.clone(), before.differences.clone());
         if let Err(interruption) = Box::pin(coordinator.run_round(&mirrors, &mut round)).await {
             match interruption {
                 Interruption::Source(error) => round.source_error = Some(error),
@@ -87,8 +97,14 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
         {
             tracing::warn!("{error}");
         }
-        let is_urgent =
-            round.local_error.is_some() || image.mirrors().any(|(_, mirror)| mirror.state == MirrorState::Promoting);
+        let promoting = || image.mirrors().filter(|(_, mirror)| mirror.state == MirrorState::Promoting);
+        let is_urgent = round.local_error.is_some() || promoting().next().is_some();
+        // A promotion takes two rounds without an obstacle, and producers wait meanwhile.
+        if promoting().next().is_some()
+            && promoting().all(|(topic, _)| round.obstacles.get(&topic.id).is_some_and(Vec::is_empty))
+        {
+            mirrors.needs_round.notify_one();
+        }
         drop((before, image, mirrors.round.send_replace(Arc::new(round))));
         let interval =
             context.config.mirror_sync_interval.min(if is_urgent { PROMOTION_INTERVAL } else { Duration::MAX });
@@ -105,27 +121,41 @@ impl Mirrors {
                 || image.mirrors().any(|(_, it)| it.state.is_mirror() || late_records::is_watched(it, now)))
     }
 
-    async fn copy_security(&self, source: &Source, survey: &mut Survey, round: &mut Round) -> Result<(), Refusal> {
-        let acls = source.acls().await.map_err(|error| survey.group_errors.push(error)).ok();
-        let quotas = source.quotas().await.map_err(|error| round.skipped.push(format!("quotas ({error})"))).ok();
-        let before = self.context.image();
-        let copy = security::compare(&before, acls.as_deref(), quotas.as_ref());
-        if copy == SecurityCopy::default() {
-            return Ok(());
-        }
-        let (added, removed, quotas) = (copy.new_acls.len(), copy.removed_acls.len(), copy.quotas.len());
-        let refused = self.submit(AlterMirrors::CopySecurity(copy)).await?;
-        if refused.len() < added + removed + quotas {
-            let what = format!("acls_added={added} acls_removed={removed} quotas={quotas} refused={}", refused.len());
-            self.audit.changed_by_broker("CopyMirrorSecurity", what);
-        }
-        round.skipped.extend(refused.into_iter().map(|(what, reason)| format!("{what} ({reason})")));
-        Ok(())
+    /// Returns the ACLs that differ, and no longer follow.
+    async fn follow_security(
+        &self,
+        read: SecurityRead,
+        skips: &Skips,
+        survey: &mut Survey,
+        round: &mut Round,
+    ) -> Result<Vec<String>, Refusal> {
+        survey.group_errors.splice(..0, read.acl_error);
+        round.skipped.extend(read.unread);
+        let (copy, differing) = security::compare(&self.context.image(), &read.found, skips);
+        round.skipped.extend(self.copy_security(copy).await?);
+        Ok(differing)
+    }
+
+    /// The facts of the topics that are copied.
+    fn facts(&self, topics: &[Topic], mut configs: Configs, survey: &Survey, round: &Round) -> Vec<TopicFacts> {
+        let describe = |topic: &Topic| {
+            let own = survey.image.topic(&topic.name)?;
+            let reports = own.partitions.keys().filter_map(|index| round.progress.get(own, *index));
+            let schema_ids = reports.flat_map(|report| report.schema_ids.iter().copied()).collect();
+            let replicas = own.partitions.values().map(|partition| partition.replicas.len()).min()?;
+            Some(self.topic_facts(topic, replicas, configs.remove(&topic.name)?.ok()?, schema_ids))
+        };
+        topics.iter().filter_map(describe).collect()
     }
 
     /// Copies partition counts and configuration.
-    async fn follow_topics(&self, source: &Source, topics: &[Topic], survey: &mut Survey) -> Result<(), Interruption> {
-        let (mut configs, image, mut transitions) = (source.configs(topics).await?, &survey.image, Vec::new());
+    async fn follow_topics(
+        &self,
+        mut configs: Configs,
+        topics: &[Topic],
+        survey: &mut Survey,
+    ) -> Result<(), Interruption> {
+        let (image, mut transitions) = (&survey.image, Vec::new());
         let defaults = config::defaults(image, &self.context.static_config);
         let mut changes = BTreeMap::new();
         for topic in topics {
@@ -154,7 +184,7 @@ impl Mirrors {
                 .insert(name.clone(), format!("the source's settings of {name} are refused here: {reason}"));
         }
         for (name, what) in changes {
-            self.audit.changed_by_broker("CopyMirrorSettings", format_args!("topic {name} {what}"));
+            self.services.audit.changed_by_broker("CopyMirrorSettings", format_args!("topic {name} {what}"));
         }
         Ok(())
     }
@@ -178,47 +208,117 @@ impl Coordinator {
 
     async fn compare(&mut self, mirrors: &Mirrors, source: &Source, round: &mut Round) -> Result<(), Interruption> {
         let context = &mirrors.context;
-        let mut survey = Survey { began: context.clock.now(), image: context.image(), ..Survey::default() };
-        let scope = group_scope(&survey.image, false);
-
+        let (image, quiet_times) = (context.image(), mirrors.quiet_times.lock().clone());
+        let mut survey =
+            Survey { began: context.clock.now(), image: Arc::clone(&image), quiet_times, ..Survey::default() };
+        let (scope, skips) = (group_scope(&image, false), Skips::of(&image, &[]));
+        if history::has_restored_source(&image) && scope.topics.is_empty() {
+            return Ok(());
+        }
         survey.local_groups = mirrors.local_groups(&scope).await?;
-        source.read_groups(&scope, &mut survey).await?;
-        let topics = self.existing_topics(mirrors, source, &mut survey).await?;
-        if security::may_be_emptied(&survey.image, &topics.iter().map(|topic| topic.name.as_str()).collect()) {
-            round.skipped.push("ACLs and quotas (the source has none of the topics that it had)".to_owned());
+        source.read_groups(&scope, &skips, &mut survey).await?;
+        let security = mirrors.read_security(source, &skips, image.mirror_source().all_except.is_some(), None).await;
+        let configs = source.configs(&Vec::from_iter(scope.topics.keys().map(String::as_str))).await?;
+        // The topics come last. If their epochs show no restore, all that was read before is of the history that this cluster has.
+        let topics = self.existing_topics(mirrors, source, &mut survey, round).await?;
+        let (mut differing_acls, mut unmirrored) = (Vec::new(), BTreeMap::new());
+        if history::has_restored_source(&context.image()) {
+            round.skipped.push("ACLs, quotas and new topics (the source was restored)".to_owned());
         } else {
-            mirrors.copy_security(source, &mut survey, round).await?;
+            if security::may_be_emptied(&image, &topics.iter().map(|topic| topic.name.as_str()).collect()) {
+                round.skipped.push("ACLs and quotas (the source has none of the topics that it had)".to_owned());
+            } else {
+                differing_acls = mirrors.follow_security(security, &skips, &mut survey, round).await?;
+            }
+            unmirrored = mirrors.start_later_topics(source).await?;
         }
-        mirrors.follow_topics(source, &topics, &mut survey).await?;
-        let unmirrored = mirrors.start_later_topics(source).await?;
-        for (name, ends) in source.ends(&topics).await? {
-            survey.ends.extend(survey.image.topic(&name).map(|topic| (topic.id, ends)));
-        }
+        mirrors.follow_topics(configs.clone(), &topics, &mut survey).await?;
+        source.read_ends(&topics, &mut survey).await?;
+        self.wait_for_offline_topics(&mut survey, &unmirrored)?;
         round.errors.extend(survey.topic_errors.clone());
         round.errors.extend(survey.group_errors.first().map(|error| (String::new(), error.clone())));
         // A promotion would leave these behind, with what groups have written to them.
-        survey.group_errors.extend(unmirrored.values().next().cloned());
-        round.errors.extend(unmirrored);
+        survey.group_errors.extend(unmirrored.values().next().map(|refusal| refusal.message.clone()));
+        round.errors.extend(unmirrored.into_iter().map(|(name, refusal)| (name, refusal.message)));
         // A group may have written to a new topic, whose end this survey lacks.
         if group_scope(&context.image(), false) != scope {
             mirrors.needs_round.notify_one();
             return Ok(());
         }
-        let groups = survey.newly_moved();
-        if !groups.is_empty() {
-            mirrors.submit(AlterMirrors::MarkGroups { groups, have_moved: true }).await?;
-        }
-        for _ in 0..if self.copier.offer(&survey) { REACH_ATTEMPTS } else { 1 } {
-            round.progress = mirrors.progress().await;
-            if self.copy_due_offsets(mirrors, round).await {
-                survey.local_groups = mirrors.local_groups(&scope).await?;
-                break;
-            }
-            sleep(PAUSE_MIN).await;
+        self.copy_groups(mirrors, &scope, &mut survey, round).await?;
+
+        let (image, facts) = (context.image(), mirrors.facts(&topics, configs, &survey, round));
+        // Until the cluster is upgraded, the operator could not leave the schemas out, and is only warned.
+        for topic in facts
+            .iter()
+            .filter(|it| !it.unknown_schema_ids.is_empty() && !skips.has(skip::SCHEMAS) && has_version_3(&image))
+        {
+            survey.topic_errors.entry(topic.name.clone()).or_insert_with(review::schemas_obstacle);
         }
         let stops = self.gate.review(context.clock.monotonic(), &survey, &round.progress);
         (round.groups, round.obstacles) = (status::groups(&survey), self.gate.obstacles().clone());
         mirrors.submit_transitions(stops).await?;
+
+        let mut review = mirrors.review(source, (&image, &skips), &facts, &[]).await;
+        review.promoted_acls(&differing_acls);
+        let is_old = |copied: &Option<WallMillis>| copied.is_some_and(|at| survey.began.wall.0 - at.0 > STALE_MILLIS);
+        review
+            .groups(&round.groups, self.unstable.iter().filter(|(_, copied)| is_old(copied)).map(|(id, _)| id.clone()));
+        review.transactions(self.gate.hanging_transactions(context.clock.monotonic()));
+        round.differences = review.differences;
+        Ok(())
+    }
+
+    /// Groups wait for a topic whose end is unknown, because they may have written to it. After a while the other topics go on.
+    fn wait_for_offline_topics(
+        &mut self,
+        survey: &mut Survey,
+        unmirrored: &BTreeMap<String, Refusal>,
+    ) -> Result<(), Refusal> {
+        let (now, before, image) =
+            (survey.began.monotonic, std::mem::take(&mut self.offline_since), Arc::clone(&survey.image));
+        let mut is_overdue = |name: &str| {
+            let since = before.get(name).copied().unwrap_or(now);
+            self.offline_since.insert(name.to_owned(), since);
+            now.since(since) >= OFFLINE_WAIT
+        };
+        for (topic, _) in
+            image.mirrors().filter(|(topic, it)| it.state.is_copying() && !survey.ends.contains_key(&topic.id))
+        {
+            if is_overdue(&topic.name) {
+                let error = || {
+                    format!(
+                        "a partition of {} has no leader in the source, so its group offsets are not copied",
+                        topic.name
+                    )
+                };
+                survey.topic_errors.entry(topic.name.to_string()).or_insert_with(error);
+                survey.offline.insert(topic.id);
+            }
+        }
+        let waiting: Vec<_> = unmirrored.iter().filter(|(name, it)| it.is_retriable && !is_overdue(name)).collect();
+        waiting.first().map_or(Ok(()), |(_, refusal)| Err(Refusal::clone(refusal)))
+    }
+
+    async fn copy_groups(
+        &mut self,
+        mirrors: &Mirrors,
+        scope: &GroupScope,
+        survey: &mut Survey,
+        round: &mut Round,
+    ) -> Result<(), Refusal> {
+        let groups = survey.newly_moved();
+        if !groups.is_empty() {
+            mirrors.submit(AlterMirrors::MarkGroups { groups, have_moved: true }).await?;
+        }
+        for _ in 0..if self.copier.offer(survey) { REACH_ATTEMPTS } else { 1 } {
+            round.progress = mirrors.progress().await;
+            if self.copy_due_offsets(mirrors, round).await {
+                survey.local_groups = mirrors.local_groups(scope).await?;
+                break;
+            }
+            sleep(PAUSE_MIN).await;
+        }
         Ok(())
     }
 
@@ -258,18 +358,33 @@ impl Coordinator {
         true
     }
 
-    /// The source's topics that are copied. Mirrors of deleted topics fail.
+    /// The source's topics that are copied. Mirrors of deleted topics fail, and all do after a restore of the source.
     async fn existing_topics(
         &mut self,
         mirrors: &Mirrors,
         source: &Source,
         survey: &mut Survey,
+        round: &Round,
     ) -> Result<Vec<Topic>, Interruption> {
         let own: BTreeMap<&str, _> =
             survey.topics().map(|(topic, mirror)| (&*topic.name, (topic.id, mirror))).collect();
         let names: Vec<&str> = own.keys().copied().collect();
         let (mut existing, mut failures, mut errors) = (Vec::new(), Vec::new(), BTreeMap::new());
-        for topic in source.topics(Some(&names)).await? {
+        let topics = source.topics(Some(&names)).await?;
+        let was_restored = |topic: &Topic, promoted: Option<&LeaderEpoch>| {
+            let Some(own) = survey.image.topic(&topic.name) else { return false };
+            own.partitions.keys().zip(&topic.partitions).any(|(index, partition)| {
+                let stored = survey.image.mirror_partition(own.id, *index).observed;
+                let observed = round.progress.get(own, *index).map_or(stored, |report| report.observed);
+                source.was_restored(
+                    (observed.seen_at.0 > 0).then_some(observed.leader_epoch),
+                    partition.leader_epoch,
+                    promoted,
+                )
+            })
+        };
+        let promoted = source.promotion_epochs(topics.iter().any(|topic| was_restored(topic, None))).await?;
+        for topic in topics {
             let Some((&name, &(topic_id, mirror))) = own.get_key_value(&*topic.name) else { continue };
             let found = match topic.checked() {
                 Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => {
@@ -278,12 +393,10 @@ impl Coordinator {
                 }
                 found => found.ok(),
             };
-            match self.source_topics.failure(
-                survey.began.monotonic,
-                topic_id,
-                mirror,
-                found.as_ref().map(|topic| topic.id),
-            ) {
+            let failure =
+                self.source_topics.failure(survey.began.monotonic, topic_id, mirror, found.as_ref().map(|it| it.id));
+            let is_restored = found.as_ref().is_some_and(|topic| was_restored(topic, promoted.get(name)));
+            match failure.or(is_restored.then_some(RESTORED)) {
                 Some(reason) => {
                     tracing::warn!("the mirror of {name} has failed: {reason}");
                     failures.push(TopicTransition {
@@ -298,5 +411,24 @@ impl Coordinator {
         survey.topic_errors = errors;
         mirrors.submit_transitions(failures).await?;
         Ok(existing)
+    }
+}
+
+impl Source {
+    /// Adds the ends to a survey that has the groups, and what else depends on the source's offsets.
+    async fn read_ends(&self, topics: &[Topic], survey: &mut Survey) -> Result<(), String> {
+        let (ends, image) = (self.ends(topics).await?, Arc::clone(&survey.image));
+        let own_id = |name: &str| image.topic(name).map(|topic| topic.id);
+        let promoting: Vec<_> =
+            topics.iter().filter(|it| image.mirror_state(&it.name) == Some(MirrorState::Promoting)).collect();
+        survey.demoted = self.demoted(&promoting, &ends).await.into_iter().filter_map(|it| own_id(&it.name)).collect();
+        survey.ends = ends.into_iter().filter_map(|(name, ends)| Some((own_id(&name)?, ends))).collect();
+
+        let offsets = survey.source_groups.values().flat_map(|group| &group.offsets);
+        let behind = offsets.filter(|(partition, committed)| survey.start_above(partition, committed.offset).is_some());
+        let names: BTreeSet<&String> = behind.map(|(partition, _)| &partition.topic).collect();
+        let behind: Vec<Topic> = topics.iter().filter(|topic| names.contains(&topic.name)).cloned().collect();
+        survey.starts = self.offsets(&behind, OffsetSpec::Earliest).await?;
+        Ok(())
     }
 }

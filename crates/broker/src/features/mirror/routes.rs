@@ -49,10 +49,17 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
 async fn refresh(mirrors: &Mirrors, kept: &mut Option<Source>, copying: &[Arc<Led>]) -> Result<(), String> {
     let source = Source::connect(&mirrors.context, kept.take()).await?;
     let topics = topics_of(&source, copying.iter().map(|led| &*led.partition.id.topic).collect()).await?;
+    let was_restored = |led: &Led, promoted: Option<&LeaderEpoch>| {
+        let known = led.state.lock().machine.known_source_epoch();
+        source_leader(led, &topics).is_ok_and(|(_, epoch)| source.was_restored(known, epoch.get(), promoted))
+    };
+    let promoted = source.promotion_epochs(copying.iter().any(|led| was_restored(led, None))).await?;
     for led in copying {
+        let is_restored = was_restored(led, promoted.get(&led.partition.id.topic));
         let (leader, mut state) = (source_leader(led, &topics), led.state.lock());
         state.source_leader = leader.as_ref().ok().map(|(node, _)| *node);
         match leader {
+            Ok((_, epoch)) if is_restored => state.machine.on_restored_source(epoch),
             Ok((_, epoch)) => state.machine.set_source_epoch(epoch),
             Err(error) => state.machine.on_error(mirrors.context.clock.monotonic(), error),
         }

@@ -25,11 +25,11 @@ impl Mirrors {
         mut groups: Vec<LocalGroup>,
     ) -> Option<Vec<LocalGroup>> {
         for group in groups.iter_mut().filter(|group| group.is_share) {
-            let mut topics = self.groups.share_topics(&Str::from(&group.id)).await.ok()?;
+            let mut topics = self.services.groups.share_topics(&Str::from(&group.id)).await.ok()?;
             topics.retain(|topic| scope.topics.get(topic.name.as_str()) == Some(&topic.topic_id));
             let partitions = Committed::of_share_group(&group.id, &topics);
             let keys = partitions.iter().map(Committed::share_key).collect();
-            let states = self.share_state.describe(keys, COORDINATOR_WAIT_MAX).await;
+            let states = self.services.share_state.describe(keys, COORDINATOR_WAIT_MAX).await;
             for (partition, state) in partitions.iter().zip(states) {
                 let Some(state) = state.ok()?.filter(|state| state.start_offset >= Offset::ZERO) else { continue };
                 group.has_moved |= state.leader_epoch != LeaderEpoch::NONE;
@@ -42,7 +42,8 @@ impl Mirrors {
 
     /// `None` unless this broker coordinates the group and the copy is committed.
     pub(super) async fn copy_start_offsets(&self, scope: &Arc<GroupScope>, copy: OffsetCopy) -> Option<()> {
-        let listed = self.groups.submit(&copy.group, GroupCommand::ListMirrored(Arc::clone(scope))).wait().await;
+        let listed =
+            self.services.groups.submit(&copy.group, GroupCommand::ListMirrored(Arc::clone(scope))).wait().await;
         let Ok(GroupReply::ListMirrored(mut groups)) = listed else { return None };
         groups.retain(|group| group.id == copy.group);
         let own = self.with_start_offsets(scope, groups).await?.pop().unwrap_or_default();
@@ -56,6 +57,6 @@ impl Mirrors {
             let partition = (*scope.topics.get(&change.partition.topic)?, change.partition.partition.get());
             offsets.insert(partition, change.new.map_or(Offset::NONE, |new| new.offset));
         }
-        self.groups.change_share_group(&Str::from(copy.group), ShareChange::Reset(offsets)).await.ok()
+        self.services.groups.change_share_group(&Str::from(copy.group), ShareChange::Reset(offsets)).await.ok()
     }
 }

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_client::client_properties::config_of_file;
-use stream_client::{AclFilter, Client, ClientConfig, ClientError, OffsetSpec, ResourceType, Target, Topic};
-use stream_codec::batch::{BatchError, BatchHeader};
-use stream_metadata::acl::NewAcl;
-use stream_mirror::SourceEnd;
+use stream_client::{Client, ClientConfig, ClientError, OffsetSpec, ResourceType, Target, Topic};
+use stream_codec::batch::BatchHeader;
+use stream_metadata::features::HANZO_VERSION;
 use stream_mirror::rejoin::PromotedTopic;
-use stream_mirror::security::Quotas;
+use stream_mirror::{BatchSummary, SourceEnd, history};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use stream_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -20,7 +19,7 @@ use crate::context::Context;
 
 const KEY: &str = "hanzo.mirror.source.file";
 const TIMEOUT: Duration = Duration::from_secs(10);
-const TOPICS_PER_REQUEST: usize = 500;
+const RESOURCES_PER_REQUEST: usize = 500;
 /// The last version of Fetch that names topics, and the last that Kafka 2.8 has.
 pub(super) const FETCH_BY_NAME: i16 = 12;
 
@@ -29,17 +28,24 @@ pub(super) const FETCH_BY_NAME: i16 = 12;
 pub(super) struct Source {
     pub(super) client: Client,
     pub(super) cluster_id: String,
+    /// It is hanzo-stream. Apache Kafka would close the connection at a NodeMessage.
+    pub(super) is_ours: bool,
 }
 
 /// Offsets of every partition, by topic. A topic is missing unless all its partitions have responded.
 pub(super) type TopicOffsets = BTreeMap<String, Vec<Offset>>;
+
+/// Keys and values, by the name of a resource.
+pub(super) type Configs = BTreeMap<String, Result<BTreeMap<String, String>, String>>;
 
 pub(super) fn unreadable(error: ClientError) -> String {
     let advice = match error.code() {
         Some(ErrorCode::TopicAuthorizationFailed) => {
             "; the mirror's user needs Read and DescribeConfigs on the topic there"
         }
-        Some(ErrorCode::GroupAuthorizationFailed) => "; the mirror's user needs Describe on the group there",
+        Some(ErrorCode::GroupAuthorizationFailed) => {
+            "; the mirror's user needs Describe on the group there, and DescribeConfigs for its configuration"
+        }
         Some(ErrorCode::ClusterAuthorizationFailed) => {
             "; the mirror's user needs Describe on that cluster, and DescribeConfigs for quotas"
         }
@@ -74,7 +80,9 @@ impl Source {
         {
             return Err(format!("the source in {KEY} is this cluster"));
         }
-        Ok(Source { client, cluster_id })
+        let offered = client.offered_versions(Target::Any).await.map_err(unreadable)?;
+        let is_ours = offered.features.iter().any(|(name, ..)| name == HANZO_VERSION);
+        Ok(Source { client, cluster_id, is_ours })
     }
 
     /// Connects to the cluster that is mirrored, unless `kept` still can.
@@ -134,15 +142,22 @@ impl Source {
     }
 
     /// Effective values, by topic.
-    pub(super) async fn configs(
+    pub(super) async fn configs(&self, topics: &[&str]) -> Result<Configs, String> {
+        self.describe_configs(ResourceType::Topic, topics, |_| true).await
+    }
+
+    /// The values whose source `is_wanted`, by resource.
+    pub(super) async fn describe_configs(
         &self,
-        topics: &[Topic],
-    ) -> Result<BTreeMap<String, Result<BTreeMap<String, String>, String>>, String> {
+        resource_type: ResourceType,
+        names: &[&str],
+        is_wanted: fn(i8) -> bool,
+    ) -> Result<Configs, String> {
         let mut configs = BTreeMap::new();
-        for some in topics.chunks(TOPICS_PER_REQUEST) {
-            let resource = |topic: &Topic| DescribeConfigsResource {
-                resource_type: ResourceType::Topic.code(),
-                resource_name: (&topic.name).into(),
+        for some in names.chunks(RESOURCES_PER_REQUEST) {
+            let resource = |name: &&str| DescribeConfigsResource {
+                resource_type: resource_type.code(),
+                resource_name: (*name).into(),
                 configuration_keys: None,
             };
             let request =
@@ -150,8 +165,11 @@ impl Source {
             for result in self.client.call(Target::Any, &request).await.map_err(unreadable)?.results {
                 let checked =
                     ClientError::check(format!("configuration of {}", result.resource_name), result.error_code, None);
-                let values =
-                    result.configs.iter().filter_map(|it| Some((it.name.to_string(), it.value.as_ref()?.to_string())));
+                let values = result
+                    .configs
+                    .iter()
+                    .filter(|it| is_wanted(it.config_source))
+                    .filter_map(|it| Some((it.name.to_string(), it.value.as_ref()?.to_string())));
                 configs
                     .insert(result.resource_name.to_string(), checked.map(|()| values.collect()).map_err(unreadable));
             }
@@ -159,48 +177,46 @@ impl Source {
         Ok(configs)
     }
 
-    /// Also proves Describe on the cluster, without which a listing of groups is silently incomplete.
-    pub(super) async fn acls(&self) -> Result<Vec<NewAcl>, String> {
-        let acls = match self.client.describe_acls(&AclFilter::ALL).await {
-            Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
-            acls => acls.map_err(unreadable)?,
-        };
-        let acls = acls.into_iter().map(|acl| NewAcl {
-            resource_type: acl.resource_type.code(),
-            resource_name: acl.name,
-            pattern_type: acl.pattern_type.code(),
-            principal: acl.principal,
-            host: acl.host,
-            operation: acl.operation.code(),
-            permission_type: acl.permission.code(),
-        });
-        Ok(acls.collect())
-    }
-
-    pub(super) async fn quotas(&self) -> Result<Quotas, String> {
-        let mut quotas = Quotas::new();
-        for mut found in self.client.client_quotas(None).await.map_err(unreadable)? {
-            found.entity.parts.sort();
-            quotas.extend(found.values.into_iter().map(|(key, value)| ((found.entity.parts.clone(), key), value)));
-        }
-        Ok(quotas)
-    }
-
     pub(super) async fn promotions(&self) -> Result<Vec<PromotedTopic>, String> {
         let unknown = || "--rejoin needs a hanzo-stream source that was promoted".to_owned();
+        if !self.is_ours {
+            return Err(unknown());
+        }
         match self.client.mirror_request(Target::Any, MessageKind::MirrorPromotions, Bytes::new()).await {
             Err(error) if error.is_unknown_node_message() => Err(unknown()),
             content => stream_rpc::from_json(&content.map_err(unreadable)?).ok_or_else(unknown),
         }
     }
 
-    /// The header of the first batch that reaches `offset`; `None` if there is none.
-    pub(super) async fn header_at(
+    /// Tells a restored source from one that was a mirror itself, and is promoted. `skips` is whether any epoch has skipped ahead.
+    pub(super) async fn promotion_epochs(&self, skips: bool) -> Result<BTreeMap<String, LeaderEpoch>, String> {
+        let promotions = if skips { self.promotions().await? } else { Vec::new() };
+        Ok(promotions.into_iter().map(|topic| (topic.name, topic.leader_epoch)).collect())
+    }
+
+    /// Whether a partition has another history than when it had the epoch `known`.
+    pub(super) fn was_restored(&self, known: Option<LeaderEpoch>, found: i32, promoted: Option<&LeaderEpoch>) -> bool {
+        self.is_ours && known.is_some_and(|known| history::was_restored(known, LeaderEpoch(found), promoted.copied()))
+    }
+
+    /// The batch with records that has the last offset below `end`.
+    pub(super) async fn batch_before(
+        &self,
+        topic: &Topic,
+        partition: i32,
+        end: Offset,
+    ) -> Result<Option<BatchSummary>, String> {
+        let records = self.first_batch(topic, partition, end.plus(-1)).await.map_err(unreadable)?;
+        Ok(records.and_then(|records| BatchSummary::of(&BatchHeader::parse(&records).ok()?, end)))
+    }
+
+    /// The first batch that reaches `offset`; `None` if there is none.
+    pub(super) async fn first_batch(
         &self,
         topic: &Topic,
         partition: i32,
         offset: Offset,
-    ) -> Result<Option<Result<BatchHeader, BatchError>>, ClientError> {
+    ) -> Result<Option<Bytes>, ClientError> {
         let partitions = vec![FetchPartition {
             partition,
             fetch_offset: offset.get(),
@@ -217,10 +233,6 @@ impl Source {
         if data.error_code != ErrorCode::OffsetOutOfRange.code() {
             ClientError::check(what, data.error_code, None)?;
         }
-        Ok(data
-            .records
-            .and_then(|records| records.to_bytes())
-            .filter(|it| !it.is_empty())
-            .map(|it| BatchHeader::parse(&it)))
+        Ok(data.records.and_then(|records| records.to_bytes()).filter(|it| !it.is_empty()))
     }
 }

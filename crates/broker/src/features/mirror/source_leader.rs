@@ -1,4 +1,4 @@
-//! The requests of a fetcher, in versions that every Kafka from 2.8 on serves.
+//! The requests of a fetcher, in the versions of Kafka 2.8, or in the older ones that other sources offer.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -23,9 +23,10 @@ use crate::context::Context;
 const FETCH_BY_ID: i16 = 13;
 const LIST_OFFSETS_VERSION: i16 = 5;
 const EPOCH_END_VERSION: i16 = 3;
+const OLDEST_VERSIONS: [(ApiKey, i16); 3] =
+    [(ApiKey::Fetch, 9), (ApiKey::ListOffsets, 4), (ApiKey::OffsetForLeaderEpoch, 2)];
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-const PARTITION_BYTES_MAX: i32 = 4 * 1024 * 1024;
 const THROTTLE_MAX: Duration = Duration::from_secs(30);
 
 /// One connection to a broker of the source. It is never reopened silently, because the broker may have lost records meanwhile.
@@ -82,12 +83,18 @@ impl SourceLeader {
         self.connection.is_usable()
     }
 
-    pub(super) async fn fetch<'a>(&self, all: &'a [Requested], wait: Duration, max_bytes: i32) -> Responses<'a> {
+    pub(super) async fn fetch<'a>(
+        &self,
+        all: &'a [Requested],
+        wait: Duration,
+        max_bytes: i32,
+        partition_max_bytes: i32,
+    ) -> Responses<'a> {
         let is_by_id = self.connection.offers(ApiKey::Fetch).is_some_and(|(_, last)| last >= FETCH_BY_ID)
             && all.iter().all(|it| !it.led.source_topic_id.is_zero());
         let partition = |it: &Requested| {
             let Query::Fetch(Offset(fetch_offset)) = it.request.query else { return None };
-            let (current_leader_epoch, partition_max_bytes) = (it.request.source_epoch.get(), PARTITION_BYTES_MAX);
+            let current_leader_epoch = it.request.source_epoch.get();
             Some(FetchPartition {
                 partition: it.index(),
                 current_leader_epoch,
@@ -233,6 +240,11 @@ impl SourceLeader {
     }
 
     async fn call<R: stream_wire::Request + Sync>(&self, request: &R, version: i16) -> Result<R::Response, String> {
+        let version = self.connection.version(R::KEY, version).map_err(unreadable)?;
+        // Without the current leader epoch, a response could be that of a leader whose log was never compared.
+        if OLDEST_VERSIONS.iter().any(|(key, oldest)| *key == R::KEY && version < *oldest) {
+            return Err(format!("the mirror's source is too old: it has only version {version} of {}", R::KEY.name()));
+        }
         self.connection.call(request, version, self.source.client.config().request_timeout).await.map_err(unreadable)
     }
 }

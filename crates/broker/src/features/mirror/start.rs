@@ -1,107 +1,171 @@
 //! `mirror start` with its report, and the later topics of `--all`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use regex::RegexSet;
-use stream_client::{ConfigResource, Topic};
-use stream_codec::batch::BatchError;
+use stream_client::{ConfigResource, Target, Topic};
+use stream_codec::batch::{BatchError, BatchHeader};
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::mirror::{AlterMirrors, NewMirror, StartMirrors};
-use stream_metadata::image::SCHEMAS_TOPIC;
-use stream_mirror::Survey;
-use stream_mirror::api::{ChangeRequest, Changed, Plan, Refusal, StartOptions};
-use stream_mirror::security;
-use stream_types::PartitionIndex;
-use stream_types::TopicPartition;
+use stream_metadata::acl::CLUSTER;
+use stream_metadata::controller::mirror::{AlterMirrors, NewMirror, SecurityCopy, StartMirrors};
+use stream_metadata::image::{MarkKey, MirrorMark, SCHEMAS_TOPIC};
+use stream_mirror::api::{ChangeRequest, Changed, Plan, RESTORED, Refusal, StartOptions};
+use stream_mirror::peer::PeerRequest;
+use stream_mirror::review::TopicFacts;
+use stream_mirror::skip::{self, Skips};
+use stream_mirror::{Survey, schema_ids, security};
 use stream_types::mirror::{GroupScope, MirrorState};
-use stream_types::{ErrorCode, Uuid};
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid};
+use tokio::time::timeout;
 
 use super::plan::{Planner, TopicPlan};
+use super::security::{Caller, SecurityRead};
 use super::source::{Source, unreadable};
 use super::{Mirrors, commands_of};
 
+const SIZES_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Each returns a whole batch.
 const PROBES_AT_ONCE: usize = 16;
 
 impl Mirrors {
-    /// `users` are those whose passwords are in this broker's configuration.
     pub(super) async fn start_topics(
         &self,
         request: &ChangeRequest,
         options: &StartOptions,
-        users: &[String],
+        caller: Caller<'_>,
     ) -> Result<Changed, Refusal> {
-        let source = Source::connect_to_any(&self.context).await?;
-        let plan =
-            Plan { source_cluster_id: source.cluster_id.clone(), acls: source.acls().await?.len(), ..Plan::default() };
+        let (image, is_all) = (self.context.image(), request.topics.is_none());
+        skip::check(&image, &options.skip)?;
+        let (source, skips) = (Source::connect_to_any(&self.context).await?, Skips::of(&image, &options.skip));
+        let mut security = self.read_security(&source, &skips, is_all, Some(caller)).await;
+        security.acl_error.take().map_or(Ok(()), Err)?;
+        let peer =
+            source.peer(Target::Any, &PeerRequest { lists_removals: options.rejoin, ..PeerRequest::default() }).await?;
+        let removed =
+            peer.as_ref().filter(|it| it.has_taken_over(&image)).map(|it| it.removed.clone()).unwrap_or_default();
+
+        let plan = Plan { source_cluster_id: source.cluster_id.clone(), ..Plan::default() };
         let (mut changed, mut except) = (Changed { plan, ..Changed::default() }, options.except.clone());
         except.extend(source.audit_topic().await.map(|name| regex::escape(&name)));
+        let removed_topics =
+            if is_all { removed_topics(&image, &removed, &patterns(&except)?, &mut changed) } else { BTreeMap::new() };
         let topics = self.select(&source, request, &patterns(&except)?, options.rejoin, &mut changed).await?;
         let mut planner = Planner::read(self, &source, &topics, options).await?;
-        if request.topics.is_none() {
+        if is_all {
             planner.keep_compacted_whole();
         }
-        let mut plans = Vec::new();
-        for topic in &topics {
-            let planned = async {
-                let plan = planner.plan(topic).await?;
-                changed.plan.not_copied.extend(source.old_format(topic, &plan.new).await?);
-                Ok::<_, Refusal>(plan)
-            };
-            match planned.await {
-                Ok(plan) => plans.push(plan),
-                Err(refusal) if refusal.is_retriable => return Err(refusal),
-                Err(refusal) => _ = changed.refused.insert(topic.name.clone(), refusal.message),
-            }
-        }
-        changed.warnings = self.start_warnings(&plans, request, options.rejoin, &changed);
+        let (plans, facts) = self.plan_topics(&planner, &topics, &removed_topics, &mut changed).await?;
         self.check_rejoining_groups(&plans).await?;
-        self.complete_plan(&source, &plans, users, &mut changed.plan).await?;
-        if plans.is_empty() && (request.topics.is_some() || !changed.refused.is_empty()) {
+        self.complete_plan(&source, &plans, &skips, &security, &mut changed.plan).await?;
+        let (mut copy, _) = security::compare(&image, &security.found, &skips);
+        changed.plan.differences = self.review(&source, (&image, &skips), &facts, &copy.new_acls).await.differences;
+        let warnings = self.start_warnings(&plans, request, options.rejoin, &changed);
+        changed
+            .warnings
+            .extend(warnings.into_iter().filter(|(name, _)| !removed_topics.contains_key(name)).map(|(_, it)| it));
+        if plans.is_empty() && !changed.refused.is_empty() {
+            changed.plan.removed.clear();
             return Ok(changed);
         }
-        let all_except = request.topics.is_none().then_some(except);
         let start = StartMirrors {
-            all_except,
+            all_except: is_all.then_some(except),
             is_automatic: false,
             validate_only: request.is_dry_run,
+            skipped: options.skip.clone(),
+            removed_topics: removed_topics.into_values().collect(),
             ..automatic(&source, plans)
         };
         changed.refused.extend(self.submit_start(start).await?);
         changed.plan.topics.retain(|topic| !changed.refused.contains_key(&topic.name));
         changed.topics = changed.plan.topics.iter().map(|topic| topic.name.clone()).collect();
+
+        // The rounds copy the rest. They would hold back the ACLs of the cluster, which were just checked against the caller.
+        copy.new_acls.retain(|acl| acl.resource_type == CLUSTER);
+        let mut copy = SecurityCopy { new_acls: copy.new_acls, ..SecurityCopy::default() };
         if options.rejoin {
-            self.rejoin_security(&source, request.is_dry_run, &mut changed.plan).await?;
+            let handover = security::rejoin(&self.context.image(), &security.found, &removed);
+            let kept =
+                handover.kept.iter().map(|name| format!("revocations: {name} keeps ACLs here that the source lacks"));
+            changed.plan.not_copied.extend(kept);
+            changed.plan.removed.extend(handover.removed);
+            copy = SecurityCopy { new_acls: copy.new_acls, ..handover.copy };
         }
         if !request.is_dry_run {
+            // In one entry with the removals: a repeated command applies them again until the epoch is recorded.
+            copy.source_epoch = peer.filter(|_| is_all).map_or(0, |peer| peer.epoch);
+            self.copy_security(copy).await?;
             // The next round repeats what fails here.
             let _ = self.complete_rejoins().await;
         }
         Ok(changed)
     }
 
+    /// The topics that can be mirrored. The others are refused in `changed`.
+    async fn plan_topics(
+        &self,
+        planner: &Planner<'_>,
+        topics: &[Topic],
+        removed: &BTreeMap<String, Uuid>,
+        changed: &mut Changed,
+    ) -> Result<(Vec<TopicPlan>, Vec<TopicFacts>), Refusal> {
+        let (mut plans, mut facts) = (Vec::new(), Vec::new());
+        for topic in topics {
+            let planned = async {
+                let plan = planner.plan(topic, removed.contains_key(&topic.name)).await?;
+                let sample = planner.source.sample(topic, &plan.new).await?;
+                Ok::<_, Refusal>((plan, sample))
+            };
+            match planned.await {
+                Ok((plan, Sample { old_format, schema_ids })) => {
+                    let own = planner.image.topic(&topic.name).and_then(|own| own.partition(PartitionIndex(0)));
+                    let replicas =
+                        own.map_or(plan.new.topic.replication_factor.max(1) as usize, |it| it.replicas.len());
+                    let config = planner.configs.get(&topic.name).cloned().and_then(Result::ok).unwrap_or_default();
+                    facts.push(self.topic_facts(topic, replicas, config, schema_ids));
+                    changed.plan.not_copied.extend(old_format);
+                    changed
+                        .plan
+                        .removed
+                        .extend(plan.removed_keys.iter().map(|key| format!("{key} of topic {}", topic.name)));
+                    plans.push(plan);
+                }
+                Err(refusal) if refusal.is_retriable => return Err(refusal),
+                Err(refusal) => _ = changed.refused.insert(topic.name.clone(), refusal.message),
+            }
+        }
+        if plans.iter().any(|plan| plan.summary.name == SCHEMAS_TOPIC) {
+            facts.iter_mut().for_each(|topic| topic.unknown_schema_ids.clear());
+        }
+        Ok((plans, facts))
+    }
+
+    /// Each with the name of its topic.
     fn start_warnings(
         &self,
         plans: &[TopicPlan],
         request: &ChangeRequest,
         rejoin: bool,
         changed: &Changed,
-    ) -> Vec<String> {
+    ) -> Vec<(String, String)> {
         let (image, mut warnings) = (self.context.image(), Vec::new());
         let is_planned = |name: &str| plans.iter().any(|plan| plan.summary.name == name);
         let is_skipped =
             request.topics.is_none() && image.mirror_state(SCHEMAS_TOPIC).is_some() && !is_planned(SCHEMAS_TOPIC);
         let is_own = image.topic(SCHEMAS_TOPIC).is_some() && !image.is_mirror(SCHEMAS_TOPIC);
         if is_own && (is_skipped || changed.refused.contains_key(SCHEMAS_TOPIC)) {
-            warnings.push(format!("schemas are not copied; if no record here needs this cluster's own, run 'mirror demote {SCHEMAS_TOPIC}' and \
-                 'topics delete {SCHEMAS_TOPIC}', and start again"));
+            let warning = format!(
+                "schemas are not copied; if no record here needs this cluster's own, run 'mirror demote {SCHEMAS_TOPIC}' and \
+                 'topics delete {SCHEMAS_TOPIC}', and start again"
+            );
+            warnings.push((SCHEMAS_TOPIC.to_owned(), warning));
         }
         if rejoin && request.topics.is_none() {
             let own = self.writable_topics(&image).into_iter().filter(|name| !is_planned(name));
-            warnings.extend(
-                own.map(|name| format!("{name} does not rejoin: it stays writable, and its records are only here")),
-            );
+            warnings.extend(own.map(|name| {
+                (name.clone(), format!("{name} does not rejoin: it stays writable, and its records are only here"))
+            }));
         }
         warnings
     }
@@ -114,19 +178,8 @@ impl Mirrors {
             .collect()
     }
 
-    async fn rejoin_security(&self, source: &Source, is_dry_run: bool, plan: &mut Plan) -> Result<(), Refusal> {
-        let (acls, quotas) = (source.acls().await?, source.quotas().await.unwrap_or_default());
-        let (copy, principals) = security::rejoin(&self.context.image(), &acls, &quotas);
-        plan.not_copied
-            .extend(principals.iter().map(|name| format!("revocations: {name} keeps ACLs here that the source lacks")));
-        if !is_dry_run {
-            self.submit(AlterMirrors::CopySecurity(copy)).await?;
-        }
-        Ok(())
-    }
-
-    /// Returns the topics that `--all` cannot mirror, each with a message.
-    pub(super) async fn start_later_topics(&self, source: &Source) -> Result<BTreeMap<String, String>, Refusal> {
+    /// Returns the topics that `--all` cannot mirror, each with the reason.
+    pub(super) async fn start_later_topics(&self, source: &Source) -> Result<BTreeMap<String, Refusal>, Refusal> {
         let image = self.context.image();
         let Some(except) = image.mirror_source().all_except.as_deref().map(patterns).transpose()? else {
             return Ok(BTreeMap::new());
@@ -138,25 +191,22 @@ impl Mirrors {
         let planner = Planner::read(self, source, &topics, &StartOptions::default()).await?;
         let mut plans = Vec::new();
         for topic in &topics {
-            match planner.plan(topic).await {
+            match planner.plan(topic, false).await {
                 Ok(plan) => plans.push(plan),
-                // Groups wait for it too: they may have written to it.
-                Err(refusal) if refusal.is_retriable => return Err(refusal),
-                Err(refusal) => _ = refused.insert(topic.name.clone(), refusal.message),
+                Err(refusal) => _ = refused.insert(topic.name.clone(), refusal),
             }
         }
         if !plans.is_empty() {
-            refused.extend(self.submit_start(automatic(source, plans)).await?);
+            let others = self.submit_start(automatic(source, plans)).await?;
+            refused.extend(others.into_iter().map(|(name, reason)| (name, reason.into())));
         }
         for topic in topics.iter().filter(|topic| self.context.image().is_mirror(&topic.name)) {
-            self.audit.changed_by_broker("StartMirror", format_args!("topic {}", topic.name));
+            self.services.audit.changed_by_broker("StartMirror", format_args!("topic {}", topic.name));
         }
-        Ok(refused
-            .into_iter()
-            .map(|(name, reason)| {
-                (name.clone(), format!("the source's topic {name} is not mirrored, nor excluded by --except: {reason}"))
-            })
-            .collect())
+        for (name, Refusal { message, .. }) in &mut refused {
+            *message = format!("the source's topic {name} is not mirrored, nor excluded by --except: {message}");
+        }
+        Ok(refused)
     }
 
     async fn submit_start(&self, mut start: StartMirrors) -> Result<Vec<(String, String)>, Refusal> {
@@ -188,6 +238,9 @@ impl Mirrors {
     ) -> Result<Vec<Topic>, String> {
         let names: Option<Vec<&str>> = request.topics.as_ref().map(|names| names.iter().map(String::as_str).collect());
         let (image, mut selected) = (self.context.image(), Vec::new());
+        let is_restored = |name: &str| {
+            image.topic(name).and_then(|it| image.mirror(it.id)).is_some_and(|it| it.reason.contains(RESTORED))
+        };
         for topic in source.topics(names.as_deref()).await? {
             let (name, state) = (topic.name.clone(), image.mirror_state(&topic.name));
             let reason = match topic.checked() {
@@ -198,7 +251,7 @@ impl Mirrors {
                 Ok(_) if state.is_some_and(|state| state.is_copying() || state.is_stopping()) => continue,
                 Ok(topic) if self.is_reserved(&topic) => "each cluster has its own".to_owned(),
                 Ok(_) if except.is_match(&name) => "it is excluded".to_owned(),
-                Ok(_) if state == Some(MirrorState::Failed) && names.is_none() => {
+                Ok(_) if state == Some(MirrorState::Failed) && names.is_none() && !is_restored(&name) => {
                     "it has failed: name it to try again".to_owned()
                 }
                 Ok(_) if state == Some(MirrorState::Promoted) && !rejoin => "it is promoted".to_owned(),
@@ -217,8 +270,10 @@ impl Mirrors {
 
     /// A member would commit beyond the truncation, and stop the copying of its group.
     async fn check_rejoining_groups(&self, plans: &[TopicPlan]) -> Result<(), Refusal> {
-        let rejoining =
-            plans.iter().map(|plan| &plan.new).filter(|new| new.partitions.iter().any(|it| it.rejoin.is_some()));
+        let rejoining = plans
+            .iter()
+            .map(|plan| &plan.new)
+            .filter(|new| new.replaces.is_some() || new.partitions.iter().any(|it| it.rejoin.is_some()));
         let topics: BTreeMap<_, _> =
             rejoining.filter_map(|new| Some((new.topic.name.clone(), new.existing?.0))).collect();
         if topics.is_empty() {
@@ -236,7 +291,8 @@ impl Mirrors {
         &self,
         source: &Source,
         plans: &[TopicPlan],
-        users: &[String],
+        skips: &Skips,
+        security: &SecurityRead,
         plan: &mut Plan,
     ) -> Result<(), String> {
         let (sizes, mut skipped) = (source.sizes().await, BTreeMap::<&str, Vec<&str>>::new());
@@ -254,31 +310,22 @@ impl Mirrors {
             ..GroupScope::default()
         };
         let mut survey = Survey { image: self.context.image(), ..Survey::default() };
-        source.read_groups(&scope, &mut survey).await?;
+        source.read_groups(&scope, skips, &mut survey).await?;
         plan.not_copied.extend(plans.iter().filter_map(|plan| skipped_records(plan, &survey)));
+        plan.not_copied.extend(survey.group_errors.iter().map(|error| format!("group offsets ({error})")));
+        let share_groups = survey.source_groups.iter().filter(|(_, group)| group.is_share).map(|(id, _)| id);
+        plan.not_copied.extend(share_groups.map(|id| match security.found.group_keys {
+            Some(_) => format!("the acknowledgements of share group {id} after its start offsets"),
+            None => format!("the configuration of share group {id}, and its acknowledgements after the start offsets"),
+        }));
         plan.groups =
             survey.source_groups.into_iter().filter(|(_, group)| !group.offsets.is_empty()).map(|(id, _)| id).collect();
-        plan.not_copied.extend(survey.group_errors.iter().map(|error| format!("group offsets ({error})")));
-        let listed = source.client.list_groups().await.map_err(unreadable)?;
-        plan.not_copied.extend(listed.iter().filter(|group| group.is_share()).map(|group| {
-            format!(
-                "the configuration of share group {}, and its acknowledgements after the start offsets",
-                group.group_id
-            )
-        }));
-        plan.quotas = source
-            .quotas()
-            .await
-            .map_err(|error| plan.not_copied.push(format!("quotas ({error})")))
-            .map_or(0, |it| it.len());
-        // KRaft has no SCRAM before Kafka 3.5.
-        for user in source.client.scram_users(None).await.unwrap_or_default() {
-            let stored =
-                survey.image.security().scram.iter_from(&(user.name.clone(), 0)).next().map(|((name, _), _)| name);
-            if stored != Some(&user.name) && !users.contains(&user.name) {
-                plan.not_copied.push(format!("the password of the SCRAM user {}, who is missing here", user.name));
-            }
-        }
+        plan.acls = security.found.acls.as_ref().map_or(0, Vec::len);
+        plan.quotas = security.found.quotas.as_ref().map_or(0, BTreeMap::len);
+        plan.not_copied.extend(security.unread.iter().cloned());
+        let users = self.missing_users(source, &survey.image).await;
+        plan.not_copied
+            .extend(users.iter().map(|name| format!("the password of the SCRAM user {name}, who is missing here")));
         plan.not_copied.push("delegation tokens, broker settings and transactional ids".to_owned());
         Ok(())
     }
@@ -289,7 +336,7 @@ async fn missing_rejoins(
     image: &MetadataImage,
     source: &Source,
     topics: &[Topic],
-) -> Result<BTreeMap<String, String>, String> {
+) -> Result<BTreeMap<String, Refusal>, String> {
     let has_rejoined = image.mirrors().any(|(topic, mirror)| {
         mirror.state.is_mirror() && image.mirror_partition(topic.id, PartitionIndex(0)).first_epoch.get() == 0
     });
@@ -300,7 +347,29 @@ async fn missing_rejoins(
     }
     let mut promoted = source.promotions().await?;
     promoted.retain(|it| own.get(&it.name).is_some_and(|topic| it.check(image, topic).is_ok()));
-    Ok(promoted.into_iter().map(|it| (it.name, "it has not rejoined".to_owned())).collect())
+    Ok(promoted.into_iter().map(|it| (it.name, "it has not rejoined".to_owned().into())).collect())
+}
+
+/// The topics that the new primary has promoted and then deleted, by name. Deletion protection keeps a topic.
+fn removed_topics(
+    image: &MetadataImage,
+    removed: &BTreeSet<MarkKey>,
+    except: &RegexSet,
+    changed: &mut Changed,
+) -> BTreeMap<String, Uuid> {
+    let mut topics = BTreeMap::new();
+    for topic in image.topics().iter().filter(|topic| removed.contains(&MirrorMark::PromotedSource(topic.id).key())) {
+        let name = &topic.name;
+        if image.is_deletion_protected(name) || except.is_match(name) {
+            changed
+                .warnings
+                .push(format!("the source has deleted {name}, which stays here because it is protected or excluded"));
+        } else {
+            changed.plan.removed.push(format!("topic {name}, whose records are set aside"));
+            topics.insert(name.to_string(), topic.id);
+        }
+    }
+    topics
 }
 
 /// What `--from` leaves out, and the groups that have not read it.
@@ -322,49 +391,62 @@ fn skipped_records(plan: &TopicPlan, survey: &Survey) -> Option<String> {
 
 fn automatic(source: &Source, plans: Vec<TopicPlan>) -> StartMirrors {
     let (source_cluster_id, topics) = (source.cluster_id.clone(), plans.into_iter().map(|plan| plan.new).collect());
-    StartMirrors { source_cluster_id, all_except: None, is_automatic: true, topics, validate_only: false }
+    StartMirrors { source_cluster_id, all_except: None, is_automatic: true, topics, ..StartMirrors::default() }
 }
 
 fn patterns(except: &[String]) -> Result<RegexSet, String> {
     RegexSet::new(except.iter().map(|pattern| format!("^(?:{pattern})$"))).map_err(|error| format!("--except: {error}"))
 }
 
+/// What the first batches of a topic's partitions show.
+#[derive(Default)]
+struct Sample {
+    /// A line for the report, if one has an old format.
+    old_format: Option<String>,
+    schema_ids: BTreeSet<i32>,
+}
+
 impl Source {
-    /// Reads the first batch of each partition, which also proves the permission to. Returns a line if one has an old format.
-    async fn old_format(&self, topic: &Topic, new: &NewMirror) -> Result<Option<String>, Refusal> {
+    /// Reads the first batch of each partition, which also proves the permission to.
+    async fn sample(&self, topic: &Topic, new: &NewMirror) -> Result<Sample, Refusal> {
         let firsts =
             (0..).zip(&new.partitions).filter_map(|(index, it)| Some((index, it.start_offset?, it.observed.end)));
         let firsts: Vec<_> = firsts.filter(|(index, start, end)| *index == 0 || start < end).collect();
+        let (name, mut sample) = (&topic.name, Sample::default());
         for some in firsts.chunks(PROBES_AT_ONCE) {
-            let probes: Vec<_> = some.iter().map(|(index, start, _)| self.header_at(topic, *index, *start)).collect();
-            for (header, (index, start, _)) in join_all(probes).await.into_iter().zip(some) {
-                let name = &topic.name;
-                match header {
-                    Ok(Some(Err(BatchError::UnsupportedMagic { magic }))) => {
-                        return Ok(Some(format!(
-                            "{name}-{index} has message format {magic} at offset {start}, which fails the topic: start later with --from"
-                        )));
-                    }
+            let probes: Vec<_> = some.iter().map(|(index, start, _)| self.first_batch(topic, *index, *start)).collect();
+            for (batch, (index, start, _)) in join_all(probes).await.into_iter().zip(some) {
+                let records = match batch {
                     Err(error) if error.is_retriable() => {
-                        return Ok(Some(format!("old message formats, if {name} has any ({error})")));
+                        return Ok(Sample {
+                            old_format: Some(format!("old message formats, if {name} has any ({error})")),
+                            ..sample
+                        });
                     }
-                    header => _ = header.map_err(unreadable)?,
+                    batch => batch.map_err(unreadable)?.unwrap_or_default(),
+                };
+                if let Err(BatchError::UnsupportedMagic { magic }) = BatchHeader::parse(&records) {
+                    let line = format!(
+                        "{name}-{index} has message format {magic} at offset {start}, which fails the topic: start later with --from"
+                    );
+                    return Ok(Sample { old_format: Some(line), ..sample });
                 }
+                sample.schema_ids.extend(schema_ids(&records).into_iter().flatten());
             }
         }
-        Ok(None)
+        Ok(sample)
     }
 
-    /// The largest replica of each partition (bytes), by topic, as far as the brokers tell.
+    /// The largest replica of each partition (bytes), by topic, as far as the brokers tell in time.
     async fn sizes(&self) -> BTreeMap<String, BTreeMap<i32, i64>> {
-        let mut sizes = BTreeMap::<String, BTreeMap<i32, i64>>::new();
-        for broker in self.client.brokers() {
-            for replica in
-                self.client.describe_log_dirs(broker.id).await.into_iter().flatten().flat_map(|dir| dir.replicas)
-            {
-                let size = sizes.entry(replica.topic).or_default().entry(replica.partition).or_default();
-                *size = replica.total_bytes.max(*size);
-            }
+        // On connections of their own: a request that hangs would delay all later ones.
+        let (client, mut sizes) = (self.client.within(SIZES_WAIT_MAX), BTreeMap::<String, BTreeMap<i32, i64>>::new());
+        let describe = |id| timeout(SIZES_WAIT_MAX, client.describe_log_dirs(id));
+        let responses =
+            join_all(self.client.brokers().iter().map(|broker| describe(broker.id)).collect::<Vec<_>>()).await;
+        for replica in responses.into_iter().flatten().flatten().flatten().flat_map(|dir| dir.replicas) {
+            let size = sizes.entry(replica.topic).or_default().entry(replica.partition).or_default();
+            *size = replica.total_bytes.max(*size);
         }
         sizes
     }

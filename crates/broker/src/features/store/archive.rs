@@ -86,6 +86,10 @@ impl ArchiveHost for Host {
                     continue;
                 };
                 let progress = image.archive_progress(topic.id, index);
+                if replica.is_mirror() && reader.log_end() < progress.offset {
+                    // It is being copied again, and has not reached the archived records yet.
+                    continue;
+                }
                 led.push(Led {
                     partition: ArchivedPartition {
                         topic: topic.name.to_string(),

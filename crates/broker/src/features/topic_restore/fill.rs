@@ -117,7 +117,8 @@ impl Fill {
     async fn append(&self, reader: &LogReader, batches: Vec<Batch>) -> Result<(), RestoreRefusal> {
         if !batches.is_empty() {
             self.check_space(reader).await?;
-            let append = MirrorAppend { leader_epoch: self.leader_epoch, log_end: reader.log_end(), batches };
+            let append =
+                MirrorAppend { leader_epoch: self.leader_epoch, log_end: reader.log_end(), batches, age_ms: None };
             let failed = |reason| RestoreRefusal::retriable(format!("{}: {reason}", self.partition.id));
             self.partition.append_mirrored(append).await.map_err(failed)?;
             self.restores.obstacles.lock().remove(&(self.partition.topic_id, self.partition.id.partition));

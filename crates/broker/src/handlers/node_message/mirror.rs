@@ -1,9 +1,10 @@
 //! The requests of `hanzo-stream mirror`. A response is a `Result` as one line of JSON; record batches may follow it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_mirror::api::{Change, ChangeRequest, Refusal, VerifyRequest};
+use stream_mirror::api::{Change, ChangeRequest, Refusal, Status, VerifyRequest};
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
@@ -35,15 +36,39 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
         }
         MessageKind::MirrorVerify => verify(&broker, &session, from_json(&content).ok_or(invalid)?).await,
         MessageKind::MirrorPromotions => Ok(to_json(&broker.mirrors.promotions().await?)),
+        MessageKind::MirrorRole => {
+            Ok(to_json(&broker.mirrors.describe_role(from_json(&content).ok_or(invalid)?).await?))
+        }
         _ => {
             let _permit = broker.permits.mirror_status.acquire().await;
-            Ok(to_json(&broker.mirrors.status(from_json(&content).ok_or(invalid)?).await))
+            let mut status = broker.mirrors.status(from_json(&content).ok_or(invalid)?).await;
+            // A user with Alter on the cluster promotes all topics, and could grant itself any permission.
+            if let Some(status) =
+                status.as_mut().ok().filter(|_| !broker.would_let_on_cluster(&session, Operation::Alter))
+            {
+                status.hide(&hidden_names(&broker, &session, status));
+            }
+            Ok(to_json(&status))
         }
     }
 }
 
+/// The topics and groups of both clusters that the caller may not describe.
+fn hidden_names(broker: &Broker, session: &Session, status: &Status) -> BTreeSet<String> {
+    let image = broker.image();
+    let is_group = |name: &str| status.groups.iter().any(|group| group.group == name);
+    let named =
+        status.problems.iter().map(|problem| problem.name.as_str()).filter(|name| !name.is_empty() && !is_group(name));
+    let topics = image.topics().iter().map(|topic| &*topic.name).chain(named).map(|name| (ResourceType::Topic, name));
+    let groups = status.groups.iter().map(|group| (ResourceType::Group, group.group.as_str()));
+    let hidden =
+        topics.chain(groups).filter(|(kind, name)| !broker.would_let(session, Operation::Describe, *kind, name));
+    hidden.map(|(_, name)| name.to_owned()).collect()
+}
+
 async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -> Bytes {
-    let changed = broker.mirrors.change(&request, &broker.credentials.declared_users()).await;
+    let changed = broker.mirrors.change(&request, (&session.principal, session.peer.ip())).await;
+    let is_done = !request.is_dry_run && changed.is_ok();
     let (action, flag) = match &request.change {
         Change::Start(options) => ("StartMirror", if options.rejoin { " rejoin=true" } else { "" }),
         Change::Promote { .. } => ("PromoteMirror", ""),
@@ -52,6 +77,15 @@ async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -
         Change::Demote => ("DemoteTopic", ""),
         Change::UndoDemote => ("DemoteTopic", " undo=true"),
         Change::RenewPromotion { .. } => return to_json(&changed),
+        Change::Skip { items, undo } if is_done => {
+            broker.audit.changed(&session, "SkipInMirror", format_args!("{} undo={undo}", items.join(",")));
+            return to_json(&changed);
+        }
+        Change::ResumeGroups(groups) if is_done => {
+            broker.audit.changed(&session, "ResumeMirror", format_args!("groups {}", groups.join(",")));
+            return to_json(&changed);
+        }
+        Change::Skip { .. } | Change::ResumeGroups(_) => return to_json(&changed),
     };
     if !request.is_dry_run && changed.as_ref().is_err_and(|refusal| refusal.message == UNCONFIRMED) {
         let topics =
@@ -63,6 +97,14 @@ async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -
             .topics
             .iter()
             .for_each(|topic| broker.audit.changed(&session, action, format_args!("topic {topic}{flag}")));
+        for removed in &changed.plan.removed {
+            broker.audit.changed(&session, action, format_args!("removed {removed}{flag}"));
+        }
+        if let Change::Start(options) = &request.change
+            && !options.skip.is_empty()
+        {
+            broker.audit.changed(&session, "SkipInMirror", format_args!("{} undo=false", options.skip.join(",")));
+        }
         if matches!(request.change, Change::Start(_))
             && request.topics.is_none()
             && broker.image().mirror_source().all_except.is_some()

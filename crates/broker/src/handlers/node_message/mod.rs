@@ -174,6 +174,7 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::MirrorChange
         | MessageKind::MirrorStatus
         | MessageKind::MirrorPromotions
+        | MessageKind::MirrorRole
         | MessageKind::MirrorVerify => mirror::handle(broker, request, kind, content),
         MessageKind::MirrorPeer => {
             serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })

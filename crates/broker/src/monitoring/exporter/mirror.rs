@@ -49,10 +49,16 @@ pub(super) fn write(series: &mut Series<'_>, MirrorMetrics { lags, status }: &Mi
         family
             .signed(&[("topic", &topic.name)], topic.partitions.iter().map(|partition| partition.missed_records).sum());
     });
-    let mut problems = BTreeMap::<&str, u64>::new();
-    status.problems.iter().for_each(|problem| *problems.entry(&problem.kind).or_default() += 1);
-    let help = "Problems of mirrors by their kind in cluster status, on the mirror coordinator.";
-    series.family(("hanzo_mirror_problems", Kind::Gauge, help), problems.into_iter(), |family, (kind, count)| {
-        family.integer(&[("kind", kind)], count);
-    });
+    let of_problems = "Problems of mirrors by their kind in cluster status, on the mirror coordinator.";
+    let of_differences = "What would differ after a switch to this cluster, by kind, on the mirror coordinator.";
+    for (name, help, findings) in [
+        ("hanzo_mirror_problems", of_problems, &status.problems),
+        ("hanzo_mirror_differences", of_differences, &status.differences),
+    ] {
+        let mut counts = BTreeMap::<&str, u64>::new();
+        findings.iter().for_each(|finding| *counts.entry(&finding.kind).or_default() += 1);
+        series.family((name, Kind::Gauge, help), counts.into_iter(), |family, (kind, count)| {
+            family.integer(&[("kind", kind)], count);
+        });
+    }
 }

@@ -13,7 +13,11 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let Some(status) = broker.mirrors.last_status(image) else { return Vec::new() };
     let problems = status.problems.iter().map(|it| Finding::problem(&it.kind, &it.name, &it.message));
     let notes = status.notes.iter().map(|it| Finding::note(&it.kind, &it.name, &it.message));
-    problems.chain(summary(&status)).chain(notes).collect()
+    let differences = status
+        .differences
+        .iter()
+        .map(|it| Finding::note("mirror-differs", &it.kind, format!("after a switch: {}", it.message)));
+    problems.chain(summary(&status)).chain(notes).chain(differences).collect()
 }
 
 fn summary(status: &Status) -> Option<Finding> {

@@ -1,4 +1,4 @@
-//! Topic settings, ACLs and quotas from the source. They pass the checks of the ordinary commands.
+//! Topic settings, ACLs, quotas and group configuration from the source. They pass the checks of the ordinary commands.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +9,12 @@ use stream_types::{PartitionIndex, Uuid};
 
 use super::Draft;
 use crate::acl::NewAcl;
-use crate::controller::{
-    AlterClientQuotas, ConfigChange, ConfigOperation, ConfigValue, CreateAcls, IncrementalAlterConfigs, NewPartitions,
-    QuotaChange,
-};
-use crate::image::{MirrorMark, QuotaEntity};
+use crate::controller::{AlterClientQuotas, ConfigValue, CreateAcls, NewPartitions, QuotaChange};
+use crate::features::has_version_3;
+use crate::image::{ConfigResourceType, MirrorMark, MirrorSource, QuotaEntity};
 use crate::{ConfigResource, MetadataRecord, TopicImage};
 
-/// Changes of copied ACLs and quotas. Those that were made here are never touched.
+/// Changes of copied ACLs, quotas and group configuration. Those that were made here are never touched.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct SecurityCopy {
     pub new_acls: Vec<NewAcl>,
@@ -26,6 +24,15 @@ pub struct SecurityCopy {
     /// In a rejoin, what both clusters have becomes a copy.
     pub shared_acls: Vec<Uuid>,
     pub shared_quotas: Vec<(QuotaEntity, String)>,
+    /// These and the other fields need `hanzo.version` 3.
+    #[serde(default)]
+    pub shared_group_keys: Vec<(String, String)>,
+    /// By group.
+    #[serde(default)]
+    pub group_configs: Vec<(String, Vec<ConfigValue>)>,
+    /// The epoch of a source that is one of our clusters.
+    #[serde(default)]
+    pub source_epoch: i64,
 }
 
 impl Draft<'_> {
@@ -36,22 +43,15 @@ impl Draft<'_> {
         partition_count: usize,
         configs: &[ConfigValue],
     ) -> Result<(), String> {
-        let change = |(name, value): &ConfigValue| ConfigChange {
-            name: name.clone(),
-            operation: if value.is_some() { ConfigOperation::Set } else { ConfigOperation::Delete },
-            value: value.clone(),
-        };
-        let resources = vec![(ConfigResource::topic(&topic.name), configs.iter().map(change).collect())];
-        let mut decision =
-            self.controller.incremental_alter_configs(&IncrementalAlterConfigs { resources, validate_only: false });
-        decision.reply.resources.into_iter().try_for_each(|(_, result)| result.map_err(|error| error.message))?;
+        let changed = self.controller.copy_configs(&ConfigResource::topic(&topic.name), configs);
+        let mut records = changed.map_err(|error| error.message)?;
         if partition_count > topic.partition_count() {
             let count = i32::try_from(partition_count).unwrap_or(i32::MAX);
             let wanted = NewPartitions { name: topic.name.to_string(), count, assignments: None };
             let added = self.controller.grow_topic(self.random, &wanted, PARTITIONS_PER_REQUEST_MAX);
-            decision.records.extend(added.map_err(|error| error.message)?);
+            records.extend(added.map_err(|error| error.message)?);
         }
-        self.write(decision.records);
+        self.write(records);
         let now = self.now;
         for index in topic.partition_count()..partition_count {
             self.change_partition(topic.id, PartitionIndex(index as i32), |added| added.copy_began = now);
@@ -63,25 +63,51 @@ impl Draft<'_> {
         if !self.image().is_mirroring() {
             return;
         }
-        copy.shared_acls.iter().for_each(|id| self.mark(MirrorMark::Acl(*id), true));
+        copy.shared_acls.iter().for_each(|id| self.mark_acl(*id, true));
         copy.shared_quotas.iter().for_each(|(entity, key)| self.mark(MirrorMark::Quota(entity, key), true));
         let created = self.controller.create_acls(self.random, &CreateAcls { acls: copy.new_acls.clone() });
-        for record in &created.records {
-            if let MetadataRecord::AccessControlEntry(acl) = record {
-                self.mark(MirrorMark::Acl(acl.id), true);
-            }
+        for record in created.records {
+            let id = if let MetadataRecord::AccessControlEntry(acl) = &record { Some(acl.id) } else { None };
+            self.write([record]);
+            id.into_iter().for_each(|id| self.mark_acl(id, true));
         }
-        self.write(created.records);
         for (acl, result) in copy.new_acls.iter().zip(created.reply.results) {
             self.refused.extend(result.err().map(|error| (format!("an ACL of {}", acl.principal), error.message)));
         }
         for id in copy.removed_acls.iter().copied() {
             if self.image().has_mirror_mark(MirrorMark::Acl(id)) {
+                self.mark_acl(id, false);
                 self.write([RemoveAccessControlEntryRecord { id }.into()]);
-                self.mark(MirrorMark::Acl(id), false);
             }
         }
         copy.quotas.iter().for_each(|(entity, change)| self.copy_quota(entity, change));
+        if has_version_3(self.image()) {
+            copy.shared_group_keys.iter().for_each(|(group, key)| self.mark(MirrorMark::GroupKey(group, key), true));
+            copy.group_configs.iter().for_each(|(group, values)| self.copy_group_config(group, values));
+            let source = self.image().mirror_source().clone();
+            let raised =
+                (source.epoch < copy.source_epoch).then_some(MirrorSource { epoch: copy.source_epoch, ..source });
+            self.write(raised.map(|source| source.to_record()));
+        }
+    }
+
+    fn mark_acl(&mut self, id: Uuid, is_copy: bool) {
+        self.mark(MirrorMark::Acl(id), is_copy);
+        if let Some(acl) = self.image().security().acls.get(&id).cloned().filter(|_| has_version_3(self.image())) {
+            self.mark(MirrorMark::SharedAcl((&acl).into()), is_copy);
+        }
+    }
+
+    /// All keys at once, because some are valid only together.
+    fn copy_group_config(&mut self, group: &str, values: &[ConfigValue]) {
+        let resource = ConfigResource { kind: ConfigResourceType::Group, name: group.to_owned() };
+        match self.controller.copy_configs(&resource, values) {
+            Ok(records) => {
+                self.write(records);
+                values.iter().for_each(|(key, value)| self.mark(MirrorMark::GroupKey(group, key), value.is_some()));
+            }
+            Err(error) => self.refused.push((format!("the configuration of group {group}"), error.message)),
+        }
     }
 
     fn copy_quota(&mut self, entity: &QuotaEntity, change: &QuotaChange) {

@@ -9,6 +9,7 @@
 
 mod copies;
 mod reports;
+mod set_aside;
 mod start;
 mod transitions;
 
@@ -24,7 +25,7 @@ pub use start::{NewMirror, NewMirrorPartition, RejoinPoint, StartMirrors};
 pub use transitions::{TopicTransition, Transition};
 
 use super::{ApiError, Controller, Decision, RandomSource};
-use crate::features::are_mirrors_enabled;
+use crate::features::{are_mirrors_enabled, require_version_3};
 use crate::image::{MirrorMark, MirrorPartition, MirrorTopic, mark_record};
 use crate::{MetadataImage, MetadataRecord, TopicImage};
 
@@ -43,6 +44,8 @@ pub enum AlterMirrors {
     CopySecurity(SecurityCopy),
     /// Ends `--all`, if no topic is copied any more.
     EndAll,
+    /// Leaves things out of the copy and the review, or takes them in again. Needs `hanzo.version` 3.
+    Skip { items: Vec<String>, is_skipped: bool },
 }
 
 /// The names that were refused, each with the reason. All others have succeeded.
@@ -82,7 +85,8 @@ impl Controller {
                 groups.iter().for_each(|group| draft.mark(MirrorMark::MovedGroup(group), *have_moved));
             }
             AlterMirrors::CopySecurity(copy) => draft.copy_security(copy),
-            AlterMirrors::EndAll => draft.end_all(),
+            AlterMirrors::EndAll => draft.end_all(false),
+            AlterMirrors::Skip { items, is_skipped } => draft.skip(items, *is_skipped),
         }
         Decision { records: draft.records, reply: Ok(draft.refused) }
     }
@@ -117,6 +121,15 @@ impl Draft<'_> {
     fn mark(&mut self, mark: MirrorMark<'_>, is_set: bool) {
         if self.image().has_mirror_mark(mark) != is_set {
             self.write([mark_record(&mark.key(), is_set)]);
+        }
+    }
+
+    fn skip(&mut self, items: &[String], is_skipped: bool) {
+        for item in items {
+            match require_version_3(self.image(), "leaving something out of a mirror") {
+                Ok(()) => self.mark(MirrorMark::Skipped(item), is_skipped),
+                Err(reason) => self.refused.push((item.clone(), reason)),
+            }
         }
     }
 

@@ -8,7 +8,8 @@ use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::{Draft, Transition, next_epoch, same_epoch};
 use crate::TopicImage;
-use crate::image::{MirrorSource, MirrorTopic, SourceObservation};
+use crate::features::has_version_3;
+use crate::image::{MirrorMark, MirrorSource, MirrorTopic, SourceObservation};
 use crate::restore::SKIPPED_EPOCHS;
 
 /// A report about one partition. That of a former leader is ignored.
@@ -29,10 +30,15 @@ pub enum LeaderEvent {
     Failed(String),
     /// The source has deleted these offsets before they were copied.
     Missed { start: Offset, end: Offset },
-    /// Tombstones or markers may be missing, so the partition has to be copied again.
+    /// Tombstones, markers or the oldest records may be missing, so the partition has to be copied again.
     Outdated { log_end: Offset },
     /// The leader fetches no more, and its whole log is committed. Unless that is final, it has transactions to abort.
-    Stopped { log_end: Offset, is_final: bool },
+    Stopped {
+        #[serde(default)]
+        log_start: Offset,
+        log_end: Offset,
+        is_final: bool,
+    },
 }
 
 impl Draft<'_> {
@@ -41,17 +47,19 @@ impl Draft<'_> {
         let topics: BTreeSet<Uuid> = reports.iter().map(|report| report.topic_id).collect();
         let promoted = topics.into_iter().filter(|id| self.promote_if_stopped(*id)).count();
         if promoted > 0 {
-            self.end_all();
+            self.end_all(true);
         }
     }
 
-    pub(super) fn end_all(&mut self) {
+    pub(super) fn end_all(&mut self, is_promotion: bool) {
         let is_live = |mirror: &MirrorTopic| mirror.state.is_copying() || mirror.state.is_stopping();
         if self.image().mirror_source().all_except.is_some()
             && !self.image().mirrors().any(|(_, mirror)| is_live(mirror))
         {
             // This cluster is the primary now, and takes no more topics, ACLs or quotas from the source.
-            self.write([MirrorSource { all_except: None, ..self.image().mirror_source().clone() }.to_record()]);
+            let source = self.image().mirror_source().clone();
+            let epoch = source.epoch.saturating_add((is_promotion && has_version_3(self.image())).into());
+            self.write([MirrorSource { all_except: None, epoch, ..source }.to_record()]);
         }
     }
 
@@ -73,12 +81,14 @@ impl Draft<'_> {
             Some(LeaderEvent::Outdated { log_end }) if mirror.state.is_copying() => {
                 self.copy_again(&topic, report, log_end)
             }
-            Some(LeaderEvent::Stopped { log_end, is_final }) if mirror.state.is_stopping() => {
+            Some(LeaderEvent::Stopped { log_start, log_end, is_final }) if mirror.state.is_stopping() => {
                 let is_exact = is_final && self.image().mirror_partition(id, index).copied_end == Some(log_end);
                 if mirror.state == MirrorState::Stopping && !is_exact {
                     return self.set_state(&topic, MirrorTopic { state: MirrorState::Promoting, ..mirror }, same_epoch);
                 }
                 self.change_partition(id, index, |stored| {
+                    // A former primary that rejoins keeps the records that this cluster never had.
+                    stored.start_offset = stored.start_offset.max(log_start);
                     // Later reports include the abort markers.
                     stored.copied_end = Some(stored.copied_end.map_or(log_end, |first| first.min(log_end)));
                     stored.promotion =
@@ -137,6 +147,9 @@ impl Draft<'_> {
                 stored.promotion = stored.promotion.map(|promotion| Promotion { leader_epoch, ..promotion });
             });
             self.raise_epochs(id, *index, leader_epoch);
+        }
+        if has_version_3(self.image()) && !mirror.source_topic_id.is_zero() {
+            self.mark(MirrorMark::PromotedSource(mirror.source_topic_id), true);
         }
         let (state, epoch) = (MirrorState::Promoted, mirror.epoch.wrapping_add(1));
         self.write([

@@ -3,19 +3,20 @@
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::ProducerIdsRecord;
 use stream_types::mirror::{MirrorState, Truncation};
-use stream_types::{ErrorCode, LeaderEpoch, Offset, Uuid, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, planted};
 
 use super::copies::copied_keys;
 use super::{Draft, next_epoch};
-use crate::TopicImage;
 use crate::controller::{ApiError, CreateTopics, NewTopic};
+use crate::features::require_version_3;
 use crate::image::{
-    MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation, is_internal_topic, mark_record,
+    MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation, is_internal_topic, mark_record,
 };
 use crate::restore::unissued_producer_id;
+use crate::{MetadataImage, TopicImage};
 
 /// Topics to mirror.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct StartMirrors {
     pub source_cluster_id: String,
     /// With `--all`, the patterns of `--except`.
@@ -25,6 +26,12 @@ pub struct StartMirrors {
     pub topics: Vec<NewMirror>,
     /// Decide, but record nothing.
     pub validate_only: bool,
+    /// What is left out from now on. This field and the next need `hanzo.version` 3.
+    #[serde(default)]
+    pub skipped: Vec<String>,
+    /// Topics that the new primary has deleted. They are set aside first.
+    #[serde(default)]
+    pub removed_topics: Vec<Uuid>,
 }
 
 /// One topic to mirror.
@@ -36,6 +43,9 @@ pub struct NewMirror {
     pub existing: Option<(Uuid, Option<i32>)>,
     pub source_topic_id: Uuid,
     pub partitions: Vec<NewMirrorPartition>,
+    /// The existing topic is set aside as a whole, which needs `hanzo.version` 3. It has the source's records below these offsets.
+    #[serde(default)]
+    pub replaces: Option<Vec<Offset>>,
 }
 
 /// One of its partitions.
@@ -74,6 +84,8 @@ impl Draft<'_> {
         if !start.is_automatic {
             self.set_source(start, has_mirrors);
         }
+        self.skip(&start.skipped, true);
+        start.removed_topics.iter().for_each(|id| self.remove_topic(*id));
         for new in &start.topics {
             if let Err(reason) = self.start_topic(new) {
                 self.refused.push((new.topic.name.clone(), reason));
@@ -89,8 +101,13 @@ impl Draft<'_> {
         let before = self.image().mirror_source().clone();
         let is_same = before.cluster_id == start.source_cluster_id;
         // What an earlier source has left is this cluster's own now, and a new mirror copies every group.
-        let is_outdated = |kind: i8| !is_same || (!has_mirrors && kind == MirrorMark::MOVED_GROUP);
-        let marks = self.image().mirrors.marks.iter().filter(|(key, ())| is_outdated(key.0));
+        let stale = if has_mirrors { Default::default() } else { self.image().removed_copies() };
+        let is_outdated = |key: &MarkKey| match key.0 {
+            MirrorMark::SKIPPED => !is_same && !before.cluster_id.is_empty(),
+            MirrorMark::MOVED_GROUP | MirrorMark::PROMOTED_SOURCE => !is_same || !has_mirrors,
+            _ => !is_same || stale.contains(key),
+        };
+        let marks = self.image().mirrors.marks.iter().filter(|(key, ())| is_outdated(key));
         let removals: Vec<_> = marks.map(|(key, ())| mark_record(key, false)).collect();
         self.write(removals);
 
@@ -101,6 +118,7 @@ impl Draft<'_> {
             cluster_id: start.source_cluster_id.clone(),
             all_except: start.all_except.clone().or(before.all_except.filter(|_| is_same && has_mirrors)),
             first_producer_id: next_producer_id,
+            epoch: if is_same { before.epoch } else { 0 },
         };
         self.write([ProducerIdsRecord { next_producer_id, ..Default::default() }.into(), source.to_record()]);
     }
@@ -120,25 +138,30 @@ impl Draft<'_> {
         if existing.as_ref().map(|topic| (topic.id, before.as_ref().map(|mirror| mirror.epoch))) != new.existing {
             return Err("it has changed here meanwhile: try again".to_owned());
         }
-        match &existing {
-            Some(topic) => {
+        match (&existing, &new.replaces) {
+            (Some(topic), Some(common_ends)) => self.replace(topic, new, common_ends)?,
+            (Some(topic), None) => {
                 self.check_existing(topic, new)?;
                 self.copy_settings(topic, new.partitions.len(), &new.topic.configs)?;
             }
-            None => self.create(new)?,
+            (None, _) => _ = self.create(&new.topic, new.partitions.len())?,
         }
         let topic = self.image().topic(&new.topic.name).cloned().expect("it existed, or was just created");
-        let failed = before.filter(|mirror| mirror.state == MirrorState::Failed);
+        let failed = before.filter(|mirror| mirror.state == MirrorState::Failed && new.replaces.is_none());
         for ((index, partition), wanted) in topic.partitions.iter().zip(&new.partitions) {
             let started = self.new_partition(wanted, next_epoch(partition.leader_epoch));
             self.change_partition(topic.id, *index, |stored| match failed {
-                Some(_) => stored.start_offset = wanted.start_offset.unwrap_or(stored.start_offset),
+                Some(_) => {
+                    stored.start_offset = wanted.start_offset.unwrap_or(stored.start_offset);
+                    // The sender has compared the logs, so a restore of the source is no news any more.
+                    stored.observed = SourceObservation { complete: stored.observed.complete, ..wanted.observed };
+                }
                 None => *stored = started,
             });
         }
         let mirror = failed.unwrap_or_else(|| MirrorTopic {
             source_topic_id: new.source_topic_id,
-            is_rejoining: new.partitions.iter().any(|partition| partition.rejoin.is_some()),
+            is_rejoining: new.replaces.is_some() || new.partitions.iter().any(|partition| partition.rejoin.is_some()),
             started_at: self.now,
             ..MirrorTopic::new(MirrorState::Mirroring)
         });
@@ -167,13 +190,14 @@ impl Draft<'_> {
         }
     }
 
-    fn create(&mut self, new: &NewMirror) -> Result<(), String> {
-        let partition_count = i32::try_from(new.partitions.len()).unwrap_or(i32::MAX);
+    pub(super) fn create(&mut self, topic: &NewTopic, partition_count: usize) -> Result<Uuid, String> {
+        let partition_count = i32::try_from(partition_count).unwrap_or(i32::MAX);
         let command =
-            CreateTopics { topics: vec![NewTopic { partition_count, ..new.topic.clone() }], validate_only: false };
-        let decision = self.controller.create_topics(self.random, &command);
+            CreateTopics { topics: vec![NewTopic { partition_count, ..topic.clone() }], validate_only: false };
+        let mut decision = self.controller.create_topics(self.random, &command);
         self.write(decision.records);
-        decision.reply.topics.into_iter().try_for_each(|(_, created)| created.map(drop).map_err(|error| error.message))
+        let (_, created) = decision.reply.topics.pop().expect("each topic has a result");
+        created.map(|created| created.topic_id).map_err(|error| error.message)
     }
 
     fn check_existing(&self, topic: &TopicImage, new: &NewMirror) -> Result<(), String> {
@@ -182,17 +206,25 @@ impl Draft<'_> {
             return Err(format!("it has {here} partitions here, and {there} in the source: delete it here"));
         }
         for (index, partition) in topic.partitions.keys().zip(&new.partitions) {
-            let Some(RejoinPoint { common_end, .. }) = partition.rejoin else { continue };
-            let tiered = self.image().tiered(topic.id, *index).map(|range| range.end);
-            for (end, place) in [(tiered, "tiered"), (self.image().archived_offset(topic.id, *index), "archived")] {
-                if end > Some(common_end) {
-                    return Err(format!(
-                        "records of partition {index} above the promotion offset {common_end} are already {place}: save them, \
-                         delete the topic here, and mirror it again"
-                    ));
-                }
+            // The sender replaces such a topic if it can, so either an upload has just ended or the cluster is not upgraded.
+            if let Some(place) = partition.rejoin.and_then(|point| point.stored_beyond(self.image(), topic.id, *index))
+            {
+                let advice =
+                    require_version_3(self.image(), "setting them aside").err().unwrap_or("try again".to_owned());
+                return Err(format!(
+                    "records of partition {index} that have to be set aside are already {place}; {advice}"
+                ));
             }
         }
         Ok(())
+    }
+}
+
+impl RejoinPoint {
+    /// Says "tiered" or "archived" if the object store has records that the truncation would invalidate.
+    pub fn stored_beyond(self, image: &MetadataImage, topic_id: Uuid, index: PartitionIndex) -> Option<&'static str> {
+        let is_tiered = image.tiered(topic_id, index).is_some_and(|range| range.end > self.offset);
+        let is_archived = image.archived_offset(topic_id, index) > Some(self.common_end);
+        is_tiered.then_some("tiered").or(is_archived.then_some("archived"))
     }
 }

@@ -1,0 +1,149 @@
+//! Compares a topic that has records here with its source, for a rejoin or to resume a failed mirror.
+
+use std::ops::Range;
+
+use stream_client::{OffsetSpec, Topic};
+use stream_metadata::TopicImage;
+use stream_metadata::config_def::{TopicConfig, effective_topic_config};
+use stream_metadata::controller::mirror::NewMirrorPartition;
+use stream_metadata::features::has_version_3;
+use stream_mirror::api::{RESTORED, Refusal, TRUNCATED};
+use stream_mirror::history::{self, Evidence};
+use stream_mirror::rejoin::{ComparedLogs, PromotedTopic};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex};
+
+use super::peers::LocalLog;
+use super::plan::Planner;
+
+/// The topic here is set aside as a whole, and a new one copies the source from its beginning.
+pub(super) struct Replacement {
+    pub(super) reason: String,
+    /// Where its partitions part from the source's.
+    pub(super) common_ends: Vec<Offset>,
+}
+
+impl Planner<'_> {
+    /// A source that was truncated or restored must be seen to have the newest records of every partition.
+    pub(super) async fn check_history(
+        &self,
+        topic: &Topic,
+        own: &TopicImage,
+        failure: &str,
+        logs: &[LocalLog],
+    ) -> Result<(), Refusal> {
+        let has_skipped = own.partitions.keys().zip(&topic.partitions).any(|(index, partition)| {
+            let known = self.image.mirror_partition(own.id, *index).observed.leader_epoch;
+            self.source.was_restored(Some(known), partition.leader_epoch, None)
+        });
+        let cause = [TRUNCATED, RESTORED].into_iter().find(|cause| failure.contains(cause));
+        let Some(cause) = cause.or(has_skipped.then_some(RESTORED)) else { return Ok(()) };
+        for (index, log) in (0..).zip(logs).filter(|(_, log)| log.start < log.end) {
+            if self.compare(topic, own, index, log.start..log.end, None).await? != Evidence::Same {
+                return Err(format!("{cause}, and lacks the last record of partition {index}").into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets where each partition rejoins, unless the topic has to be replaced.
+    pub(super) async fn rejoin(
+        &self,
+        topic: &Topic,
+        own: &TopicImage,
+        promoted: &PromotedTopic,
+        logs: &[LocalLog],
+        partitions: &mut [NewMirrorPartition],
+    ) -> Result<Option<Replacement>, Refusal> {
+        let (config, mut rejoined, mut stored) = (self.config(topic), Vec::new(), None);
+        let unexpired_starts = self.unexpired_starts(topic, &config, logs).await?;
+        for ((index, log), (partition, unexpired_start)) in (0..).zip(logs).zip(partitions.iter().zip(unexpired_starts))
+        {
+            let source = self.source_start(topic, index)..partition.observed.end;
+            let common_end = promoted.copied_end(PartitionIndex(index)).min(log.end);
+            let logs = ComparedLogs {
+                evidence: self.compare(topic, own, index, log.start..common_end, Some(log)).await?,
+                own: log.start..log.end,
+                source,
+                source_epoch: LeaderEpoch(topic.partition(index).map_or(0, |partition| partition.leader_epoch)),
+                unexpired_start,
+                is_compacted: config.cleanup_policy.compact,
+            };
+            let (point, start_offset) = promoted.decide(PartitionIndex(index), &logs)?;
+            stored = stored.or(point.stored_beyond(&self.image, own.id, PartitionIndex(index)));
+            let mut partition =
+                NewMirrorPartition { start_offset: Some(start_offset), rejoin: Some(point), ..*partition };
+            partition.observed.complete =
+                (point.offset > Offset::ZERO).then_some((promoted.promoted_at, point.common_end));
+            rejoined.push(partition);
+        }
+        // Without `hanzo.version` 3 the controller refuses the topic, and says why.
+        if let Some(place) = stored.filter(|_| has_version_3(&self.image)) {
+            let common_ends = rejoined.iter().filter_map(|it| Some(it.rejoin?.common_end)).collect();
+            return Ok(Some(Replacement {
+                reason: format!("records that have to go are already {place}"),
+                common_ends,
+            }));
+        }
+        partitions[..rejoined.len()].copy_from_slice(&rejoined);
+        Ok(None)
+    }
+
+    /// Finds the newest of these offsets at which the logs can be compared. `log` has this cluster's batch at the last one.
+    async fn compare(
+        &self,
+        topic: &Topic,
+        own: &TopicImage,
+        index: i32,
+        offsets: Range<Offset>,
+        mut log: Option<&LocalLog>,
+    ) -> Result<Evidence, Refusal> {
+        let (key, is_compacted) = ((own.id, PartitionIndex(index)), self.config(topic).cleanup_policy.compact);
+        for offset in history::offsets_to_compare(offsets.start.max(self.source_start(topic, index))..offsets.end) {
+            let here = match log.take() {
+                Some(log) => Some(*log),
+                None => self.mirrors.local_logs(vec![(key, offset.plus(1))]).await.remove(&key),
+            };
+            let here =
+                here.ok_or_else(|| Refusal::retriable(format!("a partition of {} has no leader here", own.name)))?;
+            let there = self.source.batch_before(topic, index, offset.plus(1)).await.map_err(Refusal::retriable)?;
+            if let Some(evidence) = history::compare(offset, [here.batch, there], is_compacted) {
+                return Ok(evidence);
+            }
+        }
+        Ok(Evidence::None)
+    }
+
+    /// The source's first offsets within `retention.ms`, if this cluster lacks any that it has.
+    async fn unexpired_starts(
+        &self,
+        topic: &Topic,
+        config: &TopicConfig,
+        logs: &[LocalLog],
+    ) -> Result<Vec<Offset>, Refusal> {
+        let lacks_some = (0..).zip(logs).any(|(index, log)| self.source_start(topic, index) < log.start);
+        let mut starts = None;
+        if lacks_some && config.cleanup_policy.delete && config.retention_ms >= 0 {
+            let oldest = OffsetSpec::At(self.mirrors.context.clock.wall().0.saturating_sub(config.retention_ms));
+            starts = self
+                .source
+                .offsets(std::slice::from_ref(topic), oldest)
+                .await
+                .map_err(Refusal::retriable)?
+                .remove(&topic.name);
+        }
+        let all_expired = |start: Offset| if start < Offset::ZERO { Offset(i64::MAX) } else { start };
+        Ok(starts.unwrap_or_else(|| vec![Offset::ZERO; logs.len()]).into_iter().map(all_expired).collect())
+    }
+
+    fn source_start(&self, topic: &Topic, index: i32) -> Offset {
+        self.starts
+            .get(&topic.name)
+            .and_then(|starts| starts.get(usize::try_from(index).ok()?))
+            .copied()
+            .unwrap_or_default()
+    }
+
+    fn config(&self, topic: &Topic) -> TopicConfig {
+        effective_topic_config(&self.image, &self.mirrors.context.static_config, &topic.name)
+    }
+}
