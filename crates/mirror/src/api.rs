@@ -125,6 +125,9 @@ pub struct PlannedTopic {
     pub bytes: Option<i64>,
     /// This cluster's own offsets that a rejoin sets aside.
     pub set_aside_records: i64,
+    /// Whether that includes whole partitions, most of whose records the source may have too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_replaced_partitions: bool,
     /// The keys that are set here.
     pub configs: BTreeMap<String, String>,
     /// Why the topic here is set aside as a whole, and copied from its beginning.

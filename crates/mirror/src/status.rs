@@ -94,9 +94,10 @@ impl Round {
         status
     }
 
-    /// Of the partition that is furthest behind.
+    /// Of the partition that is furthest behind. A mirror that has failed counts with its last checkpoint.
     fn complete_at(&self, image: &MetadataImage) -> Option<WallMillis> {
-        let topics = image.mirrors().filter(|(_, mirror)| mirror.state.is_copying());
+        let topics =
+            image.mirrors().filter(|(_, mirror)| mirror.state.is_copying() || mirror.state == MirrorState::Failed);
         let times = topics.flat_map(|(topic, _)| {
             topic.partitions.keys().map(|index| {
                 let checkpoint = image.mirror_partition(topic.id, *index).observed.complete.map(|(at, _)| at);
@@ -146,9 +147,10 @@ impl Round {
     fn add_topics(&self, image: &MetadataImage, config: &StaticConfig, status: &mut Status) {
         let mut mirrors: Vec<_> = image.mirrors().collect();
         mirrors.sort_by_key(|(topic, _)| &topic.name);
+        let is_source_restored = crate::history::has_restored_source(image);
         for (topic, mirror) in mirrors {
             let described = self.topic(image, topic, mirror);
-            status.problems.extend(self.problem(topic, mirror));
+            status.problems.extend(self.problem(topic, mirror, is_source_restored));
             let second_copy = self.progress.second_copy(image, topic);
             status.problems.extend(second_copy.map(|message| Finding::new("mirror-incomplete", &topic.name, message)));
             let retention =
@@ -221,23 +223,26 @@ impl Round {
         }
     }
 
-    fn problem(&self, topic: &TopicImage, mirror: &MirrorTopic) -> Option<Finding> {
+    fn problem(&self, topic: &TopicImage, mirror: &MirrorTopic, is_source_restored: bool) -> Option<Finding> {
         let name = &*topic.name;
         match mirror.state {
             MirrorState::Failed => {
                 let advice = match &mirror.reason {
                     reason if reason.contains(RESTORED) => {
-                        "this may be the only complete copy, so promote this cluster with 'mirror promote --all --force' and have the \
-                         source rejoin it; if the source has lost nothing, 'mirror start --all' goes on".to_owned()
+                        "this may be the only complete copy, so stop the source's producers, promote this cluster with \
+                         'mirror promote --all --force' and have the source rejoin it; if the source has lost nothing, 'mirror start --all' goes on".to_owned()
                     }
                     reason if reason == RECREATED => format!("'mirror start {name}' sets them aside, and copies the new topic"),
+                    _ if is_source_restored => {
+                        "the source was restored, so this may be the only copy: promote it with --force".to_owned()
+                    }
                     _ => "promote it with --force, or delete it".to_owned(),
                 };
                 let message = format!("the mirror of {name} has failed, and keeps its records: {}; {advice}", mirror.reason);
                 Some(Finding::new("mirror-failed", name, message))
             }
             MirrorState::Promoted => self.late_records.get(&topic.id).map(|count| {
-                let message = format!("{name} is promoted, but the source has records that are not here (it has grown by {count} since): stop its producers there");
+                let message = format!("{name} is promoted, but the source has records that are not here (it has grown by {count} since): stop its producers there, unless you have failed over to it again");
                 Finding::new("mirror-late-records", name, message)
             }),
             state if state.is_copying() && self.source_error.is_none() && !self.errors.contains_key(name) => {

@@ -117,6 +117,11 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
     } else {
         table(&topics, arguments.force).print_or("every mirror topic is promoted already")?;
         print(&super::difference_lines(differences))?;
+        let stale: Vec<&str> =
+            before.skipped.iter().map(String::as_str).filter(|item| item.starts_with("group")).collect();
+        if !stale.is_empty() {
+            print(&format!("left out: {}; their offsets here are old or missing\n", escaped(&stale.join(", "))))?;
+        }
     }
     match (obstacles(&status, &names), arguments.dry_run) {
         _ if unpromoted(&status, &names).next().is_none() => Ok(()),
@@ -125,8 +130,9 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
         (obstacles, false) if arguments.force => {
             Err(session.refused(format!("not complete yet, and goes on: {obstacles}")))
         }
-        (_, false) if session.is_interrupted() => {
-            Err(session.refused("interrupted, and cancelled: the topics stay mirrors"))
+        (obstacles, false) if session.is_interrupted() => {
+            let missing = if obstacles.is_empty() { obstacles } else { format!("; it waited for {obstacles}") };
+            Err(session.refused(format!("interrupted, and cancelled: the topics stay mirrors{missing}")))
         }
         (obstacles, false) if obstacles.is_empty() => {
             Err(session.refused("not complete in time, and cancelled: use a longer --timeout"))
@@ -146,6 +152,13 @@ fn millis_left(session: &Session) -> u32 {
 fn warn_of_losses(status: &Status) {
     for problem in status.problems.iter().filter(|problem| problem.kind == "mirror-incomplete") {
         eprintln!("hanzo-stream: warning: {}", escaped(&problem.message));
+    }
+    let failed: Vec<&str> = status.topics.iter().filter(|it| it.reason.is_some()).map(|it| it.name.as_str()).collect();
+    if !failed.is_empty() {
+        let names = escaped(&failed.join(", "));
+        eprintln!(
+            "hanzo-stream: warning: what the source got in {names} since its mirror failed is neither copied nor counted"
+        );
     }
     let time = status.synced_timestamp.map_or("an unknown time".to_owned(), format_moment);
     if status.copying().next().is_some() {

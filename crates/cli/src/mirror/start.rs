@@ -92,10 +92,15 @@ fn report(Changed { plan, refused, .. }: &Changed, is_dry_run: bool) -> String {
         plan.acls,
         plan.quotas,
     );
-    for PlannedTopic { name, set_aside_records, replaced, .. } in &plan.topics {
+    for PlannedTopic { name, set_aside_records, replaced, has_replaced_partitions, .. } in &plan.topics {
         if let Some(reason) = replaced {
             text += &format!(
                 "to set aside: all of {name} ({set_aside_records}), because {reason}; no object in the store is deleted\n"
+            );
+        } else if *has_replaced_partitions {
+            text += &format!(
+                "to set aside: whole partitions of {name} ({set_aside_records}), which are copied again; the source may have most of \
+                 these records, so compare before you produce any again\n"
             );
         } else if *set_aside_records > 0 {
             text +=

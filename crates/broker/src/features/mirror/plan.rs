@@ -120,6 +120,10 @@ impl<'a> Planner<'a> {
             let copy_start = partition.rejoin.map(|point| point.offset).max(partition.start_offset);
             summary.records +=
                 (partition.observed.end.get() - copy_start.or(log.map(|it| it.end)).unwrap_or_default().get()).max(0);
+            summary.has_replaced_partitions |= partition
+                .rejoin
+                .zip(log)
+                .is_some_and(|(point, log)| point.common_end <= log.start && log.start < log.end);
             summary.set_aside_records += match (&replacement, log) {
                 (Some(_), Some(log)) => log.end.get() - log.start.get(),
                 _ => partition
@@ -209,7 +213,7 @@ impl<'a> Planner<'a> {
             None if logs.iter().all(|log| log.start == log.end) => {
                 Err("it has had records here, whose offsets are used up: delete it".to_owned())
             }
-            None => Err("it already has records here: delete it, or use --rejoin on a former primary".to_owned()),
+            None => Err("it already has records here: on a former primary use --rejoin, and otherwise check that this is the right cluster".to_owned()),
         };
         match promoted {
             Ok(promoted) => self.rejoin(topic, own, promoted, &logs, partitions).await,
