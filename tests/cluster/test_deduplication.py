@@ -14,6 +14,7 @@ from lib.console import Console
 from lib.console_cluster import append
 from lib.health import status
 from lib.metrics import samples
+from lib.object_store import Directory
 from lib.production import OneNode, deployed
 from lib.tiered import first_local_offset
 
@@ -98,6 +99,48 @@ def test_dead_letters_and_transactions_are_not_remembered(deployment):
     append(deployment, topic, 0, [event("b", team=1), event("a", team=1)])
     assert stored(deployment, topic) == [0, 1, 4, 6]
     assert total(deployment, "transactional_records_total", topic) == 2
+
+
+def test_a_replay_stores_an_event_once_unless_it_is_sent_again_on_purpose(node):
+    topic = node.create_topic("resent", config=BY_VALUE | {"hanzo.validation": "dead_letter"})
+    register(node, topic, "JSON", '{"type": "object", "required": ["team"]}')
+    append(node, topic, 0, [event("a"), event("b")])
+    node.command("configs", "alter", "--topic", topic, "--set", "hanzo.validation=off")
+    append(node, topic, 0, [event("a")])
+    for flags, count in (((), 2), (("--again",), 4), (("--again",), 6)):
+        node.command("dead-letters", "replay", "--topic", topic, "--yes", *flags)
+        assert len(stored(node, topic)) == count
+
+
+def test_keyless_records_are_counted_and_trailing_repeats_are_no_lag(node):
+    topic = node.create_topic("keyless", 2, config=BY_VALUE)
+    append(node, topic, 0, [event("a")] * 3)
+    assert total(node, "keyless_records_total", topic) == 3
+    assert "give them a key" in node.command("cluster", "status")
+    node.command("groups", "reset-offsets", "readers", "--topic", f"{topic}:0", "--to-offset", "1", "--execute")
+    wait_for(lambda: samples(node.scrape(), "kafka_consumer_group_lag", group="readers") == [0], SECONDS, "the lag is 0")
+    assert json.loads(node.command("groups", "describe", "readers", "--output", "json"))[0]["lag"] == 0
+
+
+def test_ids_of_tiered_records_survive_a_kill_or_shorten_the_reported_window(tmp_path):
+    intervals = {"log.retention.check.interval.ms": "100", "remote.log.manager.task.interval.ms": "100"}
+    settings = Directory(tmp_path / "store").settings() | intervals | {"remote.log.storage.system.enable": "true"}
+    with deployed(OneNode(tmp_path, settings)) as node:
+        node.start()
+        topic = node.create_topic("backfill", config=BY_VALUE | {"remote.storage.enable": "true", "local.retention.bytes": "0"})
+        append(node, topic, 0, [event("a"), event("b")])
+        wait_for(lambda: first_local_offset(node.brokers[1], topic) == 2, SECONDS, "the records are only in the store")
+        node.kill()
+        node.start()
+        append(node, topic, 0, [event("a"), event("c")])
+        assert stored(node, topic) == [0, 1, 3]
+        wait_for(lambda: first_local_offset(node.brokers[1], topic) == 4, SECONDS, "these too")
+        node.stop()
+        (snapshot,) = tmp_path.rglob("hanzo-event-ids")
+        snapshot.unlink()
+        node.start()
+        wait_for(lambda: 0 < total(node, "window_seconds", topic) < 600, SECONDS, "the true window is reported")
+        assert "earlier records are only in tiered storage" in node.command("cluster", "status")
 
 
 def test_an_event_is_stored_again_after_the_window(deployment):

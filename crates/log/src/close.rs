@@ -47,6 +47,7 @@ impl Log {
         }
         let end = self.log_end();
         self.dirty.save_epochs();
+        self.save_ids();
         if self.is_changed && self.active.segment.size() > 0 {
             let files = self.finish_active().map_err(|error| self.storage_failed(error))?;
             let snapshot = self.write_snapshot(end, &Undo::new()).map_err(|error| self.storage_failed(error))?;

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use stream_types::Offset;
 
+use crate::dedup::snapshot;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::dir_health::DirHealth;
 use crate::disk::{Disk, read_exact};
@@ -145,6 +146,9 @@ impl LogCopy {
         }
         if let Some(Ok(samples)) = log.reader.has_deduplicated().then(|| log.sample_file()) {
             self.write(crate::dedup::sample_file::FILE_NAME, &samples)?;
+            if let Ok(ids) = log.disk().read(&log.dir().join(snapshot::FILE_NAME), snapshot::FILE_BYTES_MAX) {
+                self.write(snapshot::FILE_NAME, &ids)?;
+            }
         }
         for file in [&*log.reader.tombstone_horizon, &log.compacted_end] {
             if file.get() > Offset::ZERO {

@@ -13,7 +13,7 @@ use stream_log::disk::memory::{Loss, MemoryDisk};
 use stream_log::{
     AppendOrigin, CheckedBatch, DedupConfig, DedupStats, EventId, IdHasher, IdSource, Log, MemoryBudget, ReadBound,
 };
-use stream_types::{Monotonic, Now, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
+use stream_types::{LeaderEpoch, Monotonic, Now, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use support::{EPOCH, checked, config, create, open, recovery, values};
 
 const WINDOW_MS: u64 = 10_000;
@@ -42,6 +42,7 @@ struct Fixture {
     log: Log,
     now: Now,
     generation: Arc<AtomicU64>,
+    secret: u8,
 }
 
 impl Fixture {
@@ -54,12 +55,19 @@ impl Fixture {
         disk.create_dir(Path::new("/data")).and_then(|()| disk.sync_dir(Path::new("/"))).expect("created");
         let mut log = create(&(Arc::new(disk.clone()) as _), Path::new(DIR), config());
         log.share_memory(Arc::clone(budget));
-        Fixture { disk, log, now: support::now(1_000_000), generation: Arc::new(AtomicU64::new(1)) }.enable()
+        Fixture { disk, log, now: support::now(1_000_000), generation: Arc::new(AtomicU64::new(1)), secret: 0 }.enable()
     }
 
-    fn enable(mut self) -> Fixture {
-        let hasher = IdHasher::new(ValueId(Arc::clone(&self.generation)), [7; 16]);
-        self.log.set_dedup(self.now, Some(DedupConfig { hasher, window_ms: WINDOW_MS as i64 }));
+    fn enable(self) -> Fixture {
+        self.enable_for("value")
+    }
+
+    fn enable_for(mut self, id: &str) -> Fixture {
+        // As a broker does, it has a new secret each time.
+        self.secret += 1;
+        let hasher = IdHasher::new(ValueId(Arc::clone(&self.generation)), [self.secret; 16]);
+        self.log
+            .set_dedup(self.now, Some(DedupConfig { hasher, id_settings: id.to_owned(), window_ms: WINDOW_MS as i64 }));
         self
     }
 
@@ -73,6 +81,12 @@ impl Fixture {
         self.disk.crash(Loss::Everything);
         self.log = open(&(Arc::new(self.disk.clone()) as _), Path::new(DIR), config(), recovery(false, 0));
         self.now = support::now(self.now.wall.0 + downtime_ms);
+        self.enable()
+    }
+
+    fn restart(mut self) -> Fixture {
+        let end = self.log.close().expect("closed");
+        self.log = open(&(Arc::new(self.disk.clone()) as _), Path::new(DIR), config(), recovery(true, end.get()));
         self.enable()
     }
 
@@ -237,4 +251,47 @@ fn appends_expiry_truncation_and_restarts_match_a_model() {
             _ => {}
         }
     }
+}
+
+/// With enough ids for a snapshot, and then `last`.
+fn restarted_with_snapshot() -> Fixture {
+    let mut it = Fixture::new();
+    it.send(&numbers(0..10_000));
+    it.send("last");
+    it.restart()
+}
+
+#[test]
+fn a_clean_restart_reads_no_batch_for_its_ids() {
+    let mut it = restarted_with_snapshot();
+    assert!(!it.log.has_unloaded_ids(it.now.monotonic));
+    assert_eq!(it.send("0 9999 last new"), "new");
+    let mut it = it.lose_power(0);
+    assert_eq!(it.send("0 last new newer"), "newer");
+}
+
+#[test]
+fn a_snapshot_drops_no_record_that_the_log_has_lost() {
+    let mut it = restarted_with_snapshot();
+    it.log.truncate_to(Offset(10_000), it.now.wall).expect("truncated");
+    let other = batch(BatchBuilder::new(), "else");
+    it.log.append_one(it.now, LeaderEpoch(EPOCH.get() + 1), other, AppendOrigin::Client).expect("appended");
+    let mut it = it.lose_power(0);
+    let again = batch(BatchBuilder::new(), "0 else last");
+    let appended = it.log.append_one(it.now, LeaderEpoch(EPOCH.get() + 1), again, AppendOrigin::Client);
+    let stored = values(&it.log.reader(), appended.expect("appended").first_offset.get());
+    assert_eq!(stored, [(10_003, "last".to_owned())]);
+}
+
+#[test]
+fn a_snapshot_of_other_settings_or_with_damage_is_ignored() {
+    let mut it = restarted_with_snapshot().enable_for("key");
+    assert!(it.log.has_unloaded_ids(it.now.monotonic));
+    let path = Path::new(DIR).join("hanzo-event-ids");
+    let mut content = it.disk.read(&path, 1 << 20).expect("there is a snapshot");
+    content[1000] ^= 1;
+    it.disk.replace(&path, &content).expect("written");
+    let mut it = it.enable();
+    assert!(it.log.has_unloaded_ids(it.now.monotonic));
+    assert_eq!(it.send(&numbers(0..10_001)), "10000");
 }

@@ -17,6 +17,8 @@ const PREFIX: &str = "dead_letter.";
 const SHARE_PREFIX: &str = "__dlq.errors.";
 /// How often the record was replayed. The broker copies it into the next dead letter, like every header of a record.
 const REPLAYS: &str = "dead_letter.replays";
+/// What deduplication compares in place of that count. Empty, the record is a repeat of its event.
+const ATTEMPT: &str = "dead_letter.attempt";
 /// Capture's client id, and how its errors for an undecodable body begin. No header marks those.
 const CAPTURE_CLIENT_ID: &str = "insights-capture";
 const UNDECODABLE_ERRORS: [&str; 2] = ["the body is ", "the Content-Encoding "];
@@ -40,6 +42,8 @@ pub struct Letter {
     pub user: String,
     pub client_id: String,
     pub replays: u32,
+    /// Its `dead_letter.attempt`.
+    pub attempt: Option<String>,
     /// Whether the value is only the start of the record's.
     pub is_truncated: bool,
     /// Whether a consumer wrote it. The record's key is unknown then, and so is the form of the value.
@@ -96,6 +100,7 @@ impl Letter {
                 b"producer_epoch" => letter.producer_epoch = text().parse().ok(),
                 b"sequence" => letter.sequence = text().parse().ok(),
                 b"replays" => letter.replays = text().parse().unwrap_or(0),
+                b"attempt" => letter.attempt = Some(text()),
                 b"original_bytes" => letter.is_truncated = true,
                 _ => {}
             }
@@ -115,6 +120,7 @@ impl Letter {
                 Some(b"message") => self.error = text,
                 Some(_) => {}
                 None if header.key == REPLAYS => self.replays = text.parse().unwrap_or(0),
+                None if header.key == ATTEMPT => {}
                 None => self.headers.push(header),
             }
         }
@@ -198,6 +204,21 @@ impl Letter {
             headers,
             timestamp: self.record_timestamp.filter(|time| *time >= 0),
         }
+    }
+
+    /// The header for a topic that deduplicates, if the record needs one.
+    ///
+    /// A record that failed validation was never stored, so it keeps the identity that it had: its producer may have sent it again.
+    /// With `run`, it differs from everything that another run has sent.
+    pub(super) fn attempt_header(&self, run: Option<&str>) -> Option<RecordHeader> {
+        let attempt = match (run, &self.attempt) {
+            (Some(run), _) => run.to_owned(),
+            _ if self.group.is_some() || self.is_from_consumer => return None,
+            (None, Some(attempt)) => attempt.clone(),
+            (None, None) if self.replays == 0 => String::new(),
+            (None, None) => self.replays.to_string(),
+        };
+        Some(RecordHeader { key: Bytes::from_static(ATTEMPT.as_bytes()), value: Some(Bytes::from(attempt)) })
     }
 
     /// The record, its validation error, and the position of the dead letter.

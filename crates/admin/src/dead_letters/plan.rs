@@ -210,6 +210,8 @@ pub struct Destination {
     pub(super) partitions: i32,
     /// Whether it validates records; `None` if the user may not read its configuration.
     pub validates: Option<bool>,
+    /// Also if the user may not read its configuration.
+    pub(super) may_deduplicate: bool,
     /// Its dead-letter topic.
     letters: Option<String>,
 }
@@ -229,6 +231,7 @@ pub(super) async fn destinations(
             partitions: topic.partitions.len() as i32,
             // The key is listed only where it is set.
             validates: (!configs.is_empty()).then(|| value("hanzo.validation").is_some_and(|value| value != "off")),
+            may_deduplicate: configs.is_empty() || value("hanzo.dedup.id").is_some_and(|id| !id.is_empty()),
             letters: value("hanzo.dead.letter.topic").map(|letters| letters.replace("{topic}", name)),
         };
         destinations.insert(name.clone(), destination);

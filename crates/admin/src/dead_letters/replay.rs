@@ -109,7 +109,7 @@ impl Replay {
         // A user who may not commit gets the error before anything is sent.
         notes.write(&BTreeMap::new(), &[]).await?;
         let watch = Watch::begin(client, selection.topic(), destinations).await?;
-        let mut sender = Sender::new(client, destinations);
+        let mut sender = Sender::new(client, destinations, options.again);
         let sending = send(&notes, selection, total, &mut sender).await;
         let is_whole = sending.is_ok() && !sender.has_given_up();
         let noted = match sender.sent {

@@ -2,6 +2,7 @@
 //! until the records at fault are alone.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -23,6 +24,8 @@ const REFUSED_MAX: usize = 1_000;
 pub(super) struct Sender<'a> {
     client: &'a Client,
     destinations: &'a BTreeMap<String, Destination>,
+    /// Names this run, if it sends everything again.
+    run: Option<String>,
     chunk: Vec<Item>,
     chunk_bytes: usize,
     pub(super) sent: u64,
@@ -52,10 +55,15 @@ struct Attempt {
 }
 
 impl<'a> Sender<'a> {
-    pub(super) fn new(client: &'a Client, destinations: &'a BTreeMap<String, Destination>) -> Sender<'a> {
+    pub(super) fn new(
+        client: &'a Client,
+        destinations: &'a BTreeMap<String, Destination>,
+        is_again: bool,
+    ) -> Sender<'a> {
         Sender {
             client,
             destinations,
+            run: is_again.then(|| format!("again-{:016x}", RandomState::new().hash_one(()))),
             chunk: Vec::new(),
             chunk_bytes: 0,
             sent: 0,
@@ -76,6 +84,9 @@ impl<'a> Sender<'a> {
         let letter = letter.detached();
         self.chunk_bytes += letter.size();
         let mut record = letter.record();
+        if self.destinations.get(&letter.topic).is_none_or(|destination| destination.may_deduplicate) {
+            record.headers.extend(letter.attempt_header(self.run.as_deref()));
+        }
         let partition = partition(&record, partitions);
         record.partition = Some(partition);
         let place = (letter.partition, letter.offset);

@@ -68,6 +68,7 @@ impl Dedup {
             batch = rewrite(batch, &repeats, segment_bytes_max).inspect_err(|_| self.index.truncate(base_offset))?;
         }
         self.note_unreadable(&ids, base_offset);
+        self.pending.keyless += ids.keyless;
         self.pending.repeats += repeats.len() as u64;
         self.pending.without_id += records.saturating_sub(ids.hashes.len() as u64);
         Ok(batch)
@@ -80,6 +81,7 @@ impl Dedup {
             return self.rewind(log_end);
         }
         self.indexed_to = log_end;
+        self.counts.keyless += pending.keyless;
         self.counts.repeats += pending.repeats;
         self.counts.without_id += pending.without_id;
         self.counts.transactional += pending.transactional;

@@ -1,4 +1,4 @@
-//! What identifies a record: its key, its event id and its replay count, as a keyed hash.
+//! What identifies a record: its key, its event id and its attempt, as a keyed hash.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -13,6 +13,8 @@ use crate::check::CheckedBatch;
 
 /// A dead letter that is replayed on purpose is no repeat of its earlier attempts.
 const REPLAYS_HEADER: &[u8] = b"dead_letter.replays";
+/// Counts in place of that header. Empty, it makes a replayed record a repeat of its event.
+const ATTEMPT_HEADER: &[u8] = b"dead_letter.attempt";
 
 /// 96 bits of SipHash.
 pub(super) type IdHash = [u32; 3];
@@ -41,9 +43,9 @@ pub trait IdSource: fmt::Debug + Send + Sync {
     }
 }
 
-/// Hashes ids with a secret, so that no client can make two of them collide. Hashes never leave the process.
+/// Hashes ids with a secret, so that no client can make two of them collide. Hashes never leave the broker.
 pub struct IdHasher {
-    source: Box<dyn IdSource>,
+    source: Arc<dyn IdSource>,
     keyed: SipHasher13,
 }
 
@@ -53,6 +55,8 @@ pub struct BatchIds {
     pub(super) hasher: Arc<IdHasher>,
     /// With the offset deltas of their records.
     pub(super) hashes: Vec<(i32, IdHash)>,
+    /// How many of those records have no key.
+    pub(super) keyless: u64,
     generation: u64,
     has_unreadable: bool,
 }
@@ -66,7 +70,15 @@ impl fmt::Debug for IdHasher {
 impl IdHasher {
     /// `secret` has to be random.
     pub fn new(source: impl IdSource + 'static, secret: [u8; 16]) -> Arc<IdHasher> {
-        Arc::new(IdHasher { source: Box::new(source), keyed: SipHasher13::new_with_key(&secret) })
+        Arc::new(IdHasher { source: Arc::new(source), keyed: SipHasher13::new_with_key(&secret) })
+    }
+
+    pub(super) fn secret(&self) -> [u8; 16] {
+        self.keyed.key()
+    }
+
+    pub(super) fn with_secret(&self, secret: [u8; 16]) -> Arc<IdHasher> {
+        Arc::new(IdHasher { source: Arc::clone(&self.source), keyed: SipHasher13::new_with_key(&secret) })
     }
 
     pub(super) fn generation(&self) -> u64 {
@@ -74,9 +86,11 @@ impl IdHasher {
     }
 
     fn hash(&self, record: &RecordView, id: &[u8], is_number: bool) -> IdHash {
-        let replays = record.headers.iter().rfind(|header| header.key == REPLAYS_HEADER);
+        let header = |key: &[u8]| record.headers.iter().rfind(|header| header.key == key);
+        let attempt =
+            header(ATTEMPT_HEADER).or_else(|| header(REPLAYS_HEADER)).and_then(|header| header.value.as_deref());
         let mut state = self.keyed;
-        for part in [record.key.as_deref(), replays.and_then(|header| header.value.as_deref())] {
+        for part in [record.key.as_deref(), attempt.filter(|attempt| !attempt.is_empty())] {
             // The lengths keep the parts apart.
             state.write_u32(part.map_or(u32::MAX, |part| part.len() as u32));
             state.write(part.unwrap_or_default());
@@ -91,7 +105,7 @@ impl IdHasher {
 impl BatchIds {
     /// Without records yet.
     pub fn new(hasher: Arc<IdHasher>) -> BatchIds {
-        BatchIds { generation: hasher.generation(), hasher, hashes: Vec::new(), has_unreadable: false }
+        BatchIds { generation: hasher.generation(), hasher, hashes: Vec::new(), keyless: 0, has_unreadable: false }
     }
 
     /// Of all records of a batch.
@@ -110,6 +124,7 @@ impl BatchIds {
         match &id {
             EventId::Bytes(bytes) | EventId::Number(bytes) if !bytes.is_empty() => {
                 let hash = self.hasher.hash(record, bytes, matches!(id, EventId::Number(_)));
+                self.keyless += u64::from(record.key.is_none());
                 self.hashes.push((record.offset_delta, hash));
             }
             EventId::Unreadable => self.has_unreadable = true,

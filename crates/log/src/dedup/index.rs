@@ -56,6 +56,16 @@ impl Index {
         self.evicted
     }
 
+    /// Ascending.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Offset, IdHash)> {
+        self.entries.iter().map(|entry| (entry.offset, entry.hash))
+    }
+
+    /// Makes room for this many ids at once, as far as the memory allows.
+    pub(super) fn reserve(&mut self, count: usize) {
+        self.resize(self.slots_for(self.len() + count).max(self.buckets.len()));
+    }
+
     /// Reads the buckets of a batch in one loop, so that their cache misses overlap.
     pub(super) fn prefetch(&self, hashes: &[(i32, IdHash)]) {
         let entry = |number: u32| self.entries.get(number.wrapping_sub(self.first) as usize);
@@ -124,7 +134,11 @@ impl Index {
     }
 
     fn wanted_slots(&self) -> usize {
-        (self.len() + self.len() / 3).min(self.loan.bytes_max() / SLOT_BYTES).clamp(SLOTS_MIN, SLOTS_MAX)
+        self.slots_for(self.len())
+    }
+
+    fn slots_for(&self, count: usize) -> usize {
+        (count + count / 3).min(self.loan.bytes_max() / SLOT_BYTES).clamp(SLOTS_MIN, SLOTS_MAX)
     }
 
     fn evict(&mut self, count: usize) {

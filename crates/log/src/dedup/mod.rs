@@ -3,8 +3,8 @@
 //! ```text
 //! window start <= offsets in the index < indexed_to <= log end
 //! ```
-//! The index is derived from the log, and names only records that are in it. Only the samples of offset and time are stored and
-//! replicated. Whatever is lost or in doubt makes ids expire early: a repeat may then be stored, but no first occurrence is dropped.
+//! The index is derived from the log, and names only records that are in it. Its snapshot is a cache; only the samples of offset and
+//! time are replicated. Whatever is lost or in doubt makes ids expire early: a repeat may then be stored, but no first occurrence is dropped.
 
 mod filter;
 mod ids;
@@ -12,6 +12,7 @@ mod index;
 mod load;
 pub(crate) mod sample_file;
 mod samples;
+pub(crate) mod snapshot;
 
 use std::sync::Arc;
 
@@ -32,6 +33,8 @@ pub use samples::SampleAge;
 pub struct DedupConfig {
     /// `hanzo.dedup.id`
     pub hasher: Arc<IdHasher>,
+    /// Differs between any two hashers that find different ids.
+    pub id_settings: String,
     /// `hanzo.dedup.window.ms`
     pub window_ms: i64,
 }
@@ -45,6 +48,8 @@ pub struct DedupCounts {
     pub without_id: u64,
     /// Stored unchecked, because they are transactional.
     pub transactional: u64,
+    /// With an id and without a key, so that their repeats may go to another partition.
+    pub keyless: u64,
 }
 
 /// For metrics.
@@ -58,6 +63,8 @@ pub struct DedupStats {
     pub window_ms: i64,
     /// Whether that is less than configured, for lack of memory.
     pub is_shortened: bool,
+    /// Whether that is less than configured, because the ids of records in tiered storage are not known.
+    pub lacks_tiered_ids: bool,
     /// The counters.
     pub counts: DedupCounts,
 }
@@ -67,6 +74,7 @@ pub struct DedupStats {
 pub(crate) struct Published {
     /// `None` once deduplication is turned off.
     stats: Option<DedupStats>,
+    hasher: Option<Arc<IdHasher>>,
     samples: Samples,
 }
 
@@ -76,6 +84,10 @@ pub(crate) struct Dedup {
     config: DedupConfig,
     index: Index,
     indexed_to: Offset,
+    /// Ids below this offset may be missing, because their records were not local.
+    complete_from: Offset,
+    /// The snapshot has the ids of the index below this offset.
+    saved_to: Offset,
     /// The first batch with an id that could not be read yet, and the source's generation before that.
     unreadable: Option<(Offset, u64)>,
     samples: Samples,
@@ -90,6 +102,8 @@ impl Dedup {
     fn rewind(&mut self, offset: Offset) {
         self.index.truncate(offset);
         self.indexed_to = self.indexed_to.min(offset);
+        self.complete_from = self.complete_from.min(offset);
+        self.saved_to = self.saved_to.min(offset);
         self.unreadable.take_if(|(first, _)| *first >= offset);
     }
 
@@ -111,16 +125,25 @@ impl Dedup {
         self.samples.expire(now, self.config.window_ms);
         let start = self.samples.start().unwrap_or_else(|| reader.log_end()).max(reader.log_start());
         self.index.expire(start);
-        self.indexed_to = self.indexed_to.max(start).max(reader.local_start());
+        let local_start = reader.local_start();
+        if self.indexed_to < start || self.indexed_to < local_start {
+            self.indexed_to = start.max(local_start);
+            self.complete_from = self.indexed_to;
+        }
     }
 
     fn publish(&self, now: Monotonic, reader: &LogReader) {
         let shortened = self.index.evicted().and_then(|offset| self.samples.age_of(now, offset));
+        let lacks_tiered_ids =
+            self.samples.start().is_some_and(|start| start.max(reader.log_start()) < self.complete_from);
+        let complete = self.samples.age_of(now, self.complete_from).filter(|_| lacks_tiered_ids);
         let mut published = reader.dedup.get_or_init(Box::default).lock();
+        published.hasher.get_or_insert_with(|| Arc::clone(&self.config.hasher));
         published.stats = Some(DedupStats {
             ids: self.index.len(),
             bytes: self.index.bytes(),
-            window_ms: shortened.unwrap_or(i64::MAX).min(self.config.window_ms),
+            window_ms: shortened.into_iter().chain(complete).fold(self.config.window_ms, i64::min),
+            lacks_tiered_ids,
             is_shortened: shortened.is_some(),
             counts: self.counts,
         });
@@ -139,7 +162,21 @@ impl Log {
         let (file, samples) = self.read_samples(now);
         let index = Index::new(self.memory.clone().unwrap_or_else(|| MemoryBudget::new(usize::MAX)));
         let pending = DedupCounts::default();
-        let dedup = Dedup { config, index, indexed_to: Offset::ZERO, unreadable: None, samples, file, counts, pending };
+        let [indexed_to, complete_from, saved_to] = [Offset::ZERO; 3];
+        let mut dedup = Dedup {
+            config,
+            index,
+            indexed_to,
+            complete_from,
+            saved_to,
+            unreadable: None,
+            samples,
+            file,
+            counts,
+            pending,
+        };
+        dedup.samples.expire(now.monotonic, dedup.config.window_ms);
+        self.load_id_snapshot(&mut dedup);
         dedup.publish(now.monotonic, &self.reader);
         self.dedup = Some(Box::new(dedup));
     }
@@ -149,6 +186,11 @@ impl LogReader {
     /// `None` without deduplication.
     pub fn dedup_stats(&self) -> Option<DedupStats> {
         self.dedup.get()?.lock().stats
+    }
+
+    /// The hasher that the log uses. After a restart it has the secret of the snapshot.
+    pub fn id_hasher(&self) -> Option<Arc<IdHasher>> {
+        self.dedup.get()?.lock().hasher.clone()
     }
 
     /// What a follower needs to know the age of the records from `offset` on. Empty without deduplication.

@@ -42,10 +42,7 @@ const CANDIDATE_SEEDS: u64 = 1000;
 const REFUSED: [(Feature, Feature); 2] = [(Compaction, Tiering), (Compaction, Deduplication)];
 
 /// Combinations that are known to break a rule. This is the only such list, and a fix removes its row.
-const EXCLUDED: &[(Feature, Feature)] = &[
-    // A restart forgets the event ids of records that are only in tiered storage (docs/deduplication.md).
-    (Tiering, Deduplication),
-];
+const EXCLUDED: &[(Feature, Feature)] = &[];
 
 impl Feature {
     const ALL: [Feature; 16] = [

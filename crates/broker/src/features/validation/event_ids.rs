@@ -55,7 +55,12 @@ impl Validation {
                 )
             }
         };
-        DedupConfig { hasher, window_ms: settings.window_ms }
+        let id_settings = match &settings.id {
+            IdLocation::Key => "key".to_owned(),
+            IdLocation::Header(name) => format!("header:{name}"),
+            IdLocation::Value(path) => format!("value:{path}\n{}", settings.subject),
+        };
+        DedupConfig { hasher, id_settings, window_ms: settings.window_ms }
     }
 }
 

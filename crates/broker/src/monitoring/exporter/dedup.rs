@@ -34,6 +34,8 @@ impl DedupMetrics {
         write("hanzo_dedup_transactional_records_total", Kind::Counter, help, |stats| {
             stats.counts.transactional as f64
         });
+        let help = "Records with an event id and no key, whose repeats may go to another partition.";
+        write("hanzo_dedup_keyless_records_total", Kind::Counter, help, |stats| stats.counts.keyless as f64);
         write("hanzo_dedup_ids", Kind::Gauge, "Event ids that the replica remembers.", |stats| stats.ids as f64);
         write("hanzo_dedup_memory_bytes", Kind::Gauge, "Memory of the replica's event ids.", |stats| {
             stats.bytes as f64

@@ -1,28 +1,48 @@
-//! Topics whose deduplication window is shortened for lack of memory. A follower counts too: it may become the leader.
+//! Topics whose repeats may be stored. A follower counts too: it may become the leader.
 
 use std::collections::BTreeMap;
 
 use stream_admin::figure::duration;
 use stream_client::Finding;
+use stream_log::DedupStats;
 use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
 
-pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
-    let (node, mut windows) = (broker.node_id(), BTreeMap::new());
+pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
+    let (node, mut topics) = (broker.node_id(), BTreeMap::<String, Vec<DedupStats>>::new());
     for partition in broker.partitions.all() {
-        if let Some(stats) = partition.dedup_stats().filter(|stats| stats.is_shortened) {
-            let shortest = windows.entry(partition.id.topic.clone()).or_insert(i64::MAX);
-            *shortest = stats.window_ms.min(*shortest);
+        if let Some(stats) = partition.dedup_stats() {
+            topics.entry(partition.id.topic.clone()).or_default().push(stats);
         }
     }
-    let problem = |(topic, window_ms): (String, i64)| {
-        let message = format!(
-            "broker {node} has memory for only {} of the event ids of topic {topic}, so later repeats are stored: raise \
-             hanzo.memory.bytes, or lower hanzo.dedup.window.ms",
-            duration(window_ms as f64 / 1e3)
-        );
-        Finding::problem("dedup-window-shortened", topic, message)
-    };
-    windows.into_iter().map(problem).collect()
+    let mut findings = Vec::new();
+    for (topic, replicas) in topics {
+        let shortest = |is_meant: fn(&DedupStats) -> bool| {
+            let window_ms = replicas.iter().filter(|stats| is_meant(stats)).map(|stats| stats.window_ms).min()?;
+            Some(duration(window_ms as f64 / 1e3))
+        };
+        if let Some(window) = shortest(|stats| stats.is_shortened) {
+            let message = format!(
+                "broker {node} has memory for only {window} of the event ids of topic {topic}, so later repeats are stored: raise \
+                 hanzo.memory.bytes, or lower hanzo.dedup.window.ms"
+            );
+            findings.push(Finding::problem("dedup-window-shortened", &topic, message));
+        }
+        if let Some(window) = shortest(|stats| stats.lacks_tiered_ids) {
+            let message = format!(
+                "broker {node} knows the event ids of only the last {window} of topic {topic}, because earlier records are only in \
+                 tiered storage; this ends within one window"
+            );
+            findings.push(Finding::note("dedup-window-incomplete", &topic, message));
+        }
+        let has_keyless = replicas.iter().any(|stats| stats.counts.keyless > 0);
+        if has_keyless && image.topic(&topic).is_some_and(|found| found.partition_count() > 1) {
+            let message = format!(
+                "topic {topic} gets records without a key, whose repeats are stored if they go to another partition: give them a key"
+            );
+            findings.push(Finding::note("dedup-keyless-records", &topic, message));
+        }
+    }
+    findings
 }

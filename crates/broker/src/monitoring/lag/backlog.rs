@@ -131,7 +131,13 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
                     retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
                     backlog.unread_bytes = retention.is_held.then(|| unread.reader.bytes_from(first.offset));
                 }
-                Some(None) => backlog.age_seconds = Some(0.0),
+                Some(None) => {
+                    backlog.age_seconds = Some(0.0);
+                    // The offsets of repeats hold no record, so most clients never commit past the last of them.
+                    if unread.reader.dedup_stats().is_some() {
+                        backlog.lag = 0;
+                    }
+                }
                 None => {}
             }
             Ok::<(), ReadError>(())

@@ -38,7 +38,9 @@ impl Partition {
 
     /// `None` if the batch will not be deduplicated.
     pub(crate) fn id_hasher(&self, batch: &CheckedBatch) -> Option<Arc<IdHasher>> {
-        self.dedup.hasher.load_full().filter(|_| !batch.header().attributes.is_transactional())
+        let configured = self.dedup.hasher.load_full().filter(|_| !batch.header().attributes.is_transactional())?;
+        // The writer hashes the batch again if this is not its hasher.
+        Some(self.reader().and_then(|log| log.id_hasher()).unwrap_or(configured))
     }
 
     /// Hashes the ids of a large batch on this thread. The writer does that for the others.
