@@ -4,17 +4,9 @@
 
 topics:
   tasks: {partitions: 3, replication: 3, retention: 7d}
-  tasks.dlq:
-    partitions: 1
-    replication: 3
-    retention: 14d
-    config: {errors.deadletterqueue.group.enable: true}
+  tasks.dlq: {partitions: 1, replication: 3, retention: 14d}
 
-groups:
-  workers:
-    topics: [tasks]
-    config:
-      share.auto.offset.reset: earliest
-      hanzo.share.retry.backoff.ms: 1000
-      errors.deadletterqueue.topic.name: tasks.dlq
-      errors.deadletterqueue.copy.record.enable: true
+queues:
+  tasks:
+    group: workers
+    config: {share.record.lock.duration.ms: 30000}

@@ -476,6 +476,59 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 75m
         exp_samples: []
+  - name: "KafkaQueueLostTasks: fires and ends"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_share_deleted_records_total{job="hanzo-stream",instance="kafka-0:8080",group="workers",topic="tasks"}', values: '_x10 8x100'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KafkaQueueLostTasks"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: []
+  - name: "KafkaQueueDroppedTasks: fires and ends"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_share_dropped_records_total{job="hanzo-stream",instance="kafka-0:8080",group="workers",topic="tasks"}', values: '_x10 8x100'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KafkaQueueDroppedTasks"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: []
+  - name: "KafkaQueueDeadLetters: fires and ends"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_share_dead_letters_total{job="hanzo-stream",instance="kafka-0:8080",group="workers",topic="tasks"}', values: '_x10 8x100'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="KafkaQueueDeadLetters"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: []
+  - name: "KafkaQueueLocksExpire: fires and ends"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_share_accepted_records_total{job="hanzo-stream",instance="kafka-0:8080",group="workers",topic="tasks"}', values: '0+100x60'}
+      - {series: 'hanzo_share_expired_records_total{job="hanzo-stream",instance="kafka-0:8080",group="workers",topic="tasks"}', values: '0+50x30 1500+1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="KafkaQueueLocksExpire"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
   - name: "KafkaMirrorMissedRecords: fires and ends"
     interval: 1m
     input_series:

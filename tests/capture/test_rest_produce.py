@@ -202,7 +202,7 @@ REFUSED = {
     "no records": ({}, {}, 422, "missing field `records`"),
     "empty": ({"records": []}, {}, 422, "records is empty"),
     "too many": ({"records": [{}] * 10_001}, {}, 422, "more than 10000 records"),
-    "headers": ({"records": [{"value": 1, "headers": []}]}, {}, 422, "unknown field `headers`"),
+    "headers": ({"records": [{"value": 1, "headers": [{"name": "a"}]}]}, {}, 422, "unknown field `name`"),
     "schema": (ONE | {"value_schema_id": 1}, {}, 422, "must be null"),
     "partition": ({"records": [{"partition": "0"}]}, {}, 422, "invalid type"),
     "base64": ({"records": [{"value": "AA=="}, {"key": "?"}]}, {"Content-Type": BINARY}, 422, "records[1].key is not a string in base64"),

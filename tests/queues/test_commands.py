@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from lib.broker import REPOSITORY, release_binary, wait_for
+from lib.broker import release_binary, wait_for
 from lib.console import console_of
 from lib.queues import DEAD_LETTER_TOPIC, TAKES_DEAD_LETTERS, Queue, Worker, dead_letters_to
 from lib.router import SECONDS
@@ -55,7 +55,7 @@ def test_an_unusable_dead_letter_topic_is_explained(deployment, make_queue, tmp_
 
     catalog = tmp_path / "catalog.yaml"
     for topic, text in (("tasks.dql", "did you mean tasks.dlq?"), ("tasks", "which needs errors.deadletterqueue.group.enable")):
-        catalog.write_text((REPOSITORY / "config" / "task-queue.yaml").read_text().replace("name: tasks.dlq", f"name: {topic}"))
+        catalog.write_text(f"topics: {{tasks: {{}}, tasks.dlq: {{}}}}\ngroups: {{workers: {{config: {{{DEAD_LETTER_TOPIC}: {topic}}}}}}}")
         planned = deployment.run("plan", str(catalog), "--replication", "1")
         assert text in planned.stdout + planned.stderr
 

@@ -125,12 +125,19 @@ def test_compaction_gaps_are_neither_dead_letters_nor_http_records(deployment, m
     assert [letter.key for letter in queue.read_topic(topic)] == [b"a", b"b"]
 
 
-def test_naming_the_topic_needs_write_on_it(production):
-    user, command = production.new_user(), ("configs", "alter", "--group", "guarded", "--set", f"{DEAD_LETTER_TOPIC}=payments")
-    production.allow(user, "--group", "guarded", "--operation", "AlterConfigs")
-    assert "needs Write on topic 'payments'" in production.run(*command, user=user).stderr
-    production.allow(user, "--topic", "payments", "--operation", "Write")
-    assert production.run(*command, user=user).returncode == 0
+@pytest.mark.parametrize("deployment", ["production"], indirect=True)
+def test_redirecting_dead_letters_needs_write_on_their_topic_and_read_on_their_source(deployment, make_queue):
+    queue, user = make_queue(), deployment.new_user()
+    change = ("configs", "alter", "--group", queue.name, "--set")
+    redirect, copy = f"{DEAD_LETTER_TOPIC}=payments", "errors.deadletterqueue.copy.record.enable=true"
+    deployment.allow(user, "--group", queue.name, "--operation", "AlterConfigs")
+    assert "needs Write on topic 'payments'" in deployment.run(*change, redirect, user=user).stderr
+    deployment.allow(user, "--topic", "payments", "--operation", "Write")
+    for noun, name, refusal in (("group", queue.name, "needs Read on group"), ("topic", queue.topic, "needs Read on every topic")):
+        assert all(refusal in deployment.run(*change, setting, user=user).stderr for setting in (redirect, copy))
+        assert deployment.run(*change, "hanzo.share.retry.backoff.ms=5", user=user).returncode == 0
+        deployment.allow(user, f"--{noun}", name, "--operation", "Read")
+    assert deployment.run(*change, redirect, user=user).returncode == 0
 
 
 def test_the_catalog_of_a_task_queue(production):

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import textwrap
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 
@@ -147,31 +148,37 @@ def test_a_stop_ends_long_polls_and_queues_are_off_by_default(tmp_path):
 @pytest.mark.parametrize("page", ["http-queues.md", "queues.md"])
 @pytest.mark.parametrize("own_deployment", [OneNode], indirect=True)
 def test_the_manuals_queue_and_worker(own_deployment, page):
-    deployment = own_deployment(SETTINGS)
+    """Two workers, whose tasks together take longer than a lock lasts."""
+    deployment = own_deployment(SETTINGS | {"group.share.record.lock.duration.ms": "5000"})
     serve_http_queues(deployment)
     deployment.start()
     manual = (REPOSITORY / "docs" / "queues.md").read_text().replace("\\\n", "")
-    commands = [shlex.split(line, comments=True) for line in re.findall(r"^    hanzo-stream (.*)", manual, re.MULTILINE)]
-    for command in commands[:3]:
-        deployment.command(*command)
+    create, *commands = [shlex.split(line) for line in re.findall(r"^ +\$ hanzo-stream (.*)", manual, re.MULTILINE)]
+    deployment.command(*create)
     (code,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs" / page).read_text(), re.DOTALL)
     assert len(code.splitlines()) <= 10 or page != "http-queues.md"
-    code = code.replace("localhost:9092", deployment.bootstrap)
+    code = textwrap.dedent(code).replace("localhost:9092", deployment.bootstrap)
     handler = """
-        failures = ["second"]
+        import time
         def handle(value):
-            if value in failures:
-                raise ValueError(failures.pop())
+            time.sleep(0.5)
             print(value, flush=True)
+            if value == "bad":
+                raise ValueError(value)
     """
     code = textwrap.dedent(handler) + code.replace("http://localhost:8082", deployment.brokers[1].settings["hanzo.rest.listener"])
-    with Router(deployment.connect, [1]) as router, subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE) as worker:
+    tasks = [b"%02d" % number for number in range(12)]
+    with Router(deployment.connect, [1]) as router, ExitStack() as stack:
+        queue = Queue(router, "workers", "tasks", deployment.connect, deployment.sync)
+        queue.configure({"share.delivery.count.limit": "2"})
+        queue.produce(Batch([b"bad", *tasks]))
+        workers = [stack.enter_context(subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE)) for _ in range(2)]
         try:
-            queue = Queue(router, "workers", "tasks", deployment.connect, deployment.sync)
-            queue.produce(Batch([b"first", b"second", b"third"]))
             queue.await_finished()
         finally:
-            worker.kill()
-        assert sorted(worker.stdout.read().split()) == [b"first", b"second", b"third"]
-    for command in commands[3:]:
+            for worker in workers:
+                worker.kill()
+        assert sorted(b"".join(worker.stdout.read() for worker in workers).split()) == [*tasks, b"bad", b"bad"]
+    # The last one resets the group, which needs the killed members to have expired.
+    for command in commands if page == "http-queues.md" else commands[:-1]:
         deployment.command(*command)

@@ -70,6 +70,9 @@ COMMANDS = [
     "groups list",
     "groups describe billing",
     "groups reset-offsets billing --topic usage --to-earliest",
+    "queues create tasks --group workers",
+    "queues list",
+    "queues describe tasks",
     "configs describe --topic usage --all",
     "configs describe --topic usage --all --docs",
     "configs alter --topic usage --set retention.ms=7200000",
@@ -86,6 +89,7 @@ COMMANDS = [
     "export",
     "schemas register usage-value {schema}",
     "schemas check usage-value {schema}",
+    "schemas import {registry} --dry-run",
     "schemas list",
     "schemas list --deleted",
     "schemas get usage-value",
@@ -134,7 +138,7 @@ def test_json_is_what_the_table_says(own_broker, tmp_path):
     copy.mkdir(parents=True)
     (copy / f"{0:020}.log").write_text("records")
     for command in COMMANDS:
-        words = command.format(password=password, catalog=catalog, schema=schema, bundle=tmp_path / "bundle.tar.gz").split()
+        words = command.format(password=password, catalog=catalog, schema=schema, registry=broker.registry, bundle=tmp_path / "bundle.tar.gz").split()
         row = next(" ".join(words[:count]) for count in (3, 2, 1) if " ".join(words[:count]) in shapes)
         output = [] if "--format" in words else ["--output", "json"]
         stdin = "a:1\nb:2\n" if row == "produce" else ""

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use stream_catalog::retention_groups::{GROUPS_KEY, MAX_BYTES_KEY, group_names};
-use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation};
+use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ListedGroup};
 use tokio::time::timeout;
 
 use crate::holds::{GroupHold, named};
 use crate::retention::{ConfigLevel, effective_value};
+use crate::share_config::starts_at_earliest;
 use crate::text::{bytes, escaped};
 
 const POLICY_KEY: &str = "cleanup.policy";
@@ -110,14 +111,26 @@ impl HoldChange {
         if self.after.bytes_max == Some(0) {
             return vec![format!("{MAX_BYTES_KEY}=0 keeps nothing for the groups; no limit is -1")];
         }
-        let mut added: Vec<&str> = self.after.groups().filter(|group| self.adds(group)).collect();
-        if !added.is_empty() {
-            let Ok(Ok(listed)) = timeout(GROUPS_WAIT_MAX, client.list_groups()).await else { return Vec::new() };
-            added.retain(|group| listed.iter().all(|listed| listed.group_id != *group));
+        let (added, mut notes): (Vec<&str>, _) =
+            (self.after.groups().filter(|group| self.adds(group)).collect(), Vec::new());
+        if added.is_empty() {
+            return notes;
         }
-        let note =
-            |group: &str| format!("there is no group '{}' yet; retention waits until it commits", escaped(group));
-        added.into_iter().map(note).collect()
+        let Ok(Ok(listed)) = timeout(GROUPS_WAIT_MAX, client.list_groups()).await else { return notes };
+        for group in added {
+            let (found, name) = (listed.iter().find(|listed| listed.group_id == group), escaped(group));
+            let skips = found.is_none_or(ListedGroup::is_share) && !starts_at_earliest(client, group).await;
+            let warning = "share.auto.offset.reset=earliest, or its first worker skips the held records";
+            notes.extend(match (found, skips) {
+                (None, true) => Some(format!(
+                    "there is no group '{name}' yet; retention waits until it commits. A share group needs {warning}"
+                )),
+                (None, false) => Some(format!("there is no group '{name}' yet; retention waits until it commits")),
+                (Some(_), _) => skips
+                    .then(|| format!("unless it consumes this topic already, share group '{name}' needs {warning}")),
+            });
+        }
+        notes
     }
 
     /// The named groups whose offsets the user can see. Adding a group needs Describe on it.

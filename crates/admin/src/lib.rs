@@ -11,6 +11,7 @@ pub mod offset_deletion;
 pub mod offset_reset;
 pub mod problems;
 pub mod purge;
+pub mod queues;
 pub mod reassign;
 pub mod record;
 pub mod retention;

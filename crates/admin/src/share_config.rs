@@ -11,7 +11,7 @@ use crate::text::escaped;
 
 /// The group key that names the dead-letter topic.
 pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
-const ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
 /// A broker that is down must not hold up a command that may not need it.
 const SEARCH_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -20,6 +20,11 @@ pub async fn has_share_keys(client: &Client, group: &str) -> bool {
     let is_share =
         |key: &String| ["share.", "hanzo.share.", "errors.deadletterqueue."].iter().any(|start| key.starts_with(start));
     own_config(client, group).await.keys().any(is_share)
+}
+
+/// Whether the group begins a partition at its first record.
+pub(crate) async fn starts_at_earliest(client: &Client, group: &str) -> bool {
+    own_config(client, group).await.get("share.auto.offset.reset").is_some_and(|value| value == "earliest")
 }
 
 /// The dead-letter topics of the share groups that consume one of `sources`, or of all if that is empty.
@@ -50,7 +55,7 @@ pub async fn check_dead_letter_topic(client: &Client, topic: &str) -> Option<Str
     Some(format!("topic '{}' {problem} {ENABLE_KEY}=true", escaped(topic)))
 }
 
-async fn own_config(client: &Client, group: &str) -> BTreeMap<String, String> {
+pub(crate) async fn own_config(client: &Client, group: &str) -> BTreeMap<String, String> {
     let resource = ConfigResource { resource_type: ResourceType::Group, name: group.to_owned() };
     let entries = client.describe_configs(&resource, false).await.unwrap_or_default().into_iter();
     let own = entries

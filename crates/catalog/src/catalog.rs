@@ -9,6 +9,7 @@ use crate::error::CatalogError;
 use crate::fields::{Fields, list, map};
 use crate::group::GroupDeclaration;
 use crate::naming::NamingPolicy;
+use crate::queue::QueueDeclaration;
 use crate::quota::QuotaDeclaration;
 use crate::schema::{SchemaDeclaration, SchemaEvolution, in_order};
 use crate::topic::{TopicDeclaration, VALUE_SUFFIX, Validation};
@@ -29,6 +30,8 @@ pub struct Catalog {
     pub schema_evolution: SchemaEvolution,
     /// `groups`, in the order of the file.
     pub groups: Vec<GroupDeclaration>,
+    /// `queues`, in the order of the file.
+    pub queues: Vec<QueueDeclaration>,
     /// `credentials`, in the order of the file; no username twice.
     pub credentials: Vec<Credential>,
     /// `acls`, in the order of the file. Those of the credentials are not among them.
@@ -40,8 +43,18 @@ pub struct Catalog {
 }
 
 /// The keys of a file.
-const PARTS: [&str; 9] =
-    ["naming", "dead_letter", "topics", "schemas", "groups", "credentials", "acls", "quotas", "schema_evolution"];
+const PARTS: [&str; 10] = [
+    "naming",
+    "dead_letter",
+    "topics",
+    "schemas",
+    "groups",
+    "queues",
+    "credentials",
+    "acls",
+    "quotas",
+    "schema_evolution",
+];
 
 impl Catalog {
     /// Reads the text of the file.
@@ -84,6 +97,9 @@ impl Catalog {
             catalog.quotas = quotas(node)?;
         }
         catalog.check_names()?;
+        if let Some(node) = fields.node("queues") {
+            map(node, "queues")?.iter().try_for_each(|entry| catalog.add_queue(entry.at, &entry.key, &entry.node))?;
+        }
         Ok(catalog)
     }
 

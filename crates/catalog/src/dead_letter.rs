@@ -1,10 +1,8 @@
 //! Where events go that cannot be processed.
 
-use std::collections::BTreeMap;
-
 use crate::error::CatalogError;
 use crate::fields::Fields;
-use crate::topic::{DEFAULT_DEAD_LETTER_TOPIC, RETENTION_KEY, TopicDeclaration, Validation, replication, retention};
+use crate::topic::{DEFAULT_DEAD_LETTER_TOPIC, RETENTION_KEY, TopicDeclaration, replication, retention};
 use crate::yaml::{Node, Position};
 
 /// What stands for a topic's name in [`DeadLetterTopic::PerTopic`].
@@ -113,22 +111,11 @@ impl DeadLetter {
     /// A topic for dead letters that `topics` does not have.
     pub(crate) fn declaration(&self, name: String) -> TopicDeclaration {
         TopicDeclaration {
-            at: self.at,
-            name,
             partitions: self.partitions,
             replication: self.replication,
             retention_ms: self.retention_ms,
-            config: BTreeMap::new(),
-            key: None,
-            schema: None,
-            references: Vec::new(),
-            compatibility: None,
-            validation: Validation::Off,
-            is_validation_declared: false,
-            archive: None,
-            tiering: None,
-            dead_letter_topic: None,
             has_dead_letters: true,
+            ..TopicDeclaration::with_defaults(self.at, name)
         }
     }
 

@@ -204,6 +204,28 @@ impl TopicDeclaration {
         })
     }
 
+    /// One of which the file has only the name.
+    pub(crate) fn with_defaults(at: Position, name: String) -> TopicDeclaration {
+        TopicDeclaration {
+            at,
+            name,
+            partitions: None,
+            replication: None,
+            retention_ms: None,
+            config: BTreeMap::new(),
+            key: None,
+            schema: None,
+            references: Vec::new(),
+            compatibility: None,
+            validation: Validation::Off,
+            is_validation_declared: false,
+            archive: None,
+            tiering: None,
+            dead_letter_topic: None,
+            has_dead_letters: false,
+        }
+    }
+
     /// Under which its schema is registered.
     pub fn subject(&self) -> String {
         format!("{}{VALUE_SUFFIX}", self.name)

@@ -8,7 +8,7 @@ use clap::Subcommand;
 use crate::error::CliError;
 use crate::{
     acls, backup, catalog, cluster, completions, configs, consume, dead_letters, dump, groups, man, mirror, perf,
-    produce, schemas, topics, users,
+    produce, queues, schemas, topics, users,
 };
 
 /// A command that is a client, or needs no broker at all.
@@ -21,6 +21,9 @@ pub enum Command {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand)]
     Groups(groups::GroupsCommand),
+    /// Create, list and describe task queues
+    #[command(subcommand)]
+    Queues(queues::QueuesCommand),
     /// Send the lines of standard input to a topic
     Produce(produce::ProduceArguments),
     /// Print the records of a topic
@@ -97,6 +100,7 @@ fn dispatch(command: Command, whole: clap::Command) -> Result<(), CliError> {
         Command::Export(arguments) => block_on(catalog::export(arguments))?,
         Command::Topics(command) => block_on(topics::run(command))?,
         Command::Groups(command) => block_on(groups::run(command))?,
+        Command::Queues(command) => block_on(queues::run(command))?,
         Command::Produce(arguments) => block_on(produce::run(arguments))?,
         Command::Consume(arguments) => block_on(consume::run(arguments))?,
         Command::Schemas(command) => block_on(schemas::run(command))?,

@@ -29,6 +29,7 @@ mod produce;
 mod profile;
 mod progress;
 mod properties;
+mod queues;
 mod registry;
 mod schemas;
 mod text_file;

@@ -46,6 +46,7 @@ pub use admin::describe_topic_partitions::{DescribedTopic, EligibleReplicas};
 pub use admin::elect_leaders::{Election, ElectionResult};
 pub use admin::group_positions::{GroupPosition, PositionsByGroup};
 pub use admin::health::Finding;
+pub use admin::in_flight::GroupBacklog;
 pub use admin::list_groups::ListedGroup;
 pub use admin::list_offsets::{FoundOffset, FoundOffsets, OffsetSpec};
 pub use admin::list_partition_reassignments::Reassignment;

@@ -133,6 +133,12 @@ kinds! {
     47 QueueAcknowledge: Broker, ClusterAction, Exempt;
     /// The locked and waiting records of a share group, from a leader. The request has the group's id.
     48 InFlight: Broker, DescribeGroup, Apply;
+    /// What became of a share group's records on one broker, and why it is stalled.
+    49 QueueActivity: Broker, DescribeGroup, Apply;
+    /// The locks and backoffs of a share partition, for its next leader.
+    50 QueueHandover: Broker, ClusterAction, Exempt;
+    /// A group's lag and the age of its oldest unread record, by partition.
+    51 GroupBacklogs: Any, DescribeGroup, Apply;
     /// A broker's findings for `cluster status`. The request has the time for its probes, in decimal milliseconds.
     64 Findings: Broker, DescribeCluster, Apply;
     /// Whether the sender has a vote or a replica.

@@ -266,6 +266,49 @@ spec:
             summary: "the source deleted records of {{ $labels.topic }} before they were mirrored"
             action: "Raise the topic's retention in the source, or hanzo.mirror.bytes.per.second here."
 
+        - alert: KafkaQueueLostTasks
+          # A series can begin above zero, which is no increase.
+          expr: |
+            max by (job, namespace, group, topic) (
+              increase(hanzo_share_deleted_records_total[1h]) > 0
+              or (hanzo_share_deleted_records_total > 0 unless hanzo_share_deleted_records_total offset 1h))
+          labels: {severity: critical}
+          annotations:
+            summary: "share group {{ $labels.group }} has lost tasks of {{ $labels.topic }}, which were deleted unfinished"
+            action: "Produce them again, and add the group to the topic's hanzo.retention.groups."
+
+        - alert: KafkaQueueDroppedTasks
+          # A series can begin above zero, which is no increase.
+          expr: |
+            max by (job, namespace, group, topic) (
+              increase(hanzo_share_dropped_records_total[1h]) > 0
+              or (hanzo_share_dropped_records_total > 0 unless hanzo_share_dropped_records_total offset 1h))
+          labels: {severity: warning}
+          annotations:
+            summary: "share group {{ $labels.group }} has given up tasks of {{ $labels.topic }} without dead letters"
+            action: "Give the group a dead-letter topic: `hanzo-stream queues create` does that."
+
+        - alert: KafkaQueueDeadLetters
+          # A series can begin above zero, which is no increase.
+          expr: |
+            max by (job, namespace, group, topic) (
+              increase(hanzo_share_dead_letters_total[1h]) > 0
+              or (hanzo_share_dead_letters_total > 0 unless hanzo_share_dead_letters_total offset 1h))
+          labels: {severity: warning}
+          annotations:
+            summary: "tasks of {{ $labels.topic }} have failed in share group {{ $labels.group }}"
+            action: "`hanzo-stream queues describe` names the topic for `hanzo-stream dead-letters list`."
+
+        - alert: KafkaQueueLocksExpire
+          expr: |
+            sum by (job, namespace, group, topic) (rate(hanzo_share_expired_records_total[10m]))
+              > 0.1 * sum by (job, namespace, group, topic) (rate(hanzo_share_accepted_records_total[10m]))
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "locks of share group {{ $labels.group }} expire, so tasks of {{ $labels.topic }} run more than once"
+            action: "Raise the group's share.record.lock.duration.ms, or lower its hanzo.share.delivery.max.records."
+
         - alert: KafkaDeduplicationWindowShortened
           expr: max by (job, namespace, topic) (hanzo_dedup_window_shortened) > 0
           labels: {severity: warning}

@@ -1,14 +1,20 @@
 //! Authorization of the keys that divert records to a dead-letter topic. The broker moves the records, and creates their
 //! topic, with its own permissions, so the client that configures it has to have them.
 
+use std::time::Duration;
+
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::ErrorCode;
+use stream_types::share::ShareKey;
 
 use super::Broker;
 use crate::net::Session;
 
 const KEY: &str = "hanzo.dead.letter.topic";
+const COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
+const STATE_WAIT_MAX: Duration = Duration::from_secs(10);
 const MODE_KEY: &str = "hanzo.validation";
 /// Together they decide which records are diverted, and where to.
 const DIVERTING_KEYS: [&str; 4] = [MODE_KEY, "hanzo.validation.subject", "hanzo.validation.key", KEY];
@@ -86,6 +92,58 @@ impl Broker {
                 && !self.may(session, Operation::Create, ResourceType::Topic, value)
             {
                 return Err(format!("{key}: {principal} needs Create on topic '{value}', which does not exist"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether these keys send a group's failed records to another topic, or begin to copy them there.
+    pub(crate) fn redirects_dead_letters<'a>(
+        &self,
+        group: &str,
+        mut configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+    ) -> bool {
+        let (image, resource) = (self.image(), ConfigResource::group(group));
+        configs.any(|(key, value)| {
+            let value = value
+                .map(str::trim)
+                .filter(|value| Some(*value) != image.configs().value(&resource, key).map(str::trim));
+            value.is_some_and(|value| match key {
+                DEAD_LETTER_TOPIC_KEY => !value.is_empty(),
+                COPY_KEY => value.eq_ignore_ascii_case("true"),
+                _ => false,
+            })
+        })
+    }
+
+    /// Checks that the client could consume a group's records itself, before it [redirects](Broker::redirects_dead_letters) them.
+    ///
+    /// # Errors
+    /// If it could not, or if the group's topics cannot be found out.
+    pub(crate) async fn authorize_redirection(
+        &self,
+        session: &Session,
+        group: &str,
+    ) -> Result<(), (ErrorCode, String)> {
+        let needs = |what| format!("{} needs Read on {what} to change its dead letters", session.principal);
+        if !self.may(session, Operation::Read, ResourceType::Group, group) {
+            return Err((ErrorCode::GroupAuthorizationFailed, needs(format!("group '{group}'"))));
+        }
+        let image = self.image();
+        let denied =
+            image.topics().iter().filter(|it| !self.would_let(session, Operation::Read, ResourceType::Topic, &it.name));
+        let keys = denied.flat_map(|topic| {
+            topic.partitions.keys().map(|index| ShareKey {
+                group_id: group.to_owned(),
+                topic_id: topic.id,
+                partition: *index,
+            })
+        });
+        let keys: Vec<ShareKey> = keys.collect();
+        // The message names no topic: the client may not be allowed to know of it.
+        for state in self.share_state.describe(keys, STATE_WAIT_MAX).await {
+            if state.map_err(|error| (error, format!("the topics of group '{group}' are not known now")))?.is_some() {
+                return Err((ErrorCode::TopicAuthorizationFailed, needs(format!("every topic of group '{group}'"))));
             }
         }
         Ok(())

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use stream_admin::problems::{AtRisk, Unread};
+use stream_admin::queues::QueueActivity;
 use stream_http::console::{Action, Group, GroupRow, InFlightRow, Partial, Permissions, Position};
 use stream_types::lag::GroupOffsets;
 use stream_types::{InFlight, Offset, PartitionIndex, Uuid};
@@ -58,6 +59,8 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
         positions,
         last_rebalances: group.last_rebalances.clone(),
         in_flight: in_flight(&reports),
+        queues: QueueActivity::merge(reports.reports.values().flat_map(|it| it.queues.clone())).into_values().collect(),
+        settings: reports.reports.values().flat_map(|report| report.group_settings.clone()).collect(),
         retention_holds: HoldScope::Group(id.to_owned()).collect(pages),
         may_reset: pages.allows(Action::ResetOffsets(id)),
         may_delete: pages.allows(Action::DeleteGroup(id)),

@@ -58,11 +58,15 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             }
         }
     }
-    let command = AlterConfigs { resources, validate_only: body.validate_only };
+    let mut command = AlterConfigs { resources, validate_only: body.validate_only };
     let broker = Arc::clone(broker);
     let responder = request.responder;
     let session = request.session.clone();
     Pending::later(async move {
+        let denied =
+            refuse_redirections(&broker, &session, &mut command.resources, |(key, value)| (key, value.as_ref())).await;
+        asked.retain(|(kind, name)| denied.iter().all(|it| (it.0, &it.1) != (*kind, name)));
+        responses.extend(denied.into_iter().map(|(kind, name, error, text)| outcome(kind, name, error, Some(text))));
         match broker.change(&session, Command::AlterConfigs(command)).await {
             Ok(Reply::AlterConfigs(reply)) => responses.extend(decided(reply)),
             Ok(_) => responses.extend(refused(asked, ErrorCode::UnknownServerError)),
@@ -70,6 +74,26 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
         responder.respond(&AlterConfigsResponse { throttle_time_ms: 0, responses })
     })
+}
+
+/// Takes the groups whose dead letters the client may not redirect out of `resources`, and says why.
+pub(super) async fn refuse_redirections<T>(
+    broker: &Broker,
+    session: &Session,
+    resources: &mut Vec<(ConfigResource, Vec<T>)>,
+    key_and_value: fn(&T) -> (&String, Option<&String>),
+) -> Vec<(i8, Str, ErrorCode, String)> {
+    let mut refused = Vec::new();
+    for (resource, changes) in std::mem::take(resources) {
+        let configs = changes.iter().map(key_and_value).map(|(key, value)| (key.as_str(), value.map(String::as_str)));
+        let redirects =
+            resource.kind == ConfigResourceType::Group && broker.redirects_dead_letters(&resource.name, configs);
+        match if redirects { broker.authorize_redirection(session, &resource.name).await } else { Ok(()) } {
+            Ok(()) => resources.push((resource, changes)),
+            Err((error, message)) => refused.push((resource.kind.code(), resource.name.into(), error, message)),
+        }
+    }
+    refused
 }
 
 fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {

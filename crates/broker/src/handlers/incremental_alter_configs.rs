@@ -27,6 +27,7 @@ use stream_wire::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
+use super::alter_configs::refuse_redirections;
 use super::request::Request;
 use crate::broker::{Broker, OtherKeys};
 use crate::monitoring::telemetry::levels;
@@ -42,9 +43,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
     let mut asked: Vec<(i8, Str)> = Vec::new();
-    let mut responses = Vec::new();
-    let mut resources = Vec::new();
-    let mut given_up = Vec::new();
+    let (mut responses, mut resources, mut given_up) = (Vec::new(), Vec::new(), Vec::new());
     let is_local = !body.resources.is_empty() && body.resources.iter().all(is_logger);
     for resource in body.resources {
         let (kind, name) = (resource.resource_type, resource.resource_name.clone());
@@ -81,11 +80,13 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if is_local {
         return request.ready(&IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses });
     }
-    let command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
-    let broker = Arc::clone(broker);
-    let responder = request.responder;
-    let session = request.session.clone();
+    let mut command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
+    let (broker, responder, session) = (Arc::clone(broker), request.responder, request.session.clone());
     Pending::later(async move {
+        let denied =
+            refuse_redirections(&broker, &session, &mut command.resources, |it| (&it.name, it.value.as_ref())).await;
+        asked.retain(|(kind, name)| denied.iter().all(|it| (it.0, &it.1) != (*kind, name)));
+        responses.extend(denied.into_iter().map(|(kind, name, error, text)| outcome(kind, name, error, Some(text))));
         for (kind, name, dir) in given_up {
             let (error, message) = match dir {
                 Ok(dir) => give_up(&broker, &session, dir, command.validate_only).await,

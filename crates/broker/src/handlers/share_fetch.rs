@@ -1,6 +1,6 @@
 //! ShareFetch (key 78), versions 1–2.
 //!
-//! - Needs Read on the group and on each topic. The sender need not have joined the group.
+//! - Needs Read on the group and on each topic, also when records are delivered after a wait. The sender need not have joined the group.
 //! - Epoch 0 opens a share session, and -1 closes it. Later responses have only the partitions with records, errors or acknowledgements.
 //! - Acknowledgements are handled as in ShareAcknowledge. Records are acquired after their commit.
 //! - The response has the whole batches of the acquired records, and the first one even above `max_bytes`. Markers, aborted records and
@@ -27,7 +27,7 @@ use super::request::{FileRange, Request};
 use super::share_acknowledge::member::{Acknowledged, Batches, Member, Rejection};
 use crate::broker::Broker;
 use crate::features::share::{
-    Delivery, FINAL_EPOCH, FetchPlan, INITIAL_EPOCH, PartitionId, SessionUpdate, ShareSession,
+    Delivery, FINAL_EPOCH, FetchPlan, INITIAL_EPOCH, PartitionId, Pass, SessionUpdate, ShareSession,
 };
 use crate::net::{Pending, ResponseAction};
 
@@ -89,14 +89,12 @@ fn begin(
     Ok(Pending::parked(async move {
         results.add_acknowledged(acknowledged.await);
         if !plan.partitions.is_empty() {
-            tokio::select! {
+            let pass = tokio::select! {
                 biased;
-                () = ended.requested() => {}
-                pass = member.broker.queues.fetch(&plan) => {
-                    pass.errors.into_iter().for_each(|(id, error)| results.fail(id, error));
-                    pass.deliveries.into_iter().for_each(|(id, delivery)| results.add_delivery(id, delivery));
-                }
-            }
+                () = ended.requested() => Default::default(),
+                pass = member.broker.queues.fetch(&plan) => pass,
+            };
+            results.add_pass(&mut member, pass);
         }
         results.respond(&member, client_id.as_deref())
     }))
@@ -179,6 +177,16 @@ impl Results {
             if let Err(failure) = result {
                 data.acknowledge_error_code = failure.code().code();
                 data.acknowledge_error_message = failure.message().map(Str::from);
+            }
+        }
+    }
+
+    fn add_pass(&mut self, member: &mut Member, pass: Pass) {
+        pass.errors.into_iter().for_each(|(id, error)| self.fail(id, error));
+        for (id, delivery) in pass.deliveries {
+            match member.authorize_delivery(id.0) {
+                Ok(()) => self.add_delivery(id, delivery),
+                Err(error) => self.fail(id, error),
             }
         }
     }

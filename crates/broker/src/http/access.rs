@@ -4,7 +4,7 @@
 //! - Passwords and tokens are taken over TLS and from this machine alone.
 //! - Who shows something wrong waits `connection.failed.authentication.delay.ms`, and is in the audit trail and in
 //!   `kafka_authentications_total`; a password counts as PLAIN there, whatever it was checked by.
-//! - A password takes milliseconds to check: so many at a time that clients of the broker do not feel it.
+//! - A password takes milliseconds to check: so many at a time that clients of the broker do not feel it. A right one is remembered.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use stream_metadata::SecurityProtocol;
 use stream_security::acl::Operation;
 use stream_security::sasl::Mechanism;
 use stream_security::sasl::scram::ScramMechanism;
-use stream_security::sasl::server::{Users, check_password};
+use stream_security::sasl::server::{Users, VerifiedPasswords};
 use stream_security::{Principal, Secret};
 use stream_types::WallMillis;
 use stream_types::panics::isolated_fn;
@@ -36,6 +36,7 @@ const NEEDS_TLS: &str = "passwords and tokens from other machines require TLS: h
 pub(crate) struct HttpAccess {
     /// The HTTP listener in the words of Kafka's: with the users of the first listener that clients log in on.
     listener: Arc<ListenerInfo>,
+    verified: Arc<VerifiedPasswords>,
     metrics_checks: Semaphore,
     health_checks: Semaphore,
 }
@@ -87,7 +88,7 @@ impl HttpAccess {
             is_inter_broker: false,
         });
         let checks = || Semaphore::new(CHECKS_MAX);
-        HttpAccess { listener, metrics_checks: checks(), health_checks: checks() }
+        HttpAccess { listener, verified: Arc::default(), metrics_checks: checks(), health_checks: checks() }
     }
 
     /// Whether the caller may ask for this, which is not open.
@@ -187,6 +188,14 @@ impl HttpAccess {
         self.listener.sasl.as_ref().is_some_and(|sasl| sasl.bearer.is_some())
     }
 
+    fn remembered(&self, broker: &Broker, user: &str, password: &[u8]) -> Option<Principal> {
+        let image = broker.image();
+        let users = broker.credentials.users(self.listener.sasl.as_ref()?, &image);
+        self.verified
+            .find(user, password, &users, broker.credentials.salt_key())
+            .map(|login| Principal::user(&login.user))
+    }
+
     /// Who it is; none for who shows nothing.
     async fn identify(
         &self,
@@ -196,14 +205,20 @@ impl HttpAccess {
     ) -> Result<Option<Known>, Failure> {
         match caller.credentials {
             Some(Credentials::Basic { user, password }) => {
+                if let Some(principal) = self.remembered(broker, &user, &password) {
+                    broker.metrics.authenticated(Some(Mechanism::Plain), true);
+                    return Ok(Some(Known { principal, ends: None }));
+                }
                 let (broker, listener) = (Arc::clone(broker), Arc::clone(&self.listener));
+                let verified = Arc::clone(&self.verified);
                 let failure = |reason| Failure { mechanism: Some(Mechanism::Plain), scheme: "Basic", reason };
                 let _turn = checks.acquire().await;
                 let checked = spawn_blocking(isolated_fn(move || {
                     let Some(sasl) = &listener.sasl else { return Err("no listener has users".to_owned()) };
                     let image = broker.image();
                     let users = broker.credentials.users(sasl, &image);
-                    check_password(&user, &password, &users, broker.credentials.salt_key())
+                    verified
+                        .check(&user, &password, &users, broker.credentials.salt_key())
                         .map_err(|refusal| format!("user {user}: {}", refusal.reason))
                         .inspect(|_| broker.metrics.authenticated(Some(Mechanism::Plain), true))
                 }));

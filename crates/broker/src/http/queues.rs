@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_capture::{QueueAction, QueueName, QueueRequest, QueueResponse, Refusal};
-use stream_metadata::features::are_share_groups_enabled;
+use stream_metadata::features::{are_share_groups_enabled, require_version_3};
 use stream_partition::share::AcknowledgeType;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
@@ -46,12 +46,15 @@ pub(super) async fn serve(
     (name, topic_id): (QueueName, Uuid),
     request: QueueRequest,
 ) -> Result<QueueResponse, Refusal> {
-    let (action, receipts) = match request {
+    let (action, receipts, delay_ms, reason) = match request {
         QueueRequest::Acquire { records_max, wait } => {
             return acquire(broker, session, (name, topic_id), records_max, wait).await;
         }
-        QueueRequest::Acknowledge { action, receipts } => (action, receipts),
+        QueueRequest::Acknowledge { action, receipts, delay_ms, reason } => (action, receipts, delay_ms, reason),
     };
+    if delay_ms.is_some() || reason.is_some() {
+        require_version_3(&broker.image(), "a delay or a reason").map_err(|message| Refusal::new(422, message))?;
+    }
     let kind = match action {
         QueueAction::Accept => AcknowledgeType::Accept,
         QueueAction::Release => AcknowledgeType::Release,
@@ -63,7 +66,7 @@ pub(super) async fn serve(
         Receipt::parse(text).ok_or_else(|| Refusal::new(422, format!("receipts[{index}] is not a receipt")))
     };
     let receipts = receipts.iter().enumerate().map(parse).collect::<Result<_, _>>()?;
-    let request = AcknowledgeRequest { group_id: name.group, topic_id, kind: kind as i8, receipts };
+    let request = AcknowledgeRequest { group_id: name.group, topic_id, kind: kind as i8, receipts, delay_ms, reason };
     Ok(QueueResponse::Outcomes(broker.queues.acknowledge_anywhere(request).await))
 }
 
@@ -86,14 +89,21 @@ async fn acquire(
     let quota_bytes = broker.quotas.at_once_max(QuotaType::Fetch, session, Some(CLIENT_ID)).unwrap_or(usize::MAX);
     let (owner, bytes_max) = (new_owner(session.peer.ip()), quota_bytes.min(RESPONSE_BYTES_MAX));
     let request = AcquireRequest { group_id: group.clone(), topic_id, owner, records_max, bytes_max };
-    let records = broker.queues.acquire_anywhere(&request, deadline).await.map_err(|error| match error {
+    let acquired = broker.queues.acquire_anywhere(&request, deadline).await.map_err(|error| match error {
         ErrorCode::UnknownTopicId if broker.image().topic(&topic).is_none() => Refusal::unknown_topic(&topic),
         ErrorCode::GroupIdNotFound => Refusal::new(40902, format!("the group {group} exists and is not a share group")),
         ErrorCode::InvalidGroupId => {
             Refusal::new(422, format!("the cluster's naming rules do not allow the group {group}"))
         }
+        ErrorCode::CoordinatorNotAvailable => Refusal::new(
+            503,
+            format!("the state of the group {group} cannot be stored; see 'hanzo-stream cluster status'"),
+        ),
         error => Refusal::new(503, format!("no leader of the topic {topic} can deliver records: {error}")),
     })?;
+    // Read may have been revoked during the wait.
+    admit(broker, session, &QueueName { group: group.clone(), topic })?;
+    let records = acquired.map(|acquired| acquired.send()).unwrap_or_default();
     charge(records.iter().map(|record| record.get().len()).sum());
     Ok(QueueResponse::Records { records, lock_duration: broker.queues.config(&group).lock_duration })
 }

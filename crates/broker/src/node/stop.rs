@@ -68,6 +68,7 @@ async fn stop(
     }
     // While this broker still serves and replicates, so that clients move without an outage.
     membership::controlled_shutdown(broker).await;
+    broker.queues.finish_handovers().await;
     broker.stopping.request();
     broker.replication.stop();
     broker.groups.stop();

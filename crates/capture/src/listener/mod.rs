@@ -7,6 +7,7 @@
 
 mod body;
 mod connections;
+mod socket;
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -33,6 +34,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::memory::HttpMemory;
 pub use body::{BodyError, RequestBody};
 use connections::{Connections, Slot};
+use socket::Socket;
 
 /// Longer than the minute for which load balancers keep an idle connection, and than a body and its commit together.
 const IDLE_MAX: Duration = Duration::from_secs(75);
@@ -61,6 +63,14 @@ pub struct Peer {
     pub encrypted: bool,
     /// The certificate that it presented.
     pub certificate: Option<CertificateDer<'static>>,
+    socket: Socket,
+}
+
+impl Peer {
+    /// Waits until it has closed the connection.
+    pub async fn closed(&self) {
+        self.socket.closed().await;
+    }
 }
 
 /// A running listener.
@@ -150,15 +160,17 @@ impl<H: Handler> Server<H> {
         let _ = stream.set_nodelay(true);
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
         let local_ip = stream.local_addr().ok().map(|local| local.ip().to_canonical());
+        let stream = Socket::new(stream);
+        let socket = stream.clone();
         let Some(tls) = &self.tls else {
-            let peer = Peer { address, local_ip, encrypted: false, certificate: None };
+            let peer = Peer { address, local_ip, encrypted: false, certificate: None, socket };
             return Box::pin(self.serve(Box::new(stream), peer, slot, stop)).await;
         };
         let handshake = Box::pin(TlsAcceptor::from(tls.config()).accept(stream));
         match timeout(HANDSHAKE_MAX, handshake).await {
             Ok(Ok(stream)) => {
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-                let peer = Peer { address, local_ip, encrypted: true, certificate };
+                let peer = Peer { address, local_ip, encrypted: true, certificate, socket };
                 Box::pin(self.serve(Box::new(stream), peer, slot, stop)).await;
             }
             // Such as a TCP health check.

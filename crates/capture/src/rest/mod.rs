@@ -222,7 +222,11 @@ impl<B: RestBackend> Service<B> {
         drop(charge);
         let no_memory = |error: NoMemory| Refusal::new(503, error.to_string());
         self.memory.check_room().map_err(no_memory)?;
-        let response = self.backend.serve_queue(&session, (name, topic_id), request).await?.encode();
+        let response = tokio::select! {
+            biased;
+            () = peer.closed() => return Err(Refusal::new(408, "the client has closed the connection")),
+            response = self.backend.serve_queue(&session, (name, topic_id), request) => response?.encode(),
+        };
         let mut charge = self.memory.charge();
         charge.grow_beyond_limits(response.body().len());
         Ok(response.map(|bytes| Bytes::from_owner(ChargedBody { bytes, _charge: charge })))
@@ -253,7 +257,8 @@ impl<B: RestBackend> Service<B> {
             decoded.await.map_err(|_| Refusal::new(503, "the body could not be decoded"))??
         };
         charge.shrink_to(size);
-        charge.grow(records.len() * RECORD_OVERHEAD_BYTES).map_err(no_memory)?;
+        let headers: usize = records.iter().map(|record| size_of_val(&record.headers[..])).sum();
+        charge.grow(records.len() * RECORD_OVERHEAD_BYTES + headers).map_err(no_memory)?;
         Ok(records)
     }
 

@@ -20,6 +20,9 @@ const RECORDS_MAX: u32 = 1000;
 const WAIT_DEFAULT_MS: u64 = 20_000;
 /// Below the idle timeouts of the listener and of common load balancers.
 const WAIT_MAX_MS: u64 = 30_000;
+const DELAY_MAX_MS: u64 = 12 * 3_600_000;
+/// A longer reason is cut off, because refusing it would leave the record locked.
+const REASON_BYTES_MAX: usize = 1000;
 
 /// A topic as one share group consumes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -59,6 +62,10 @@ pub enum QueueRequest {
         action: QueueAction,
         /// As the worker has sent them.
         receipts: Vec<String>,
+        /// Of a release, in place of the group's backoff.
+        delay_ms: Option<u32>,
+        /// Of a rejection, for the dead letter.
+        reason: Option<String>,
     },
 }
 
@@ -99,6 +106,8 @@ struct AcquireBody {
 #[serde(deny_unknown_fields)]
 struct AcknowledgeBody {
     receipts: Vec<String>,
+    delay_ms: Option<u64>,
+    reason: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -133,11 +142,21 @@ impl QueueRequest {
             return Err(Refusal::new(422, "the body must be a JSON object"));
         }
         if let Some(action) = action {
-            let AcknowledgeBody { receipts } = parse_object(body)?;
+            let AcknowledgeBody { receipts, delay_ms, mut reason } = parse_object(body)?;
             if receipts.len() > RECORDS_MAX as usize {
                 return Err(Refusal::new(422, format!("a request may have at most {RECORDS_MAX} receipts")));
             }
-            return Ok(QueueRequest::Acknowledge { action, receipts });
+            if (delay_ms.is_some() && action != QueueAction::Release)
+                || (reason.is_some() && action != QueueAction::Reject)
+            {
+                return Err(Refusal::new(422, "only release takes delay_ms, and only reject a reason"));
+            }
+            if delay_ms > Some(DELAY_MAX_MS) {
+                return Err(Refusal::new(422, format!("delay_ms must be from 0 to {DELAY_MAX_MS}")));
+            }
+            reason.take_if(|reason| reason.is_empty());
+            reason.iter_mut().for_each(|reason| reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX)));
+            return Ok(QueueRequest::Acknowledge { action, receipts, delay_ms: delay_ms.map(|ms| ms as u32), reason });
         }
         let AcquireBody { max_records, wait_ms } = parse_object(body)?;
         let (records_max, wait_ms) = (max_records.unwrap_or(1), wait_ms.unwrap_or(WAIT_DEFAULT_MS));
@@ -169,7 +188,7 @@ impl QueueResponse {
             (
                 StatusCode::CONFLICT,
                 40901,
-                "a receipt is stale: it is used, expired, of a former leader, or of another group or topic",
+                "a receipt is stale: it is used, expired, of a leader that has failed, or of another group or topic",
             )
         } else {
             return respond(StatusCode::OK, &json!({"results": results}));

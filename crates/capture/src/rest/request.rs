@@ -1,4 +1,4 @@
-//! The body of a produce request: `{"records": [{"key", "value", "partition"}]}`.
+//! The body of a produce request: `{"records": [{"key", "value", "partition", "headers"}]}`.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,6 +14,7 @@ use serde::de::{Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 use stream_client::ProducerRecord;
+use stream_codec::batch::RecordHeader;
 
 use super::response::Refusal;
 
@@ -35,7 +36,7 @@ pub(super) enum Format {
     Binary,
 }
 
-// Unknown fields are refused: headers or a schema that were ignored would be lost silently.
+// Unknown fields are refused: a schema that was ignored would be lost silently.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Body<'a> {
@@ -56,6 +57,27 @@ struct Record<'a> {
     #[serde(borrow)]
     value: Option<&'a RawValue>,
     partition: Option<i32>,
+    headers: Option<Vec<Object<Header>>>,
+}
+
+/// As in the records that a worker acquires.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Header {
+    key: String,
+    value: Option<String>,
+    value_base64: Option<String>,
+}
+
+impl Header {
+    fn decode(self) -> Result<RecordHeader, &'static str> {
+        let value = match (self.value, self.value_base64) {
+            (text, None) => text.map(Bytes::from),
+            (None, Some(text)) => Some(BASE64.decode(text).map_err(|_| "a value_base64 that is not base64")?.into()),
+            (Some(_), Some(_)) => return Err("both value and value_base64"),
+        };
+        Ok(RecordHeader { key: self.key.into(), value })
+    }
 }
 
 /// Accepts only a JSON object. A derived struct also accepts an array of its fields.
@@ -84,7 +106,7 @@ impl Format {
             return Err(Refusal::new(422, "records is empty"));
         }
         let mut decoded = Vec::with_capacity(records.len());
-        for (index, Object(Record { key, value, partition })) in records.into_iter().enumerate() {
+        for (index, Object(Record { key, value, partition, headers })) in records.into_iter().enumerate() {
             if partition.is_some_and(i32::is_negative) {
                 let message = format!("records[{index}].partition is negative; leave it out to let the broker choose");
                 return Err(Refusal::new(422, message));
@@ -95,7 +117,10 @@ impl Format {
             };
             let (key, value) = (field("key", key)?, field("value", value)?);
             let key = if self == Format::Json { key.map(normalize_escapes) } else { key };
-            decoded.push(ProducerRecord { partition, key, value, ..ProducerRecord::default() });
+            let headers = headers.into_iter().flatten().map(|Object(header)| header.decode()).collect::<Result<_, _>>();
+            let headers =
+                headers.map_err(|fault| Refusal::new(422, format!("records[{index}] has a header with {fault}")))?;
+            decoded.push(ProducerRecord { partition, key, value, headers, ..ProducerRecord::default() });
         }
         Ok(decoded)
     }

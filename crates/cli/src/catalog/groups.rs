@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use stream_admin::dead_letters::REPLAY_GROUP;
+use stream_admin::queues::{NewQueue, Step};
+use stream_catalog::QueueDeclaration;
 use stream_client::{Client, ConfigChange, ConfigResource, ListedGroup, ResourceType};
 
 use super::change::{Action, Change, Difference};
@@ -14,13 +16,18 @@ use crate::error::{CliError, Tried};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum GroupWork {
     Configure(Vec<ConfigChange>),
+    /// Planned again when it is applied, after the topics.
+    Queue(NewQueue),
     Delete,
 }
 
 pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliError> {
     let client = context.client;
     let found = client.list_groups().await.tried(|| "reading groups".to_owned())?;
-    let mut comparison = presence(context, &found);
+    let mut comparison = if context.catalog.has("groups") { presence(context, &found) } else { Comparison::default() };
+    for declared in &context.catalog.queues {
+        comparison.changes.extend(queue(context, declared, &found).await?);
+    }
     for group in &context.catalog.groups {
         let name = &group.name;
         if !group.config.is_empty() {
@@ -38,6 +45,24 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         }
     }
     Ok(comparison)
+}
+
+async fn queue(
+    context: &Context<'_>,
+    declared: &QueueDeclaration,
+    found: &[ListedGroup],
+) -> Result<Option<Change>, CliError> {
+    let replication_factor = context.wishes.replication.map(|count| count as i16);
+    let queue = NewQueue { declared: declared.clone(), partitions: None, replication_factor, replaces_config: true };
+    let mut steps = queue.plan(context.client).await?;
+    // Those have changes of their own.
+    steps.retain(|step| !(matches!(step, Step::CreateTopic(_)) && context.catalog.has("topics")));
+    let action =
+        if found.iter().any(|group| group.group_id == declared.group) { Action::Alter } else { Action::Create };
+    let mut change = Change::new(Kind::Groups, action, &declared.group, Work::Group(GroupWork::Queue(queue)));
+    change.differences =
+        steps.iter().map(Step::describe).map(|(key, from, to)| Difference::new(&key, from, Some(to))).collect();
+    Ok((!steps.is_empty()).then_some(change))
 }
 
 pub(super) fn resource(group: &str) -> ConfigResource {
@@ -102,6 +127,7 @@ impl GroupWork {
     pub(super) async fn apply(&self, client: &Client, name: &str) -> Result<(), CliError> {
         match self {
             GroupWork::Configure(_) => self.configure(client, name, false).await,
+            GroupWork::Queue(queue) => queue.execute(client, &queue.plan(client).await?).await,
             GroupWork::Delete => client.delete_group(name).await.tried(|| format!("deleting group '{name}'")),
         }
     }

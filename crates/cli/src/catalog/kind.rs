@@ -21,7 +21,7 @@ pub(super) enum Kind {
     Schemas,
     /// Topics with their partitions, replication and configuration
     Topics,
-    /// Group configurations
+    /// Group configurations and queues
     Groups,
     /// Client quotas
     Quotas,
@@ -108,7 +108,7 @@ impl Kind {
         match self {
             Kind::Topics => catalog.has("topics"),
             Kind::Schemas => catalog.has("schemas") || catalog.topics.iter().any(|topic| topic.schema.is_some()),
-            Kind::Groups => catalog.has("groups"),
+            Kind::Groups => catalog.has("groups") || catalog.has("queues"),
             Kind::Quotas => catalog.has("quotas"),
             Kind::Acls => catalog.has("credentials") || catalog.has("acls"),
             Kind::Users => catalog.has("credentials"),

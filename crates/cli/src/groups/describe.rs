@@ -10,7 +10,7 @@ use stream_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
-use super::progress::{PartitionRow, confirm_losses, read_partitions, total_lag};
+use super::progress::{PartitionRow, confirm_lag, confirm_losses, read_partitions, total_lag};
 use super::speed::Speed;
 use super::{in_flight, names};
 use crate::completions;
@@ -80,6 +80,7 @@ async fn look(
         let described = described.tried(tried)?;
         let mut rows = read_partitions(client, &described).await.tried(tried)?;
         confirm_losses(client, &described, &mut rows).await;
+        confirm_lag(client, &described, &mut rows).await;
         let blockers = Blockers::find(client, &described, &rows).await;
         let in_flight = in_flight::find(client, &described).await;
         let holds = Holds::of(client.group_holds(group, described.coordinator).await);

@@ -19,7 +19,7 @@ pub(crate) struct PartitionRow {
     pub(crate) end: Option<i64>,
     /// Lost records as the coordinator counts them: without offsets that had no record.
     pub(crate) reported_lost: Option<u64>,
-    /// A share group's lag, which leaves out the finished records after its start offset.
+    /// As the brokers count it: without trailing repeats, or a share group's finished records after its start offset.
     pub(crate) reported_lag: Option<u64>,
     /// Its place in the group's list of members.
     pub(crate) member: Option<usize>,
@@ -118,6 +118,19 @@ pub(crate) async fn confirm_losses(client: &Client, group: &DescribedGroup, rows
         reported.into_iter().map(|(topic, partition, lost)| ((topic, partition), lost)).collect();
     for row in rows {
         row.reported_lost = reported.get(&(row.topic.clone(), row.partition)).and_then(|lost| (*lost).try_into().ok());
+    }
+}
+
+/// Repeats at the end of a deduplicated partition are no lag. Only the brokers can tell them from records.
+pub(crate) async fn confirm_lag(client: &Client, group: &DescribedGroup, rows: &mut [PartitionRow]) {
+    if group.is_share() || rows.iter().all(|row| row.lag() <= Some(0)) {
+        return;
+    }
+    for backlog in client.group_backlogs(&group.group_id, group.coordinator).await.unwrap_or_default() {
+        let row = rows.iter_mut().find(|row| (&row.topic, row.partition) == (&backlog.topic, backlog.partition));
+        if let Some(row) = row.filter(|_| backlog.lag == 0) {
+            row.reported_lag = Some(0);
+        }
     }
 }
 

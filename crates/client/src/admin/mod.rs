@@ -25,7 +25,7 @@ pub(crate) mod find_coordinator;
 pub(crate) mod group_positions;
 pub(crate) mod health;
 mod holds;
-mod in_flight;
+pub(crate) mod in_flight;
 pub(crate) mod list_config_resources;
 pub(crate) mod list_groups;
 pub(crate) mod list_offsets;

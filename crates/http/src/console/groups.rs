@@ -367,6 +367,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
         h2 { "Members" }
         @if group.members.is_empty() { p.empty { "The group has no members. A consumer that joins resumes at the committed offsets." } }
         @else { (plain("Members", MEMBERS, &group.members)) }
+        (super::queue::section(group))
         (super::in_flight::section(&group.in_flight))
         h2 { "Offsets" }
         @if group.positions.is_empty() { p.empty { "The group has no committed offsets." } }

@@ -38,6 +38,7 @@ mod parts;
 mod prefix;
 mod preview;
 mod problems;
+mod queue;
 mod reassignments;
 mod rebalances;
 mod record;

@@ -354,6 +354,10 @@ pub struct Group {
     pub positions: Vec<Position>,
     /// A share group's partitions that have locked or waiting records.
     pub in_flight: Vec<InFlightRow>,
+    /// What became of a share group's records, by topic.
+    pub queues: Vec<stream_admin::queues::QueueActivity>,
+    /// The keys that are set on it, if the user may describe them.
+    pub settings: std::collections::BTreeMap<String, String>,
     /// Its last rebalances under the current coordinator, newest first.
     pub last_rebalances: Vec<Rebalance>,
     /// The topics whose retention waits for it.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::validate::whole_number;
 use super::{StaticConfig, group_key};
-use crate::features::{are_share_dead_letters_enabled, are_share_groups_enabled};
+use crate::features::{are_share_dead_letters_enabled, are_share_groups_enabled, require_version_3};
 use crate::image::{ConfigResource, MetadataImage};
 
 /// The group key that names the dead-letter topic.
@@ -17,6 +17,7 @@ pub const DEAD_LETTER_ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
 const LOCK_DURATION: &str = "record.lock.duration.ms";
 const DELIVERY_COUNT_LIMIT: &str = "delivery.count.limit";
 const RECORD_LOCKS: &str = "partition.max.record.locks";
+const RECORDS_MAX: &str = "hanzo.share.delivery.max.records";
 const BACKOFF: &str = "hanzo.share.retry.backoff.ms";
 const BACKOFF_MAX: &str = "hanzo.share.retry.backoff.max.ms";
 
@@ -40,6 +41,8 @@ pub struct DeliveryConfig {
     pub delivery_count_limit: i16,
     /// `share.partition.max.record.locks`
     pub locks_max: u64,
+    /// `hanzo.share.delivery.max.records`
+    pub records_max: Option<u64>,
     /// `share.renew.acknowledge.enable`
     pub allows_renewal: bool,
     /// `share.isolation.level`
@@ -75,6 +78,7 @@ impl DeliveryConfig {
             lock_duration: Duration::from_millis(bounded(LOCK_DURATION).unsigned_abs()),
             delivery_count_limit: bounded(DELIVERY_COUNT_LIMIT) as i16,
             locks_max: bounded(RECORD_LOCKS).unsigned_abs(),
+            records_max: text(RECORDS_MAX).parse().ok().filter(|max| *max > 0),
             allows_renewal: text("share.renew.acknowledge.enable").eq_ignore_ascii_case("true"),
             is_read_committed: text("share.isolation.level") == "read_committed",
             offset_reset: OffsetReset::parse(text("share.auto.offset.reset")),
@@ -120,6 +124,9 @@ pub(crate) fn check_delivery(
     }
     if number(BACKOFF).zip(number(BACKOFF_MAX)).is_some_and(|(first, max)| first > max) {
         return Err(format!("{BACKOFF} must not be above {BACKOFF_MAX}"));
+    }
+    if own.contains_key(RECORDS_MAX) {
+        require_version_3(image, RECORDS_MAX)?;
     }
     let topic = own.get(DEAD_LETTER_TOPIC_KEY).map_or("", |topic| topic.trim());
     if !topic.is_empty() && are_share_groups_enabled(image) && !are_share_dead_letters_enabled(image) {

@@ -29,6 +29,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("errors.deadletterqueue.topic.name", "")
         .honoured()
         .doc("The topic for records that the share group gave up; empty is none."),
+    int("hanzo.share.delivery.max.records", "0").from(0).honoured().doc(
+        "How many records one fetch of the share group locks at most, whatever its client requests; 0 is no limit.",
+    ),
     int("hanzo.share.retry.backoff.max.ms", "300000")
         .from(0)
         .honoured()

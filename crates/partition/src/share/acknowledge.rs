@@ -82,8 +82,14 @@ impl SharePartition {
             for span in self.unfinished.take(offsets.clone(), |span| span.is_held_by(owner)) {
                 match kind {
                     AcknowledgeType::Gap => self.changes.push(&span, DeliveryState::Archived),
-                    AcknowledgeType::Accept => self.changes.push(&span, DeliveryState::Acknowledged),
-                    AcknowledgeType::Release => self.release(now, span),
+                    AcknowledgeType::Accept => {
+                        self.outcomes.accepted += count(&span.offsets);
+                        self.changes.push(&span, DeliveryState::Acknowledged);
+                    }
+                    AcknowledgeType::Release => {
+                        self.outcomes.released += count(&span.offsets);
+                        self.release(now, span);
+                    }
                     AcknowledgeType::Reject => self.archive(span, Cause::Rejected),
                     AcknowledgeType::Renew => {
                         let state = State::Acquired { owner: owner.into(), until: now.plus(self.config.lock_duration) };

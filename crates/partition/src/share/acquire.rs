@@ -93,9 +93,15 @@ impl SharePartition {
         (self.counts().total() < self.config.locks_max).then_some(self.end)
     }
 
-    /// Finishes the records that the log has deleted. Those that are locked or archiving end as usual.
-    pub fn advance_log_start(&mut self, log_start: Offset) {
-        self.skip(Offset::ZERO..log_start);
+    /// Finishes the records that the log has deleted. Those that are locked or archiving end as usual. Returns the offsets that
+    /// were unfinished.
+    pub fn advance_log_start(&mut self, log_start: Offset) -> Vec<Range<Offset>> {
+        let deleted = Offset::ZERO..log_start;
+        let known = self.unfinished.overlapping(deleted.clone()).filter(|span| span.is_unclaimed());
+        let known = known.map(|span| intersection(&span.offsets, &deleted));
+        let unfinished = known.chain((self.end < log_start).then_some(self.end..log_start)).collect();
+        self.skip(deleted);
+        unfinished
     }
 
     /// Locks available records of `batches`, which are all that the log has from `from` up to their end. Finishes the offsets that
@@ -190,8 +196,7 @@ impl SharePartition {
             return;
         }
         assert!(offsets.start <= self.end);
-        let is_unclaimed = |span: &Span| matches!(span.state, State::Available | State::PendingAppend { .. });
-        for span in self.unfinished.take(offsets.clone(), is_unclaimed) {
+        for span in self.unfinished.take(offsets.clone(), Span::is_unclaimed) {
             self.changes.push(&span, DeliveryState::Archived);
         }
         if offsets.end > self.end {

@@ -11,15 +11,17 @@
 //! - Only unfinished offsets are in memory, as ranges that ignore record batches. So a slow record holds up no other.
 //! - A change takes effect at once, and is queued for the share coordinator. It is never rolled back: a failed write is repeated.
 //! - An acknowledgement is confirmed, and a dead letter written, only once its [`Version`] is stored.
-//! - Acquisitions and backoffs are not stored.
+//! - Acquisitions and backoffs are not stored. A leader that resigns hands them over.
 
 mod acknowledge;
 mod acquire;
 mod archive;
+mod handover;
 mod release;
 mod store;
 mod unfinished;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +31,7 @@ use stream_types::Offset;
 pub use acknowledge::{AcknowledgeError, AcknowledgeType, Acknowledgement};
 pub use acquire::{Acquired, Acquisition, Demand, LogBatch};
 pub use archive::{Cause, DeadLetter};
+pub use handover::Unavailable;
 use store::Changes;
 pub use store::Version;
 pub use unfinished::Counts;
@@ -38,6 +41,8 @@ use unfinished::{State, Unfinished};
 const UNFINISHED_MAX: u64 = 12_000;
 /// The memory of one range or change, with the overhead of its collection (bytes).
 const RANGE_BYTES: usize = 128;
+/// The same for the longest reason of a rejection.
+const REASON_BYTES: usize = 1100;
 
 /// The holder of a lock: a member id.
 pub type Owner = Arc<str>;
@@ -61,6 +66,19 @@ pub struct ShareConfig {
     pub has_dead_letters: bool,
 }
 
+/// How deliveries have ended, in offsets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Outcomes {
+    /// By a member.
+    pub accepted: u64,
+    /// By a member, or with its session.
+    pub released: u64,
+    /// Their locks ran out.
+    pub expired: u64,
+    /// Given up without a dead letter.
+    pub dropped: u64,
+}
+
 /// The delivery state of a partition's records.
 #[derive(Debug)]
 pub struct SharePartition {
@@ -71,6 +89,9 @@ pub struct SharePartition {
     /// Covers every offset that more than one member may have received.
     contested: Range<Offset>,
     changes: Changes,
+    outcomes: Outcomes,
+    /// What workers have said about archiving offsets. Not stored.
+    reasons: BTreeMap<Offset, Arc<str>>,
 }
 
 impl SharePartition {
@@ -79,9 +100,19 @@ impl SharePartition {
         self.unfinished.iter().next().map_or(self.end, |span| span.offsets.start)
     }
 
+    /// No offset from here on has been delivered.
+    pub fn end(&self) -> Offset {
+        self.end
+    }
+
     /// The unfinished offsets by state.
     pub fn counts(&self) -> Counts {
         self.unfinished.counts()
+    }
+
+    /// Those since the last call.
+    pub fn take_outcomes(&mut self) -> Outcomes {
+        std::mem::take(&mut self.outcomes)
     }
 
     /// The lowest locked offset, and its holder.
@@ -99,7 +130,7 @@ impl SharePartition {
 
     /// Its approximate size.
     pub fn memory_bytes(&self) -> usize {
-        (self.unfinished.len() + self.changes.len()) * RANGE_BYTES
+        (self.unfinished.len() + self.changes.len()) * RANGE_BYTES + self.reasons.len() * REASON_BYTES
     }
 }
 

@@ -1,10 +1,12 @@
 //! Deliveries that fail: a release, an expired lock, a closed session. The record then waits for its backoff.
 
+use std::ops::Range;
+
 use stream_types::share::DeliveryState;
 use stream_types::{Monotonic, Offset};
 
 use super::unfinished::{Span, State};
-use super::{Cause, SharePartition};
+use super::{Cause, SharePartition, count};
 
 impl SharePartition {
     /// When [`SharePartition::expire`] is due.
@@ -20,7 +22,10 @@ impl SharePartition {
         }
         for span in self.unfinished.take(Offset::ZERO..self.end, |span| is_due(span.deadline())) {
             match span.state {
-                State::Acquired { .. } => self.release(now, span),
+                State::Acquired { .. } => {
+                    self.outcomes.expired += count(&span.offsets);
+                    self.release(now, span);
+                }
                 _ => self.unfinished.insert(Span { state: State::Available, ..span }),
             }
         }
@@ -30,7 +35,15 @@ impl SharePartition {
     /// Releases the records of a member whose session has closed. Their delivery counts.
     pub fn release_all(&mut self, now: Monotonic, owner: &str) {
         for span in self.unfinished.take(Offset::ZERO..self.end, |span| span.is_held_by(owner)) {
+            self.outcomes.released += count(&span.offsets);
             self.release(now, span);
+        }
+    }
+
+    /// Replaces the backoff of offsets that were just released.
+    pub fn delay(&mut self, offsets: Range<Offset>, until: Monotonic) {
+        for span in self.unfinished.take(offsets, Span::is_unclaimed) {
+            self.unfinished.insert(Span { state: State::Waiting { until }, ..span });
         }
     }
 
@@ -45,8 +58,7 @@ impl SharePartition {
         }
         let factor = 2u32.saturating_pow(u32::try_from(span.delivery_count - 1).unwrap_or(0));
         let backoff = self.config.backoff.saturating_mul(factor).min(self.config.backoff_max);
-        let state =
-            if backoff.is_zero() { State::Available } else { State::PendingAppend { until: now.plus(backoff) } };
+        let state = if backoff.is_zero() { State::Available } else { State::Waiting { until: now.plus(backoff) } };
         self.changes.push(&span, DeliveryState::Available);
         self.unfinished.insert(Span { state, ..span });
     }

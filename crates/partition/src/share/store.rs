@@ -72,7 +72,8 @@ impl SharePartition {
         }
         let changes =
             Changes { state_epoch: stored.state_epoch, leader_epoch: stored.leader_epoch, ..Changes::default() };
-        SharePartition { config, unfinished, end, contested: Offset::ZERO..delivered_end, changes }
+        let (outcomes, reasons) = Default::default();
+        SharePartition { config, unfinished, end, contested: Offset::ZERO..delivered_end, changes, outcomes, reasons }
     }
 
     /// Includes every change so far.
@@ -88,6 +89,16 @@ impl SharePartition {
     /// Whether an acknowledgement with this version may be confirmed.
     pub fn may_confirm(&self, version: Version) -> bool {
         self.is_stored(version) || planted::is("an-acknowledgement-is-confirmed-before-its-commit")
+    }
+
+    /// Whether the last write has failed. Nothing is acquired until one succeeds.
+    pub fn has_failed_write(&self) -> bool {
+        self.changes.has_failed
+    }
+
+    /// It changes when the group's offsets are reset.
+    pub fn state_epoch(&self) -> i32 {
+        self.changes.state_epoch
     }
 
     /// Whether a write is in flight.

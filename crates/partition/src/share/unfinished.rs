@@ -24,7 +24,7 @@ pub struct Counts {
 pub(super) enum State {
     Available,
     Acquired { owner: Owner, until: Monotonic },
-    PendingAppend { until: Monotonic },
+    Waiting { until: Monotonic },
     Archiving { cause: Cause, version: Version },
 }
 
@@ -56,7 +56,7 @@ impl Counts {
         match state {
             State::Available => &mut self.available,
             State::Acquired { .. } => &mut self.locked,
-            State::PendingAppend { .. } => &mut self.waiting,
+            State::Waiting { .. } => &mut self.waiting,
             State::Archiving { .. } => &mut self.archiving,
         }
     }
@@ -71,9 +71,13 @@ impl Span {
         matches!(&self.state, State::Acquired { owner, .. } if **owner == *member)
     }
 
+    pub(super) fn is_unclaimed(&self) -> bool {
+        matches!(self.state, State::Available | State::Waiting { .. })
+    }
+
     pub(super) fn deadline(&self) -> Option<Monotonic> {
         match self.state {
-            State::Acquired { until, .. } | State::PendingAppend { until } => Some(until),
+            State::Acquired { until, .. } | State::Waiting { until } => Some(until),
             State::Available | State::Archiving { .. } => None,
         }
     }

@@ -1,5 +1,7 @@
 //! A worker of a share group. It gets every committed record, and none again after its acceptance was confirmed.
 
+use std::time::Duration;
+
 use stream_client::{Client, ClientError, Target};
 use stream_sim::random::{Random, Stream};
 use stream_wire::share_acknowledge::{
@@ -16,6 +18,20 @@ pub(super) const WORKERS: &str = "workers";
 const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
+const BAD_HABITS: [Habit; 4] = [Habit::Releases, Habit::Releases, Habit::Stalls, Habit::Crashes];
+/// Long enough for an election or a restart to happen meanwhile.
+const STALL: Duration = Duration::from_millis(700);
+
+/// What the worker does with a first delivery. It accepts every other one, so that no record reaches the delivery limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Habit {
+    Accepts,
+    Releases,
+    /// It accepts late.
+    Stalls,
+    /// It closes its connections without an acknowledgement.
+    Crashes,
+}
 
 impl Run {
     pub(super) async fn work(&self) {
@@ -23,11 +39,15 @@ impl Run {
             return;
         }
         let mut random = Random::new(self.seed(), Stream::Machines);
-        let client = self.cluster.new_client();
+        let mut client = self.cluster.new_client();
         retry("rule 4: the worker gets its assignment", async || join(&client).await).await;
         while self.next_turn(&mut random, 60).await {
             // What a failed request leaves locked is delivered again.
-            let _ = self.poll(&client, *random.pick(&PARTITIONS), random.chance(200)).await;
+            let habit = if random.chance(300) { *random.pick(&BAD_HABITS) } else { Habit::Accepts };
+            let _ = self.poll(&client, *random.pick(&PARTITIONS), habit).await;
+            if habit == Habit::Crashes {
+                client = self.cluster.new_client();
+            }
         }
     }
 
@@ -35,7 +55,7 @@ impl Run {
         let client = self.cluster.new_client();
         for partition in PARTITIONS.into_iter().filter(|_| self.plan.has(Feature::Queue)) {
             retry("the queue delivers every record", async || {
-                self.poll(&client, partition, false).await.map_err(|error| error.to_string())?;
+                self.poll(&client, partition, Habit::Accepts).await.map_err(|error| error.to_string())?;
                 let delivered = self.model.borrow_mut().partition(partition).delivered.clone();
                 let absent = self.model.borrow().check(partition, &delivered)?;
                 // Retention waits for the workers too.
@@ -46,7 +66,7 @@ impl Run {
     }
 
     /// One share session: a fetch, and the acknowledgement that closes it.
-    async fn poll(&self, client: &Client, partition_index: i32, releases: bool) -> Result<(), ClientError> {
+    async fn poll(&self, client: &Client, partition_index: i32, habit: Habit) -> Result<(), ClientError> {
         let leader = Target::Node(describe(client, TOPIC, partition_index).await?.leader);
         let topic_id = client.known_topic(TOPIC).await?.id;
         let fetch = ShareFetchRequest {
@@ -67,7 +87,14 @@ impl Run {
         ClientError::check("ShareFetch", response.error_code, response.error_message.as_deref())?;
         let Some(data) = response.responses.iter().flat_map(|topic| &topic.partitions).next() else { return Ok(()) };
         ClientError::check("ShareFetch", data.error_code, data.error_message.as_deref())?;
-        let acknowledgements = self.receive(data, releases);
+        let acknowledgements = self.receive(data, matches!(habit, Habit::Releases | Habit::Crashes));
+        match habit {
+            Habit::Crashes if data.acquired_records.iter().all(|acquired| acquired.delivery_count == 1) => {
+                return Ok(());
+            }
+            Habit::Stalls if !acknowledgements.is_empty() => tokio::time::sleep(STALL).await,
+            _ => {}
+        }
         let partitions =
             vec![AcknowledgePartition { partition_index, acknowledgement_batches: acknowledgements.clone() }];
         let acknowledge = ShareAcknowledgeRequest {

@@ -1,7 +1,7 @@
 //! What a share group has confirmed survives a change of the leader.
 
 use stream_client::{Client, ClientError, ConfigResource, ResourceType, Target};
-use stream_embedded::{Cluster, eventually, never, retry, script_finds};
+use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry, script_finds};
 use stream_wire::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
@@ -13,6 +13,7 @@ use crate::acks::{NO_TIMEOUTS, with_orders};
 const GROUP: &str = "workers";
 const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
 const ACCEPT: i8 = 1;
+const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 
 /// A member of the group, for `orders-0`.
@@ -122,5 +123,68 @@ fn a_new_leader_writes_the_dead_letter_that_the_old_one_could_not() {
         cluster.produce("orders", 0, "second").await;
         assert_eq!(worker.acquire(2).await, [1]);
         eventually("the dead letter is written", async || cluster.read("dlq", 0).await.values().eq(["first"])).await;
+    });
+}
+
+#[test]
+fn locks_survive_the_removal_of_a_follower() {
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2, 3], "", "").await;
+        let worker = Worker::join(&cluster, "").await;
+        assert_eq!(worker.acquire(1).await, [0]);
+        for replicas in [&[1, 2][..], &[1, 3]] {
+            cluster.reassign("orders", 0, replicas).await;
+            cluster.wait_for_partition("orders", 0, |partition| partition.replicas == replicas).await;
+        }
+        worker.acknowledge(1, 0, ACCEPT).await.expect("it still holds the record");
+    });
+}
+
+#[test]
+fn a_backoff_survives_an_election_and_a_controlled_shutdown() {
+    script_finds(&[("a-leader-keeps-its-locks-to-itself", "the released record still waits")], async |bugs| {
+        let cluster = with_orders("", &[1, 2], "", bugs).await;
+        let worker = Worker::join(&cluster, "hanzo.share.retry.backoff.ms=300000").await;
+        assert_eq!(worker.acquire(1).await, [0]);
+        worker.acknowledge(1, 0, RELEASE).await.expect("it is released");
+        cluster.elect("orders", 0, 2).await;
+        cluster.produce("orders", 0, "second").await;
+        assert_eq!(worker.acquire(2).await, [1], "the released record still waits");
+        worker.acknowledge(2, 1, ACCEPT).await.expect("it is accepted");
+        cluster.stop(&[2]).await;
+        cluster.produce("orders", 0, "third").await;
+        assert_eq!(worker.acquire(1).await, [2], "the released record still waits");
+    });
+}
+
+#[test]
+fn records_after_two_losses_are_delivered_although_the_share_coordinator_missed_the_first() {
+    script_finds(&[("share-state-knows-only-the-last-loss", "every new record is delivered")], async |bugs| {
+        let settings = "share.coordinator.state.topic.num.partitions=1";
+        let cluster =
+            with_orders(settings, &[1, 2], "unclean.leader.election.enable=true min.insync.replicas=1", bugs).await;
+        let worker = Worker::join(&cluster, "").await;
+        cluster.reassign("__share_group_state", 0, &[3]).await;
+        cluster.wait_for_partition("__share_group_state", 0, |partition| partition.replicas == [3]).await;
+        cluster.stop(&[2]).await;
+        cluster.produce("orders", 0, "lost").await;
+        assert_eq!(worker.acquire(1).await, [0, 1]);
+        worker.acknowledge(1, 1, ACCEPT).await.expect("it is accepted");
+        cluster.stop(&[3]).await;
+
+        // Offset 1 is lost and assigned again. The second loss is behind it.
+        cluster.kill(&[1]).await;
+        cluster.start(&[2]).await;
+        assert_eq!(cluster.produce("orders", 0, "new").await, 1);
+        cluster.start(&[1]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await;
+        cluster.stop(&[1]).await;
+        cluster.produce("orders", 0, "lost too").await;
+        cluster.kill(&[2]).await;
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.produce("orders", 0, "newer").await, 2);
+        cluster.start(&[2, 3]).await;
+        cluster.elect("orders", 0, 1).await;
+        assert_eq!(worker.acquire(1).await, [0, 1, 2], "every new record is delivered");
     });
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use stream_coordinator::partition_for_group;
 use stream_types::share::{ShareKey, StateOperation, StateResult, StateWrite, StoredState};
-use stream_types::{ErrorCode, LeaderEpoch};
+use stream_types::{ErrorCode, LeaderEpoch, Offset, planted};
 use tokio::sync::Semaphore;
 
 use crate::context::Context;
@@ -66,12 +66,32 @@ impl ShareState {
         assert!(self.reset_listener.set(Box::new(forget)).is_ok(), "there is one listener");
     }
 
-    /// Reads the state for the leader of its data partition, and fences earlier leaders.
+    /// The epoch of the last leader that has read the state, if any.
+    ///
+    /// # Errors
+    /// COORDINATOR_NOT_AVAILABLE.
+    pub(crate) async fn last_reader(&self, key: &ShareKey) -> Result<Option<LeaderEpoch>, ErrorCode> {
+        let state = self.describe(vec![key.clone()], self.timeout()).await.swap_remove(0)?;
+        Ok(state.map(|state| state.leader_epoch).filter(|epoch| *epoch != LeaderEpoch::NONE))
+    }
+
+    /// Reads the state for the leader of its data partition, and fences earlier leaders. `known_end` is where the records up to the
+    /// epoch of [`ShareState::last_reader`] end. The metadata has only the last loss, and that finds the earlier ones.
     ///
     /// # Errors
     /// GROUP_ID_NOT_FOUND if no share group reads the partition, FENCED_LEADER_EPOCH, or COORDINATOR_NOT_AVAILABLE.
-    pub(crate) async fn read(&self, key: &ShareKey, leader_epoch: LeaderEpoch) -> Result<StoredState, ErrorCode> {
-        let truncation = self.last_truncation(key, leader_epoch).await?;
+    pub(crate) async fn read(
+        &self,
+        key: &ShareKey,
+        leader_epoch: LeaderEpoch,
+        known_end: Option<Offset>,
+    ) -> Result<StoredState, ErrorCode> {
+        let mut truncation = self.last_truncation(key, leader_epoch).await?;
+        if let Some((truncation, known_end)) = truncation.as_mut().zip(known_end)
+            && !planted::is("share-state-knows-only-the-last-loss")
+        {
+            truncation.end_offset = truncation.end_offset.min(known_end);
+        }
         let read = || async {
             let operations = [(key.clone(), StateOperation::Read { leader_epoch, truncation })];
             self.execute(&operations, self.timeout()).await.swap_remove(0)

@@ -93,7 +93,10 @@ impl Queues {
     ) -> Result<Vec<DeadLetter>, Failure> {
         let config = queue.config();
         // Removing the key is how an operator gives these records up.
-        let Some(topic) = config.dead_letter_topic.clone() else { return Ok(due) };
+        let Some(topic) = config.dead_letter_topic.clone() else {
+            queue.totals.lock().outcomes.dropped += due.len() as u64;
+            return Ok(due);
+        };
         let target = self.target(&queue.partition.id, &topic).await.map_err(Failure::Unavailable)?;
         let records = self.read_due(queue, &mut due).await.map_err(Failure::Unavailable)?;
         let timestamp = self.context.clock.wall().0;
@@ -114,7 +117,7 @@ impl Queues {
             append_checked(&self.context, target.clone(), ROUTE, batch)
                 .await
                 .map_err(|error| Failure::of(&target, &error))?;
-            self.count_dead_letters(queue, count.into());
+            queue.totals.lock().dead_letters += u64::from(count);
         }
         Ok(due)
     }
@@ -194,8 +197,10 @@ impl Draft {
 
     fn headers(&self, letter: &DeadLetter, is_deleted: bool) -> [RecordHeader; 6] {
         let source = &self.queue.partition.id;
+        let reason =
+            self.queue.lock().machine.as_ref().and_then(|machine| machine.reason(letter.offsets.start).cloned());
         let message = match letter.cause {
-            Cause::Rejected => "rejected by a consumer",
+            Cause::Rejected => reason.as_deref().unwrap_or("rejected by a consumer"),
             Cause::DeliveryLimit => "the delivery count limit was reached",
         };
         [

@@ -12,8 +12,8 @@ use stream_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
 use super::read::{Batches, READ_BYTES_MAX, ReadFailure, ReadPlan, readable_end};
+use super::waiting::Registered;
 use super::{Closed, PartitionId, Queue, Queues};
-use crate::storage::partitions::FetchWaiter;
 
 /// A fetch without records waits this long for state and tiered records, even if its own wait is shorter.
 pub(super) const LOAD_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -53,6 +53,8 @@ pub(crate) struct Pass {
     pub(crate) errors: Vec<(PartitionId, ErrorCode)>,
     /// State or tiered records are on their way.
     pub(super) is_loading: bool,
+    /// A queue delivers nothing because its state cannot be stored.
+    pub(super) has_failed_write: bool,
     /// What could be acquired, in a pass that acquires nothing.
     pub(super) available_bytes: usize,
     download: Option<u64>,
@@ -62,22 +64,21 @@ pub(crate) struct Pass {
 
 type Sources = Vec<(PartitionId, Result<Arc<Queue>, ErrorCode>)>;
 
-/// A waiting fetch at its queues and their logs.
-struct Registered<'a> {
-    sources: &'a Sources,
-    waiter: Arc<FetchWaiter>,
-}
+/// The queues of a fetch that may have been woken for their records. However it ends, the next fetch gets what it leaves.
+struct Awaited(Sources);
 
 impl Queues {
     /// Returns as soon as there are records or errors, or at the deadline.
     pub(crate) async fn fetch(self: &Arc<Self>, plan: &FetchPlan) -> Pass {
         let (clock, stopping) = (self.context.clock, &self.context.stopping);
         let load_deadline = plan.deadline.max(clock.deadline(LOAD_WAIT_MAX));
-        let (mut sources, mut is_first) = (self.sources(plan), true);
+        let (mut awaited, mut is_first) = (Awaited(self.sources(plan)), true);
+        let is_in_line = plan.demand.records_max > 0 && plan.bytes_min <= 1;
         loop {
             // Most fetches find records at once, and need not register.
-            let registered = (!std::mem::take(&mut is_first)).then(|| Registered::new(&sources));
-            let pass = self.pass_with_min_bytes(plan, &sources).await;
+            let registered = (!std::mem::take(&mut is_first))
+                .then(|| Registered::new(awaited.queues().cloned().collect(), is_in_line));
+            let pass = self.pass_with_min_bytes(plan, &awaited.0).await;
             let deadline = if (pass.is_loading && plan.awaits_loading) || pass.is_outdated {
                 load_deadline
             } else {
@@ -90,13 +91,13 @@ impl Queues {
                 _ if pass.is_outdated => tokio::task::yield_now().await,
                 None => {}
                 Some(registered) => tokio::select! {
-                    _ = timeout_at(deadline, registered.waiter.woken()) => {}
+                    _ = timeout_at(deadline, registered.woken()) => {}
                     () = self.downloaded(pass.download) => {}
                     () = stopping.requested() => {}
                 },
             }
             drop(registered);
-            for (id, source) in &mut sources {
+            for (id, source) in &mut awaited.0 {
                 if source.as_ref().is_ok_and(|queue| queue.lock().closed == Some(Closed::Outdated)) {
                     *source = self.open(&plan.group_id, *id, plan.subscribes);
                 }
@@ -129,6 +130,11 @@ impl Queues {
 
     async fn pass(self: &Arc<Self>, plan: &FetchPlan, sources: &Sources, acquires: bool) -> Pass {
         let (mut pass, mut demand, mut bytes_max) = (Pass::default(), plan.demand.clone(), plan.bytes_max);
+        if let Some(records_max) =
+            sources.iter().find_map(|(_, it)| it.as_ref().ok()).and_then(|it| it.config().records_max)
+        {
+            (demand.records_max, demand.is_strict) = (demand.records_max.min(records_max), true);
+        }
         for (id, source) in sources {
             let queue = match source {
                 Ok(_) if acquires && demand.records_max == 0 => continue,
@@ -169,15 +175,17 @@ impl Queues {
     ) -> Option<ReadPlan> {
         let log = queue.partition.online_reader().inspect_err(|error| pass.errors.push((id, *error))).ok()?;
         let log_start = log.log_start();
+        queue.totals.lock().checks += 1;
         let next = queue.update(|machine, _| {
-            machine.advance_log_start(log_start);
-            (machine.next_offset(), machine.counts())
+            queue.advance_log_start(machine, log_start);
+            (machine.next_offset(), machine.counts(), machine.has_failed_write())
         });
-        let Some((offset, counts)) = next else {
+        let Some((offset, counts, has_failed_write)) = next else {
             self.note_unavailable(id, queue, pass);
             return None;
         };
         self.write([queue]);
+        pass.has_failed_write |= has_failed_write;
         // Without memory, a queue gets new records only when it has finished the others.
         if counts.available == 0 && counts.total() > 0 && self.allowance.is_exhausted() {
             return None;
@@ -221,7 +229,7 @@ impl Queues {
         let log_batches = batches.log_batches();
         let log_start = queue.partition.reader()?.log_start();
         let acquired = queue.update(|machine, now| {
-            machine.advance_log_start(log_start);
+            queue.advance_log_start(machine, log_start);
             (machine.acquire(now, demand, read.offset, &log_batches), machine.next_offset())
         });
         self.write([queue]);
@@ -273,22 +281,14 @@ impl Pass {
     }
 }
 
-impl<'a> Registered<'a> {
-    fn new(sources: &'a Sources) -> Registered<'a> {
-        let waiter = Arc::new(FetchWaiter::default());
-        for queue in sources.iter().flat_map(|(_, source)| source) {
-            queue.fetch_waiters.add(&waiter);
-            queue.partition.fetch_waiters.add(&waiter);
-        }
-        Registered { sources, waiter }
+impl Awaited {
+    fn queues(&self) -> impl Iterator<Item = &Arc<Queue>> {
+        self.0.iter().flat_map(|(_, source)| source)
     }
 }
 
-impl Drop for Registered<'_> {
+impl Drop for Awaited {
     fn drop(&mut self) {
-        for queue in self.sources.iter().flat_map(|(_, source)| source) {
-            queue.fetch_waiters.remove(&self.waiter);
-            queue.partition.fetch_waiters.remove(&self.waiter);
-        }
+        self.queues().for_each(|queue| queue.wake_next());
     }
 }

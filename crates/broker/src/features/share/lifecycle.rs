@@ -10,6 +10,7 @@ use stream_types::share::StateWrite;
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::time::{sleep, timeout};
 
+use super::queue::count;
 use super::read::readable_end;
 use super::{Closed, Queue, Queues};
 use crate::storage::partitions::{Partition, error_map};
@@ -26,6 +27,7 @@ impl Queues {
             Ok(()) => tokio::select! {
                 () = self.run_timer(&queue) => {}
                 () = self.write_dead_letters(&queue) => {}
+                () = queue.wake_line() => {}
             },
             Err(error @ (ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId)) => {
                 // Clients retry without a pause.
@@ -39,10 +41,11 @@ impl Queues {
             }
         }
         queue.close(Closed::Outdated);
+        Box::pin(self.hand_over(&queue)).await;
         // Its successor may have the same epochs, and must read everything that this queue confirms.
         queue.wait_for(|state| state.has_ended().then_some(())).await;
         self.unload(&queue);
-        queue.fetch_waiters.wake_all();
+        queue.wake_all();
     }
 
     async fn load(&self, queue: &Queue, subscribes: bool) -> Result<(), ErrorCode> {
@@ -50,17 +53,25 @@ impl Queues {
         if *leader_epoch == LeaderEpoch::NONE {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let mut stored = match self.state.read(key, *leader_epoch).await {
+        let previous = self.state.last_reader(key).await?.filter(|previous| previous < leader_epoch);
+        if previous.is_some() {
+            self.await_handover(key).await;
+        }
+        // No state of that leader can be about a later record.
+        let log = partition.online_reader()?;
+        let known_end = previous.map(|epoch| log.epoch_end_offset(epoch).map_or(log.log_start(), |(_, end)| end));
+        let mut stored = match self.state.read(key, *leader_epoch, known_end).await {
             Err(ErrorCode::GroupIdNotFound) if subscribes => {
                 self.state.subscribe(&key.group_id, key.topic_id).await?;
                 // This broker's metadata may lack the internal topics that were just created.
-                self.state.read(key, *leader_epoch).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?
+                self.state.read(key, *leader_epoch, None).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?
             }
             result => result?,
         };
         stored.leader_epoch = *leader_epoch;
         if stored.start_offset >= Offset::ZERO {
-            queue.install(&stored, partition.online_reader()?.log_end());
+            let log_end = log.log_end();
+            queue.install(&stored, log_end, |machine| self.take_over(queue, machine, log_end));
             return Ok(());
         }
         let start_offset = self.initial_offset(queue).await?;
@@ -73,7 +84,11 @@ impl Queues {
         };
         self.state.write(vec![(key.clone(), write)]).await.into_iter().collect::<Result<(), _>>()?;
         stored.start_offset = start_offset;
-        queue.install(&stored, Offset::ZERO);
+        if self.context.image().is_held_by(&partition.id.topic, &key.group_id) {
+            // Retention has kept them for this group, and now deletes them.
+            queue.count_deleted(count(&(log.log_start()..start_offset)));
+        }
+        queue.install(&stored, Offset::ZERO, |_| {});
         Ok(())
     }
 
@@ -115,7 +130,11 @@ impl Queues {
     /// Ends locks and backoffs in time. Returns when the queue is closed.
     async fn run_timer(self: &Arc<Self>, queue: &Arc<Queue>) {
         let (mut last_version, mut changed_at) = (Version::default(), self.context.clock.monotonic());
-        while let Some((version, now)) = queue.update(|machine, now| (machine.version(), now)) {
+        while let Some((version, now)) = queue.update(|machine, now| {
+            // Without workers too, so that a loss is reported when it happens.
+            queue.advance_log_start(machine, queue.partition.reader().map_or(Offset::ZERO, |log| log.log_start()));
+            (machine.version(), now)
+        }) {
             self.write([queue]);
             if version != last_version {
                 (last_version, changed_at) = (version, now);

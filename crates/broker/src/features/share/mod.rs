@@ -1,11 +1,12 @@
 //! Share groups on a partition's leader: the driver of `stream_partition::share`, share sessions, dead letters and HTTP workers.
 //!
-//! A [`Queue`] is one loaded share partition. The first fetch loads it. It is unloaded with its leader epoch, after a reset, and when
-//! it is idle. Requests change it under its own lock, on their own threads.
+//! A [`Queue`] is one loaded share partition. The first fetch loads it. It is unloaded when its leadership ends, after a reset, and
+//! when it is idle. Requests change it under its own lock, on their own threads.
 
 mod acknowledge;
 mod dead_letters;
 mod fetch;
+mod handover;
 pub(crate) mod http;
 mod lifecycle;
 mod memory;
@@ -13,12 +14,14 @@ mod queue;
 mod read;
 mod sessions;
 mod stats;
+mod totals;
+mod waiting;
 mod write;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use stream_metadata::config_def::DeliveryConfig;
 use stream_types::share::ShareKey;
 use stream_types::{ErrorCode, LeaderEpoch, PartitionIndex, Uuid};
@@ -31,7 +34,8 @@ use crate::net::Memory;
 use crate::storage::partitions::Partition;
 
 pub(crate) use acknowledge::AcknowledgeFailure;
-pub(crate) use fetch::{Delivery, FetchPlan};
+pub(crate) use fetch::{Delivery, FetchPlan, Pass};
+pub(crate) use handover::Handover;
 use memory::Allowance;
 use queue::{Closed, Queue};
 pub(crate) use sessions::{FINAL_EPOCH, INITIAL_EPOCH, MemberKey, SessionUpdate, ShareSession};
@@ -55,8 +59,8 @@ pub(crate) struct Queues {
     by_group: RwLock<HashMap<String, HashMap<PartitionId, Arc<Queue>>>>,
     sessions: sessions::Sessions,
     pub(crate) http: http::Gateway,
-    /// Dead letters that were written, by group and source topic.
-    dead_letter_counts: Mutex<HashMap<(String, String), u64>>,
+    totals: totals::TotalsByQueue,
+    handovers: handover::Received,
 }
 
 impl Queues {
@@ -77,7 +81,8 @@ impl Queues {
             allowance: Allowance::new(memory, QUEUES_MEMORY_PART),
             by_group: RwLock::default(),
             http: http::Gateway::default(),
-            dead_letter_counts: Mutex::default(),
+            totals: totals::TotalsByQueue::default(),
+            handovers: handover::Received::default(),
         });
         let weak = Arc::downgrade(&queues);
         state.on_archiving(move |key: &ShareKey| {
@@ -110,6 +115,10 @@ impl Queues {
         self.by_group.read().get(group_id).into_iter().flat_map(HashMap::values).cloned().collect()
     }
 
+    fn all(&self) -> Vec<Arc<Queue>> {
+        self.by_group.read().values().flat_map(HashMap::values).cloned().collect()
+    }
+
     /// The queue, which may still be loading or already be closed. With `subscribes`, loading it creates a missing group or state.
     fn open(self: &Arc<Self>, group_id: &str, id: PartitionId, subscribes: bool) -> Result<Arc<Queue>, ErrorCode> {
         let partition = self.led_partition(id)?;
@@ -120,9 +129,10 @@ impl Queues {
             tracing::warn!("a share partition cannot be loaded: the others use a quarter of hanzo.memory.bytes");
             return Err(ErrorCode::KafkaStorageError);
         }
+        let totals = self.totals.of(&self.context, group_id, &partition.id.topic);
         let mut by_group = self.by_group.write();
         let queue = by_group.entry(group_id.to_owned()).or_default().entry(id).or_insert_with(|| {
-            let queue = Arc::new(Queue::new(&self.context, group_id, partition, &self.allowance));
+            let queue = Arc::new(Queue::new(&self.context, group_id, partition, &self.allowance, totals));
             self.context.spawn("share partition", Arc::clone(self).run(Arc::clone(&queue), subscribes));
             queue
         });

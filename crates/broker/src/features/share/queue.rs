@@ -1,18 +1,23 @@
 //! One share partition behind its lock, and the tasks and requests that wait for it.
 
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, MutexGuard};
+use stream_log::disk::file::without_waiting;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::DeliveryConfig;
-use stream_partition::share::{ShareConfig, SharePartition};
+use stream_partition::share::{Outcomes, ShareConfig, SharePartition};
 use stream_types::share::{ShareKey, StoredState};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset};
 use tokio::sync::Notify;
 
 use super::memory::{Allowance, Charge};
+use super::totals::SharedTotals;
 use crate::context::Context;
-use crate::storage::partitions::{FetchWaiters, Partition};
+use crate::storage::partitions::{FetchWaiter, FetchWaiters, Partition};
 
 /// A queue and its task, without ranges (bytes).
 const QUEUE_BYTES: usize = 2048;
@@ -22,11 +27,18 @@ pub(super) struct Queue {
     context: Arc<Context>,
     pub(super) key: ShareKey,
     pub(super) partition: Arc<Partition>,
+    /// The one with which it reads and writes its state.
     pub(super) leader_epoch: LeaderEpoch,
+    /// This broker has led in every epoch from that one to this one.
+    led_epoch: AtomicI32,
+    log_generation: Option<u64>,
+    pub(super) totals: SharedTotals,
     state: Mutex<QueueState>,
     /// Woken when records may have become available, apart from new ones in the log.
     pub(super) fetch_waiters: FetchWaiters,
-    /// Notifies all waiters when a write ends or the queue closes.
+    /// The fetches that are woken one at a time.
+    pub(super) line: Mutex<VecDeque<Arc<FetchWaiter>>>,
+    /// Notifies all waiters when it is loaded, a write ends or the queue closes.
     pub(super) progressed: Notify,
     /// Wakes the timer.
     pub(super) rescheduled: Notify,
@@ -42,6 +54,8 @@ pub(super) struct QueueState {
     /// When the timer fires next.
     pub(super) timer: Monotonic,
     pub(super) failed_writes: u64,
+    /// Why, and since when, writes fail.
+    pub(super) write_error: Option<(ErrorCode, Monotonic)>,
     /// Why dead letters cannot be written.
     pub(super) dead_letter_error: Option<String>,
     config: Arc<DeliveryConfig>,
@@ -69,6 +83,7 @@ impl Queue {
         group_id: &str,
         partition: Arc<Partition>,
         allowance: &Arc<Allowance>,
+        totals: SharedTotals,
     ) -> Queue {
         let (image, mut charge) = (context.image(), allowance.charge());
         charge.resize(QUEUE_BYTES + group_id.len());
@@ -77,11 +92,13 @@ impl Queue {
             closed: None,
             timer: Monotonic::default(),
             failed_writes: 0,
+            write_error: None,
             dead_letter_error: None,
             config: Arc::new(DeliveryConfig::of(&image, &context.static_config, group_id)),
             image: Arc::downgrade(&image),
             charge,
         };
+        let leader_epoch = partition.leader_epoch();
         Queue {
             context: Arc::clone(context),
             key: ShareKey {
@@ -89,7 +106,11 @@ impl Queue {
                 topic_id: partition.topic_id,
                 partition: partition.id.partition,
             },
-            leader_epoch: partition.leader_epoch(),
+            leader_epoch,
+            led_epoch: AtomicI32::new(leader_epoch.get()),
+            log_generation: partition.reader().map(|log| log.generation()),
+            totals,
+            line: Mutex::default(),
             partition,
             state: Mutex::new(state),
             fetch_waiters: FetchWaiters::default(),
@@ -107,18 +128,59 @@ impl Queue {
         Arc::clone(&self.lock_configured().config)
     }
 
-    pub(super) fn install(&self, stored: &StoredState, delivered_end: Offset) {
-        let mut state = self.lock_configured();
-        state.machine = Some(SharePartition::load(machine_config(&state.config), stored, delivered_end));
+    pub(super) fn install(
+        &self,
+        stored: &StoredState,
+        delivered_end: Offset,
+        prepare: impl FnOnce(&mut SharePartition),
+    ) {
+        let mut machine = SharePartition::load(machine_config(&self.config()), stored, delivered_end);
+        prepare(&mut machine);
+        let mut state = self.lock();
+        machine.config = machine_config(&state.config);
+        state.machine = Some(machine);
         drop(state);
-        self.fetch_waiters.wake_all();
+        self.progressed.notify_waiters();
+        self.wake_all();
+    }
+
+    pub(super) fn led_epoch(&self) -> LeaderEpoch {
+        LeaderEpoch(self.led_epoch.load(Ordering::Acquire))
+    }
+
+    /// Closes the queue if another broker may have led. The very next epoch, as after the removal of a follower, leaves no room for one.
+    pub(super) fn check_leadership(&self) {
+        let (known, current) = (self.led_epoch(), self.partition.leader_epoch());
+        if current == known {
+            return;
+        }
+        let has_same_log = self.partition.reader().map(|log| log.generation()) == self.log_generation;
+        if known.get().checked_add(1) == Some(current.get()) && has_same_log {
+            self.led_epoch.fetch_max(current.get(), Ordering::AcqRel);
+        } else {
+            self.close(Closed::Outdated);
+        }
+    }
+
+    /// Finishes the records that the log has deleted, and counts them.
+    pub(super) fn advance_log_start(&self, machine: &mut SharePartition, log_start: Offset) {
+        for offsets in machine.advance_log_start(log_start) {
+            let known = self.partition.reader().map(|log| without_waiting(|| log.deleted_records(offsets.clone())));
+            self.count_deleted(known.and_then(Result::ok).unwrap_or_else(|| count(&offsets)));
+        }
+    }
+
+    pub(super) fn count_deleted(&self, records: u64) {
+        if records > 0 {
+            let mut totals = self.totals.lock();
+            totals.deleted += records;
+            totals.deleted_at = Some(self.context.clock.monotonic());
+        }
     }
 
     /// Runs `change` on the machine, and wakes whatever that concerns. `None` unless the queue is loaded and open.
     pub(super) fn update<T>(&self, change: impl FnOnce(&mut SharePartition, Monotonic) -> T) -> Option<T> {
-        if self.partition.leader_epoch() != self.leader_epoch {
-            self.close(Closed::Outdated);
-        }
+        self.check_leadership();
         let mut guard = self.lock_configured();
         let state = &mut *guard;
         let machine = state.machine.as_mut().filter(|_| state.closed.is_none())?;
@@ -128,8 +190,11 @@ impl Queue {
         let (after, locks_max) = (machine.counts(), machine.config.locks_max);
         let is_timer_late = machine.deadline().is_some_and(|deadline| deadline < state.timer);
         state.charge.resize(QUEUE_BYTES + self.key.group_id.len() + machine.memory_bytes());
-        let is_short = state.charge.is_exhausted();
+        let (is_short, outcomes) = (state.charge.is_exhausted(), machine.take_outcomes());
         drop(guard);
+        if outcomes != Outcomes::default() {
+            self.totals.lock().add(outcomes);
+        }
         let fell_below = |limit| before.total() >= limit && after.total() < limit;
         if after.available > before.available || fell_below(locks_max) || (is_short && fell_below(1)) {
             self.fetch_waiters.wake_all();
@@ -177,6 +242,10 @@ impl QueueState {
     pub(super) fn has_ended(&self) -> bool {
         self.closed.is_some() && !self.machine.as_ref().is_some_and(SharePartition::is_writing)
     }
+}
+
+pub(super) fn count(offsets: &Range<Offset>) -> u64 {
+    u64::try_from(offsets.end.get() - offsets.start.get()).unwrap_or(0)
 }
 
 fn machine_config(config: &DeliveryConfig) -> ShareConfig {

@@ -1,9 +1,9 @@
 //! Share sessions: the partitions that a member fetches from this broker.
 //!
 //! A session ends with its final request or its connection, which releases the member's records. A new session of the member
-//! replaces it and keeps them.
+//! replaces it and keeps them. At the limit, a new session evicts one of the connection that has the most, so that none can take all.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -99,7 +99,8 @@ impl Sessions {
         if update.epoch == INITIAL_EPOCH {
             by_member.remove(key);
             if by_member.len() >= self.count_max || self.allowance.is_exhausted() {
-                return Err(ErrorCode::ShareSessionLimitReached);
+                let evicted = excess_session(&by_member, connection).ok_or(ErrorCode::ShareSessionLimitReached)?;
+                by_member.remove(&evicted);
             }
             let (partitions, ended, charge) = (BTreeSet::new(), Stopping::default(), self.allowance.charge());
             by_member.insert(
@@ -132,6 +133,16 @@ impl Sessions {
         }
         Ok(ShareSession { partitions, ended: entry.ended.clone() })
     }
+}
+
+/// The largest session of the connection with the most, if that still has as many as `connection` afterwards.
+fn excess_session(by_member: &HashMap<MemberKey, Entry>, connection: u64) -> Option<MemberKey> {
+    let mut counts = BTreeMap::<u64, usize>::new();
+    by_member.values().for_each(|entry| *counts.entry(entry.connection).or_default() += 1);
+    let own = counts.get(&connection).copied().unwrap_or(0);
+    let (greediest, _) = counts.into_iter().max_by_key(|(_, count)| *count).filter(|(_, count)| *count > own + 1)?;
+    let sessions = by_member.iter().filter(|(_, entry)| entry.connection == greediest);
+    sessions.max_by_key(|(key, entry)| (entry.partitions.len(), &key.member_id)).map(|(key, _)| key.clone())
 }
 
 impl Queues {

@@ -1,18 +1,25 @@
-//! What the loaded queues show in metrics, in `cluster status` and in a group's description. Reads memory only.
+//! What queues show in metrics, in `cluster status` and in a group's description. Reads memory only.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
+use stream_admin::queues::QueueActivity;
 use stream_client::Finding;
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
 use stream_metadata::features::are_share_dead_letters_enabled;
 use stream_types::InFlight;
 
-use super::{Queue, Queues};
+use super::read::readable_end;
+use super::totals::Totals;
+use super::{Queue, Queues, http};
 
-/// Groups whose blocked dead letters one broker names.
+/// Of each kind, that one broker reports.
 const FINDINGS_MAX: usize = 20;
+/// A coordinator that moves fails writes for a shorter time.
+const WRITE_FAILURE_MIN: Duration = Duration::from_secs(5);
+/// Deleted records are a problem for this long, and a note afterwards.
+const DELETION_PROBLEM_TIME: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct QueueMetrics {
@@ -21,12 +28,12 @@ pub(crate) struct QueueMetrics {
     pub(crate) topics: BTreeMap<(String, String), TopicMetrics>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct TopicMetrics {
     pub(crate) locked: u64,
     pub(crate) waiting: u64,
     pub(crate) archiving: u64,
-    pub(crate) dead_letters: u64,
+    pub(crate) totals: Totals,
 }
 
 impl Queues {
@@ -34,6 +41,32 @@ impl Queues {
     pub(crate) fn in_flight(&self, group_id: &str) -> Vec<InFlight> {
         let rows = self.of_group(group_id).into_iter().filter_map(|queue| in_flight(&queue));
         rows.filter(|row| row.locked + row.waiting + row.archiving > 0).collect()
+    }
+
+    /// For each topic that the group has consumed on this broker.
+    pub(crate) fn activity(&self, group_id: &str) -> Vec<QueueActivity> {
+        let (now, queues) = (self.context.clock.monotonic(), self.of_group(group_id));
+        let all = self.totals.snapshot(&self.context).into_iter().filter(|((group, _), _)| group == group_id);
+        let activity = |((_, topic), totals): ((String, String), Totals)| {
+            let mut stalls = BTreeMap::new();
+            for queue in queues.iter().filter(|queue| queue.partition.id.topic == topic) {
+                for stall in self.problems(queue).chain(open_transaction(queue)) {
+                    stalls.entry(stall.kind).or_insert(stall.message);
+                }
+            }
+            QueueActivity {
+                topic,
+                accepted: totals.outcomes.accepted,
+                released: totals.outcomes.released,
+                expired: totals.outcomes.expired,
+                dead_lettered: totals.dead_letters,
+                dropped: totals.outcomes.dropped,
+                deleted: totals.deleted,
+                http_workers: totals.workers(now).cloned().collect(),
+                stalls: stalls.into_values().collect(),
+            }
+        };
+        all.map(activity).collect()
     }
 
     pub(crate) fn metrics(&self) -> QueueMetrics {
@@ -45,38 +78,69 @@ impl Queues {
             sums.waiting += row.waiting;
             sums.archiving += row.archiving;
         }
-        let mut counts = self.dead_letter_counts.lock();
-        self.prune(&mut counts);
-        for (key, count) in counts.iter() {
-            topics.entry(key.clone()).or_default().dead_letters = *count;
+        for (key, totals) in self.totals.snapshot(&self.context) {
+            topics.entry(key).or_default().totals = totals;
         }
         QueueMetrics { sessions: self.sessions.count(), topics }
     }
 
-    /// One problem for each group whose dead letters cannot be written.
+    /// One for each kind and group.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut queues = self.all();
         queues.sort_by(|left, right| left.partition.id.cmp(&right.partition.id));
-        let mut findings = BTreeMap::new();
+        let mut by_kind = BTreeMap::<String, BTreeMap<String, Finding>>::new();
         for queue in &queues {
-            let (group, partition) = (&queue.key.group_id, &queue.partition.id);
-            let Some(reason) = self.dead_letter_problem(queue) else { continue };
-            let finding = findings.entry(group).or_insert_with(|| {
-                let message = format!("share group {group} cannot write the dead letters of {partition}, {reason}");
-                Finding::problem("dead-letters-blocked", group.clone(), message)
-            });
-            finding.partitions.push(partition.to_string());
+            for problem in self.problems(queue) {
+                let finding = by_kind.entry(problem.kind.clone()).or_default().entry(problem.name.clone());
+                finding.or_insert(problem).partitions.push(queue.partition.id.to_string());
+            }
         }
-        findings.into_values().take(FINDINGS_MAX).collect()
+        let stalls = by_kind.into_values().flat_map(|findings| findings.into_values().take(FINDINGS_MAX));
+        let totals = self.totals.snapshot(&self.context);
+        let deletions = totals.iter().filter_map(|((group, topic), totals)| self.deletion(group, topic, totals));
+        stalls.chain(deletions.take(FINDINGS_MAX)).collect()
     }
 
-    pub(super) fn count_dead_letters(&self, queue: &Queue, count: u64) {
-        let key = (queue.key.group_id.clone(), queue.partition.id.topic.clone());
-        let mut counts = self.dead_letter_counts.lock();
-        if !counts.contains_key(&key) {
-            self.prune(&mut counts);
-        }
-        *counts.entry(key).or_default() += count;
+    fn deletion(&self, group: &str, topic: &str, totals: &Totals) -> Option<Finding> {
+        let (node, age) = (self.context.node_id(), self.context.clock.monotonic().since(totals.deleted_at?));
+        let cure = match self.context.image().is_held_by(topic, group) {
+            true => "they were purged, exceeded the limit of the hold, or were skipped by share.auto.offset.reset"
+                .to_owned(),
+            false => format!("to make retention wait, add {group} to the topic's hanzo.retention.groups"),
+        };
+        let message = format!(
+            "share group {group} has lost {} unfinished records of topic {topic} on broker {node}: {cure}",
+            totals.deleted
+        );
+        let finding = Finding::problem("queue-records-deleted", format!("{group} {topic} {node}"), message);
+        Some(Finding { is_problem: age < DELETION_PROBLEM_TIME, ..finding })
+    }
+
+    /// Why the queue is stalled, or drops records.
+    fn problems(&self, queue: &Queue) -> impl Iterator<Item = Finding> + use<> {
+        let (group, partition) = (&queue.key.group_id, &queue.partition.id);
+        let problem =
+            |kind, message: String| Finding::problem(kind, group.clone(), format!("share group {group} {message}"));
+        let dead_letters = self.dead_letter_problem(queue).map(|reason| {
+            problem("dead-letters-blocked", format!("cannot write the dead letters of {partition}, {reason}"))
+        });
+        let now = self.context.clock.monotonic();
+        let write_error = queue.lock().write_error.filter(|(_, since)| now.since(*since) >= WRITE_FAILURE_MIN);
+        let state = write_error.map(|(error, _)| {
+            let message = format!(
+                "gets no records of {partition}, because its state cannot be stored ({error}): bring back the replicas of \
+                 __share_group_state"
+            );
+            problem("queue-state-unwritable", message)
+        });
+        let limit = backoff_limit(queue).map(|(waiting, limit)| {
+            let message = format!(
+                "gets no new records of {partition}: {waiting} wait for a retry, and share.partition.max.record.locks is {limit}; \
+                 fix what fails them, or raise that key"
+            );
+            problem("queue-at-limit", message)
+        });
+        [dead_letters, state, limit].into_iter().flatten()
     }
 
     fn dead_letter_problem(&self, queue: &Queue) -> Option<String> {
@@ -87,19 +151,22 @@ impl Queues {
         }
         queue.lock().dead_letter_error.as_ref().map(|reason| format!("and keeps retrying: {reason}"))
     }
+}
 
-    /// Counters outlive their queues, but not their topic or their group's dead-letter key.
-    fn prune(&self, counts: &mut HashMap<(String, String), u64>) {
-        let image = self.context.image();
-        counts.retain(|(group, topic), _| {
-            image.topic(topic).is_some()
-                && image.configs().value(&ConfigResource::group(group), DEAD_LETTER_TOPIC_KEY).is_some()
-        });
-    }
+/// The records in their backoff and the lock limit, if they are what keeps new records from being delivered.
+fn backoff_limit(queue: &Queue) -> Option<(u64, u64)> {
+    let log_end = readable_end(queue.partition.reader()?, queue.config().is_read_committed);
+    let (counts, limit, end) =
+        queue.update(|machine, _| (machine.counts(), machine.config.locks_max, machine.end()))?;
+    (counts.total() >= limit && counts.waiting * 2 > limit && end < log_end).then_some((counts.waiting, limit))
+}
 
-    fn all(&self) -> Vec<Arc<Queue>> {
-        self.by_group.read().values().flat_map(HashMap::values).cloned().collect()
-    }
+/// `cluster status` has its own rule for long transactions.
+fn open_transaction(queue: &Queue) -> Option<Finding> {
+    let log = queue.partition.reader().filter(|_| queue.config().is_read_committed)?;
+    let open = log.oldest_open_transaction()?;
+    let message = format!("{} waits for the open transaction of producer {}", queue.partition.id, open.producer_id.0);
+    (queue.update(|machine, _| machine.next_offset())?? >= open.first_offset).then(|| Finding::note("", "", message))
 }
 
 fn in_flight(queue: &Queue) -> Option<InFlight> {
@@ -114,7 +181,7 @@ fn in_flight(queue: &Queue) -> Option<InFlight> {
             archiving: counts.archiving,
             oldest_locked_offset: oldest.map(|(offset, _)| offset.get()),
             dead_letter_error,
-            holder: oldest.map(|(_, owner)| super::http::public_name(owner).to_owned()),
+            holder: oldest.map(|(_, owner)| http::public_name(owner).to_owned()),
         }
     })
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_types::share::{ShareKey, StateWrite};
-use stream_types::{ErrorCode, planted};
+use stream_types::{ErrorCode, Monotonic, planted};
 
 use super::{Closed, Queue, Queues};
 use crate::tasks;
@@ -35,7 +35,7 @@ impl Queues {
             assert_eq!(results.len(), queues.len());
             let mut failed = Vec::new();
             for (queue, result) in queues.into_iter().zip(results) {
-                next.extend(end(&queue, result));
+                next.extend(end(&queue, self.context.clock.monotonic(), result));
                 failed.extend(result.is_err().then_some(queue));
             }
             if !failed.is_empty() {
@@ -61,7 +61,7 @@ fn begin(queue: &Arc<Queue>) -> Option<Write> {
 }
 
 /// Returns the next write after a success. A closed queue gets one too: its last acknowledgements count unless it is fenced.
-fn end(queue: &Arc<Queue>, result: Result<(), ErrorCode>) -> Option<Write> {
+fn end(queue: &Arc<Queue>, now: Monotonic, result: Result<(), ErrorCode>) -> Option<Write> {
     match result {
         Ok(()) => {}
         Err(ErrorCode::FencedLeaderEpoch) => queue.close(Closed::Fenced),
@@ -70,6 +70,7 @@ fn end(queue: &Arc<Queue>, result: Result<(), ErrorCode>) -> Option<Write> {
     }
     let mut state = queue.lock();
     state.failed_writes += u64::from(result.is_err());
+    state.write_error = result.err().map(|error| (error, state.write_error.map_or(now, |(_, since)| since)));
     let machine = state.machine.as_mut().expect("only a loaded queue writes");
     let was_blocked = machine.next_offset().is_none();
     machine.end_write(result.is_ok());

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stream_client::GroupBacklog;
 use stream_client::{Finding, PendingOffsets};
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated_fn;
+use stream_wire::node_message::MessageKind;
 
 use super::{Request, respond_blocking, response};
 use crate::broker::Broker;
@@ -23,16 +25,25 @@ pub(super) fn resource_name(content: &[u8]) -> Result<&str, ErrorCode> {
 }
 
 /// The values of `kafka_consumer_group_lost_records`, for the topics that the client may describe.
-pub(super) fn lost_records(broker: &Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+pub(super) fn backlogs(broker: &Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
     let group = Box::<str>::from(resource_name(content).unwrap_or_default());
     let (broker, session) = (Arc::clone(broker), request.session.clone());
     respond_blocking(request, broker.permits.lost_records.clone(), move || {
         let mut committed = broker.groups.offsets_of(&group);
         committed.retain(|offset| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic));
         let lags = broker.lag.begin(Vec::new()).measure(committed).into_iter();
-        let rows: Vec<_> =
-            lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?.lost?))).collect();
-        Ok(to_json(&rows))
+        let known = lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?)));
+        if kind == MessageKind::LostRecords {
+            let rows = known.filter_map(|(topic, partition, backlog)| Some((topic, partition, backlog.lost?)));
+            return Ok(to_json(&rows.collect::<Vec<_>>()));
+        }
+        let rows = known.map(|(topic, partition, it)| GroupBacklog {
+            topic,
+            partition,
+            lag: it.lag,
+            age_seconds: it.age_seconds,
+        });
+        Ok(to_json(&rows.collect::<Vec<_>>()))
     })
 }
 

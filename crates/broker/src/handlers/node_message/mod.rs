@@ -155,11 +155,15 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::QueueAcquire => queues::acquire(&broker, request, content),
         MessageKind::QueueWatch => queues::watch(&broker, request, content),
         MessageKind::QueueAcknowledge => queues::acknowledge(&broker, request, content),
+        MessageKind::QueueHandover => queues::hand_over(&broker, request, content),
+        MessageKind::QueueActivity => queues::activity(broker, request, content),
         MessageKind::InFlight => queues::in_flight(broker, request, content),
         MessageKind::Backlogs => {
             serve_blocking(broker, request, content, |broker, backlogs: BacklogsRequest| broker.lag.serve(&backlogs))
         }
-        MessageKind::LostRecords => command_line::lost_records(&broker, request, &content),
+        MessageKind::LostRecords | MessageKind::GroupBacklogs => {
+            command_line::backlogs(&broker, request, kind, &content)
+        }
         MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await

@@ -10,6 +10,7 @@ use stream_types::panics::isolated;
 
 use super::{Request, command_line, respond_blocking, serve};
 use crate::broker::Broker;
+use crate::features::share::Handover;
 use crate::features::share::http::{AcknowledgeRequest, AcquireRequest, WatchRequest};
 use crate::net::Pending;
 
@@ -26,7 +27,28 @@ pub(super) fn watch(broker: &Broker, request: &Request, content: Bytes) -> Pendi
 }
 
 pub(super) fn acknowledge(broker: &Broker, request: &Request, content: Bytes) -> Pending {
-    serve(request, content, |receipts: AcknowledgeRequest| broker.queues.serve_acknowledge(&receipts))
+    serve(request, content, |receipts: AcknowledgeRequest| {
+        // Spawned for the same reason.
+        let response = tokio::spawn(isolated(Arc::clone(&broker.queues).serve_acknowledge(receipts)));
+        async { response.await.unwrap_or(Err(ErrorCode::UnknownServerError)) }
+    })
+}
+
+pub(super) fn hand_over(broker: &Broker, request: &Request, content: Bytes) -> Pending {
+    serve(request, content, |handover: Handover| {
+        broker.queues.serve_handover(handover);
+        async { Ok(()) }
+    })
+}
+
+/// For the topics that the client may describe.
+pub(super) fn activity(broker: Arc<Broker>, request: &Request, content: Bytes) -> Pending {
+    let session = request.session.clone();
+    respond_blocking(request, broker.permits.peer_reads.clone(), move || {
+        let mut rows = broker.queues.activity(command_line::resource_name(&content)?);
+        rows.retain(|row| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &row.topic));
+        Ok(to_json(&rows))
+    })
 }
 
 /// For the topics that the client may describe.

@@ -104,6 +104,16 @@ impl Member {
         result
     }
 
+    /// Whether records of the topic may still be delivered after a wait.
+    pub(crate) fn authorize_delivery(&mut self, topic_id: Uuid) -> Result<(), ErrorCode> {
+        self.last_topic = None;
+        // Clients know no group error for a partition. Their next request gets it.
+        match self.broker.may(&self.client, Operation::Read, ResourceType::Group, &self.key.group_id) {
+            true => self.authorize(topic_id),
+            false => Err(ErrorCode::TopicAuthorizationFailed),
+        }
+    }
+
     /// Applies the acknowledgements at once, and releases the rest if the session ends. The future waits for their commit.
     pub(crate) fn acknowledge(
         &mut self,

@@ -18,5 +18,17 @@ pub(super) fn write(series: &mut Series<'_>, metrics: &QueueMetrics) {
     let help = "Records of a share group whose dead letters this broker has yet to write.";
     family("hanzo_share_archiving_records", Kind::Gauge, help, |counts| counts.archiving);
     let help = "Dead letters that this broker has written for a share group, by source topic.";
-    family("hanzo_share_dead_letters_total", Kind::Counter, help, |counts| counts.dead_letters);
+    family("hanzo_share_dead_letters_total", Kind::Counter, help, |counts| counts.totals.dead_letters);
+    let help = "Records that members of a share group have accepted.";
+    family("hanzo_share_accepted_records_total", Kind::Counter, help, |counts| counts.totals.outcomes.accepted);
+    let help = "Deliveries that a member has released, or whose session has closed.";
+    family("hanzo_share_released_records_total", Kind::Counter, help, |counts| counts.totals.outcomes.released);
+    let help = "Deliveries whose lock has expired.";
+    family("hanzo_share_expired_records_total", Kind::Counter, help, |counts| counts.totals.outcomes.expired);
+    let help = "Records that a share group has given up without a dead letter.";
+    family("hanzo_share_dropped_records_total", Kind::Counter, help, |counts| counts.totals.outcomes.dropped);
+    let help = "Records that were deleted before a share group had finished them.";
+    family("hanzo_share_deleted_records_total", Kind::Counter, help, |counts| counts.totals.deleted);
+    let help = "How often a fetch of a share group has looked for records in a partition.";
+    family("hanzo_share_partition_checks_total", Kind::Counter, help, |counts| counts.totals.checks);
 }

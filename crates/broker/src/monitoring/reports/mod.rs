@@ -123,6 +123,11 @@ pub(crate) struct Report {
     pub(crate) group_shards: Vec<i32>,
     /// For one share group, in the partitions that this broker leads.
     pub(crate) in_flight: Vec<InFlight>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) queues: Vec<stream_admin::queues::QueueActivity>,
+    /// The keys that are set on that group.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) group_settings: BTreeMap<String, String>,
     pub(crate) transactions: Vec<Transaction>,
     /// Open transactions beyond the limit of one report.
     pub(crate) transactions_omitted: usize,
@@ -171,6 +176,12 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     {
         report.in_flight = broker.queues.in_flight(id);
         report.in_flight.retain(|row| broker.would_let(session, Operation::Describe, ResourceType::Topic, &row.topic));
+        report.queues = broker.queues.activity(id);
+        report.queues.retain(|row| broker.would_let(session, Operation::Describe, ResourceType::Topic, &row.topic));
+        if broker.would_let(session, Operation::DescribeConfigs, ResourceType::Group, id) {
+            let settings = broker.image().configs().get(&stream_metadata::ConfigResource::group(id)).cloned();
+            report.group_settings = settings.map(|settings| BTreeMap::clone(&settings)).unwrap_or_default();
+        }
     }
     if let Some(scope) = &query.holds {
         reporter.add_holds(scope, &mut report);

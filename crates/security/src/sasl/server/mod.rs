@@ -18,7 +18,7 @@ use super::scram::{ITERATIONS_MIN, NONCE_BYTES, ScramCredential, ScramMechanism}
 use crate::principal::Principal;
 use crate::secret::Secret;
 
-pub use password::{check_password, is_credential_of};
+pub use password::{VerifiedPasswords, check_password, is_credential_of};
 pub use scram::made_up_salt;
 
 /// What an exchange may ask about users.

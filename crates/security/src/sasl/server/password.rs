@@ -1,6 +1,10 @@
 //! A password that is shown as it is, outside of SASL (HTTP's Basic, RFC 7617), for whoever may log in by PLAIN or by SCRAM.
 
+use std::collections::HashMap;
 use std::num::NonZeroU32;
+use std::sync::Mutex;
+
+use ring::hmac;
 
 use super::plain::is_password;
 use super::scram::decoy;
@@ -15,6 +19,55 @@ use crate::secret::{Secret, same_secret};
 /// Why it is not, for the log; the caller says no more than that.
 pub fn check_password(user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Result<Login, Refusal> {
     check_password_for(ScramMechanism::ALL, user, password, users, salt_key)
+}
+
+/// Remembers which passwords were right, for clients that send theirs with every request.
+///
+/// It holds a keyed hash of the password together with the user's credentials, so any change of those ends the entry.
+#[derive(Debug, Default)]
+pub struct VerifiedPasswords(Mutex<HashMap<String, hmac::Tag>>);
+
+impl VerifiedPasswords {
+    const USERS_MAX: usize = 10_000;
+
+    /// The login, if [`VerifiedPasswords::check`] has accepted this password under the current credentials. Takes microseconds.
+    pub fn find(&self, user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Option<Login> {
+        let known = *self.0.lock().ok()?.get(user)?;
+        let is_same = same_secret(known.as_ref(), fingerprint(user, password, users, salt_key).as_ref());
+        is_same.then(|| Login { user: user.to_owned(), expires: None, by_delegation_token: false })
+    }
+
+    /// As [`check_password`].
+    ///
+    /// # Errors
+    /// The same.
+    pub fn check(&self, user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Result<Login, Refusal> {
+        // Before and after, because the credentials may be reloaded meanwhile.
+        let before = fingerprint(user, password, users, salt_key);
+        let login = check_password(user, password, users, salt_key)?;
+        if same_secret(before.as_ref(), fingerprint(user, password, users, salt_key).as_ref())
+            && let Ok(mut known) = self.0.lock()
+        {
+            if known.len() >= Self::USERS_MAX {
+                known.clear();
+            }
+            known.insert(user.to_owned(), before);
+        }
+        Ok(login)
+    }
+}
+
+fn fingerprint(user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> hmac::Tag {
+    let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, salt_key.as_bytes()));
+    context.update(b"verified password");
+    let stored = ScramMechanism::ALL.iter().map(|mechanism| users.scram(*mechanism, user).map(|it| it.stored_key));
+    for secret in stored.chain([users.password(user)]) {
+        let bytes = secret.as_ref().map_or(&[][..], Secret::as_bytes);
+        context.update(&(bytes.len() as u64).to_be_bytes());
+        context.update(bytes);
+    }
+    context.update(password);
+    context.sign()
 }
 
 /// As [`check_password`], with only the credentials of these mechanisms, the weakest first.

@@ -11,7 +11,7 @@ use stream_rpc::{NodeRequest, json_content};
 use stream_types::{ErrorCode, Offset, Uuid};
 use stream_wire::node_message::MessageKind;
 
-use super::Receipt;
+use super::{Receipt, public_name};
 use crate::clock;
 use crate::features::share::read::{READ_BYTES_MAX, each_record, record_bytes};
 use crate::features::share::{Delivery, FetchPlan, Queues};
@@ -81,6 +81,7 @@ impl Queues {
         match pass.errors.first() {
             _ if pass.available_bytes > 0 => Ok(true),
             Some((_, error)) => Err(*error),
+            None if pass.has_failed_write => Err(ErrorCode::CoordinatorNotAvailable),
             None if pass.is_loading => Err(ErrorCode::CoordinatorLoadInProgress),
             None => Ok(false),
         }
@@ -88,8 +89,13 @@ impl Queues {
 
     pub(crate) async fn serve_acquire(self: Arc<Self>, request: AcquireRequest) -> Result<AcquireResponse, ErrorCode> {
         let AcquireRequest { group_id, topic_id, owner, records_max, mut bytes_max } = request;
-        let pass = self.fetch_now(&self.plan_topic(&group_id, topic_id, &owner, records_max)?).await;
-        let (is_loading, has_acquired) = (pass.is_loading || !pass.errors.is_empty(), !pass.deliveries.is_empty());
+        let plan = self.plan_topic(&group_id, topic_id, &owner, records_max)?;
+        let pass = self.fetch_now(&plan).await;
+        if let Some(queue) = plan.partitions.iter().find_map(|id| self.find(&group_id, *id)) {
+            queue.totals.lock().note_worker(self.context.clock.monotonic(), public_name(&owner));
+        }
+        let is_loading = pass.is_loading || pass.has_failed_write || !pass.errors.is_empty();
+        let has_acquired = !pass.deliveries.is_empty();
         let mut response = AcquireResponse { records: Vec::new(), is_loading };
         let mut deliveries = Vec::new();
         for (_, delivery) in pass.deliveries {

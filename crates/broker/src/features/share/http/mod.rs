@@ -9,16 +9,17 @@ mod leader;
 mod receipt;
 
 use std::collections::HashMap;
+use std::sync::Weak;
 
 use parking_lot::Mutex;
-use stream_types::{ErrorCode, NodeId};
-use tokio::sync::watch;
+use stream_types::{ErrorCode, NodeId, Uuid};
+use tokio::sync::{Semaphore, watch};
 
 use crate::stopping::Stopping;
 
 pub(crate) use acknowledge::AcknowledgeRequest;
 pub(crate) use leader::{AcquireRequest, WatchRequest};
-pub(crate) use receipt::{Receipt, new_owner, public_name};
+pub(crate) use receipt::{Receipt, is_worker, new_owner, public_name};
 
 /// The result of a [`WatchRequest`], once it has one.
 type Watch = watch::Receiver<Option<Result<bool, ErrorCode>>>;
@@ -28,6 +29,8 @@ type Watch = watch::Receiver<Option<Result<bool, ErrorCode>>>;
 pub(crate) struct Gateway {
     /// Waiting workers share one long poll for each leader.
     watches: Mutex<HashMap<(NodeId, WatchRequest), Watch>>,
+    /// By group and topic. Only the worker that has waited longest watches, so that a record wakes one.
+    lines: Mutex<HashMap<(String, Uuid), Weak<Semaphore>>>,
     /// Ends long polls when the listener stops.
     pub(crate) stopping: Stopping,
 }

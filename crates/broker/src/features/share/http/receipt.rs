@@ -22,7 +22,7 @@ pub(crate) struct Receipt {
 impl Receipt {
     pub(crate) fn parse(text: &str) -> Option<Receipt> {
         let (partition, rest) = text.split_once('/').filter(|_| text.len() <= RECEIPT_BYTES_MAX)?;
-        let (offset, owner) = rest.split_once('/').filter(|(_, owner)| owner.starts_with(OWNER_PREFIX))?;
+        let (offset, owner) = rest.split_once('/').filter(|(_, owner)| is_worker(owner))?;
         let offset = Offset(offset.parse().ok().filter(|offset| (0..i64::MAX).contains(offset))?);
         Some(Receipt { partition: PartitionIndex(partition.parse().ok()?), offset, owner: owner.to_owned() })
     }
@@ -39,7 +39,12 @@ pub(crate) fn new_owner(address: IpAddr) -> String {
     format!("{OWNER_PREFIX}{address}/{:016x}", clock::random_u64())
 }
 
+/// Whether the owner is an HTTP worker.
+pub(crate) fn is_worker(owner: &str) -> bool {
+    owner.starts_with(OWNER_PREFIX)
+}
+
 /// An owner without its token.
 pub(crate) fn public_name(owner: &str) -> &str {
-    owner.split_once('/').filter(|_| owner.starts_with(OWNER_PREFIX)).map_or(owner, |(name, _)| name)
+    owner.split_once('/').filter(|_| is_worker(owner)).map_or(owner, |(name, _)| name)
 }
