@@ -7,10 +7,10 @@ import re
 import pytest
 import yaml
 
-from lib.broker import wait_for
+from lib.broker import REPOSITORY, wait_for
 from lib.certificates import Authority
 from lib.control_plane import INSTALL, UPGRADE, ControlPlane, resource
-from lib.manifests import KUBERNETES, container, documented, only, render, render_secured
+from lib.manifests import KUBERNETES, container, documented, manual_values, only, render, render_secured, transcript
 from lib.pods import PodNetwork, admitted_ports, secret, tls_secret
 
 pytestmark = pytest.mark.timeout(1500)
@@ -110,6 +110,33 @@ def test_immutable_fields_of_an_older_release(kube):
     enlarge(kube, "orders")
     kube.output(f"{UPGRADE} --set persistence.size=100Gi")
     assert wait_for_pod(kube, "orders-0", lambda pod: pod["metadata"].get("ownerReferences"))["metadata"]["uid"] == uid
+
+
+def test_the_global_storage_class_of_a_release_whose_claims_have_none(kube):
+    def storage_class() -> str | None:
+        return kube.get("statefulset orders")["spec"]["volumeClaimTemplates"][0]["spec"].get("storageClassName")
+
+    kube.output(INSTALL)
+    notes = kube.output(f"{UPGRADE} --set global.storageClass=fast")
+    assert "global storage class has no effect" in notes and storage_class() is None
+    kube.output(re.search(r"`(kubectl delete .*)`", notes).group(1))
+    assert "WARNING" not in kube.output(UPGRADE) and storage_class() == "fast"
+    assert "set persistence.storageClass=fast" in kube.refusal(f"{UPGRADE} --set global.storageClass=slow")
+
+
+def test_the_manual_of_external_access(kube, tmp_path):
+    """Its client's steps are in test_external_access.py."""
+    (tmp_path / "deploy").symlink_to(REPOSITORY / "deploy")
+    for name, text in {"external.yaml": manual_values("external-access"), "tls-combined.pem": "any", "ca.crt": "any"}.items():
+        (tmp_path / name).write_text(text)
+    for command, shown in transcript("external-access"):
+        if "kcat" not in command:
+            assert kube.output(f"cd {tmp_path}; {command}") == shown
+    labels = wait_for_pod(kube, "orders-1")["metadata"]["labels"]
+    selects = [kube.get(f"service orders-{pod}-external")["spec"]["selector"].items() <= labels.items() for pod in range(3)]
+    assert selects == [False, True, False]
+    kube.output(f"{UPGRADE} --set externalAccess.enabled=false")
+    assert not kube.get("service orders-1-external")
 
 
 class Release:

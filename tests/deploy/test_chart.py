@@ -152,13 +152,14 @@ def test_labels_and_selectors_are_strings_whatever_they_look_like():
 
 def test_only_unknown_values_get_a_warning():
     assert "WARNING" not in helm("config.a=1,nodeSelector.a=b,global.other=1").stdout
-    assert "no effect: nodeSelectors, sasl.client.user\n" in helm("nodeSelectors.a=b,sasl.client.user=a").stdout
+    assert "no effect: nodeSelectors, rack.name\n" in helm("nodeSelectors.a=b,rack.name=a").stdout
 
 
 def test_the_reused_values_of_an_older_release_get_the_defaults():
     newer = """global serviceAccount minReadySeconds terminationGracePeriodSeconds podSecurityContext containerSecurityContext podLabels affinity
         topologySpreadConstraints image.pullSecrets listeners.client.containerPort listeners.controller listeners.extra sasl.extraUsers
-        sasl.interbroker.passwordKey sasl.controller.passwordKey podManagementPolicy"""
+        sasl.interbroker.passwordKey sasl.controller.passwordKey podManagementPolicy listeners.external externalAccess
+        networkPolicy.externalAccess"""
     settings = [*SECURED[:-1], "replicaCount=3,clusterId=a"]
     assert objects(*settings, *(f"{key}=null" for key in newer.split())) == objects(*settings)
 

@@ -10,7 +10,8 @@ import threading
 import pytest
 import yaml
 
-from lib.broker import TOOLS, wait_for
+from lib import chart
+from lib.broker import wait_for
 from lib.certificates import Authority
 from lib.manifests import DEPLOY, KUBERNETES, container, only, render, render_secured
 from lib.pods import PodNetwork, admitted_ports, content, secret, tls_secret
@@ -215,11 +216,11 @@ def test_the_plain_manifests(network):
 def install(protocol: str, values: str) -> tuple[list[dict], str]:
     """The chart's objects and its notes."""
     values += f",listeners.client.protocol={protocol},metrics.serviceMonitor.enabled=true"
-    values += ",sasl.client.users={billing,etl},sasl.existingSecret=logins,tls.existingSecret=tls"
-    command = ["unshare", "--net", TOOLS / "kubernetes/bin/helm", "install", "orders", DEPLOY / "helm/hanzo-stream", "--dry-run=client"]
-    command += ["--namespace", "hanzo", "--output", "json", "--set", values]
-    release = json.loads(output(subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)))
-    return list(yaml.safe_load_all(release["manifest"])), release["info"]["notes"]
+    if "SASL" in protocol:
+        values += ",sasl.client.users={billing,etl},sasl.existingSecret=logins"
+    if "SSL" in protocol:
+        values += ",tls.existingSecret=tls"
+    return chart.install(f"--set {values}")
 
 
 @pytest.mark.parametrize(

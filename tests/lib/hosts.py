@@ -74,6 +74,11 @@ class Hosts:
     def address(self, number: int) -> str:
         return f"{self.net}.{number}"
 
+    def add_own_address(self, number: int) -> str:
+        """Gives the test's link another address, and returns it."""
+        _ip("address", "add", f"{self.address(number)}/24", "dev", self._own_link)
+        return self.address(number)
+
     def readdress(self, number: int, address: str) -> None:
         """Replaces the host's address, also with one that another host had."""
         _ip("-n", self.host(number), "-4", "address", "flush", "dev", "eth0")

@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+import textwrap
 from pathlib import Path
 
 import yaml
@@ -55,3 +56,21 @@ def documented(heading: str, page: str = "kubernetes") -> list[str]:
     commands = re.findall(r"^ {4,}(\S.*)$", section.replace("\\\n", ""), re.MULTILINE)
     assert commands, heading
     return commands
+
+
+def _blocks(page: str, language: str) -> list[str]:
+    text = (REPOSITORY / f"docs/{page}.md").read_text()
+    return [textwrap.dedent(block) for block in re.findall(rf"```{language}\n(.*?) *```", text, re.DOTALL)]
+
+
+def transcript(page: str) -> list[tuple[str, str]]:
+    """The commands in a page's console blocks, each with the output that the page shows."""
+    steps = re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", "".join(_blocks(page, "console")).replace("\\\n", ""), re.MULTILINE)
+    assert steps, page
+    return steps
+
+
+def manual_values(page: str) -> str:
+    """The page's values file."""
+    [values] = _blocks(page, "yaml")
+    return values

@@ -49,7 +49,15 @@ def admitted_ports(objects: list[dict], labels: dict[str, str], policy: str = ""
         return "podSelector" in source and source["podSelector"].get("matchLabels", {}).items() <= labels.items()
 
     rules = only(objects, "NetworkPolicy", policy)["spec"]["ingress"]
-    return {port["port"] for rule in rules if any(map(selects, rule["from"])) for port in rule["ports"]}
+    return {port["port"] for rule in rules if not rule.get("from") or any(map(selects, rule["from"])) for port in rule["ports"]}
+
+
+def pod_labels(objects: list[dict]) -> list[dict[str, str]]:
+    """The labels of the StatefulSet's pods, by ordinal."""
+    stateful_set = only(objects, "StatefulSet")
+    name, spec = stateful_set["metadata"]["name"], stateful_set["spec"]
+    labels = spec["template"]["metadata"]["labels"]
+    return [labels | {"statefulset.kubernetes.io/pod-name": f"{name}-{ordinal}"} for ordinal in range(spec["replicas"])]
 
 
 def _variables(objects: list[dict], name: str, ordinal: int, kind: str = "StatefulSet") -> dict[str, str]:
@@ -181,7 +189,7 @@ class PodNetwork:
         return pod
 
     def apply(self, objects: list[dict], *ordinals: int, arguments: list[str] | None = None) -> None:
-        """Starts these pods of the StatefulSet, or all, in namespace hanzo. A Service leads to the last pod.
+        """Starts these pods of the StatefulSet, or all, in namespace hanzo. A Service leads to the last pod that it selects.
 
         With `arguments`, they run that command instead of the server.
         """
@@ -190,9 +198,11 @@ class PodNetwork:
         names = {f"{name}-{ordinal}.{spec['serviceName']}": ordinal for ordinal in range(spec["replicas"])}
         ports = {port["name"]: port["containerPort"] for port in container(objects)["ports"]}
         for service in (item for item in objects if item["kind"] == "Service"):
-            assert service["spec"]["selector"].items() <= spec["template"]["metadata"]["labels"].items()
+            selector = service["spec"]["selector"].items()
+            selected = [ordinal for ordinal, labels in enumerate(pod_labels(objects)) if selector <= labels.items()]
+            assert selected, service
             assert all(ports[port["targetPort"]] == port["port"] for port in service["spec"]["ports"])
-            names[service["metadata"]["name"]] = spec["replicas"] - 1
+            names[service["metadata"]["name"]] = selected[-1]
         self._records = {f"{short}.hanzo.svc{end}": ordinal for short, ordinal in names.items() for end in ("", ".cluster.local")}
         for ordinal in ordinals or range(spec["replicas"]):
             _mount(objects, self._root(ordinal))

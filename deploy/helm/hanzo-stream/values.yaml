@@ -1,4 +1,5 @@
 # Names are those of Bitnami's kafka chart where it has the same thing. The notes warn of any value that is not listed here.
+# Rendering fails if a value asks for authentication or encryption that no listener provides.
 
 image:
   registry: ""              # put before the repository
@@ -12,6 +13,8 @@ imagePullSecrets: []        # the same, as other charts call it
 global:
   imageRegistry: ""
   imagePullSecrets: []
+  storageClass: ""          # used unless persistence.storageClass is set
+  defaultStorageClass: ""   # used unless either is set
 
 # Every pod is a broker and a voter: use 1, 3 or 5. More than one needs Kubernetes 1.28.
 # To grow an installed release, follow "Add brokers" in docs/kubernetes.md.
@@ -82,6 +85,29 @@ listeners:
     protocol: ""
     clientPort: 9093
     controllerPort: 9095
+  # Served with externalAccess.enabled. It must authenticate: with SASL, or with SSL and sslClientAuth=required.
+  external:
+    protocol: ""            # SASL_SSL
+    containerPort: 9096
+    sslClientAuth: ""       # none; or requested or required: a client certificate, signed by the ca.crt of tls.existingSecret
+
+# A Service and an advertised address for each broker, for clients outside Kubernetes (docs/external-access.md).
+# The lists loadBalancerNames, loadBalancerIPs, loadBalancerAnnotations and nodePorts have the entries of pods 0, 1, ...
+externalAccess:
+  enabled: false
+  service:
+    type: LoadBalancer      # or NodePort
+    ports:
+      external: 9096        # the load balancers' port
+    loadBalancerNames: []   # the advertised host names
+    loadBalancerIPs: []     # requested from the provider, and advertised if there are no names
+    loadBalancerSourceRanges: []   # CIDR blocks that may connect; all by default
+    loadBalancerClass: ""
+    loadBalancerAnnotations: []
+    annotations: {}         # of every Service
+    nodePorts: []           # required for NodePort
+    domain: ""              # required for NodePort: the advertised name or address of the nodes
+    externalTrafficPolicy: Cluster   # Local keeps the client's address, for ACLs and the network policy
 
 sasl:
   client:
@@ -100,6 +126,7 @@ sasl:
 tls:
   # Its key tls-combined.pem has the private key and the certificates, as cert-manager's CombinedPEM, and ca.crt the CA's certificate.
   # Names: *.RELEASE.NAMESPACE.svc.cluster.local, and SERVICE.NAMESPACE.svc for the registry and for REST produce.
+  # With externalAccess, also the advertised names.
   existingSecret: ""
 
 schemaRegistry:
@@ -140,7 +167,7 @@ diagnosticMode:
 
 persistence:
   size: 8Gi
-  storageClass: ""          # the cluster's default
+  storageClass: ""          # the global one, else the cluster's default; "-" for volumes without a class
   existingClaim: ""         # a volume of Bitnami's or this image is taken over as it is
 
 resources:
@@ -151,10 +178,13 @@ networkPolicy:
   enabled: true
   metricsNamespace: monitoring   # where Prometheus is
   ingressNamespace: ingress-nginx   # where the Ingress controller is; it may reach only the capture port
+  externalAccess:
+    from: []                # who may reach listeners.external, as in a NetworkPolicy; everyone by default
 
 metrics:
   serviceMonitor:
     enabled: false          # needs the Prometheus operator
     # With SASL_SSL, Prometheus logs in with the keys username and password of this secret; by default the chart generates one.
-    # With SASL_PLAINTEXT it cannot log in, so enabling the monitor opens /metrics to what the network policy admits.
+    # With SASL_PLAINTEXT, or only client certificates on listeners.external, it cannot log in. Enabling the monitor then opens /metrics
+    # to what the network policy admits.
     existingSecret: ""

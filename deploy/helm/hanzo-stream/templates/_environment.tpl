@@ -13,6 +13,11 @@
 {{- $protocols = append $protocols (printf "%s:%s" .client.name .protocol) }}
 {{- $protocols = append $protocols (printf "%s:%s" .controller.name (empty $replicated | ternary "PLAINTEXT" .protocol)) }}
 {{- $controllers = append $controllers .controller.name }}
+{{- end }}
+{{- $external := include "hanzo-stream.external" . | fromYaml }}
+{{- with $external }}
+{{- $listeners = append $listeners (printf "EXTERNAL://:%v" .port) }}
+{{- $protocols = append $protocols (print "EXTERNAL:" .protocol) }}
 {{- end -}}
 - {name: KAFKA_CFG_PROCESS_ROLES, value: "broker,controller"}
 {{- if $replicated }}
@@ -48,9 +53,24 @@
 {{- range until (int $.Values.replicaCount) }}
 - {name: RACK_{{ . }}, value: {{ index $names (mod . (len $names)) | quote }}}
 {{- end }}
+{{- end }}
+{{- /* All pods have the same variables, so each picks its rack and its address by its node id. */}}
+{{- if or .Values.rack.names $external }}
 - {name: KAFKA_CFG_CONFIG_PROVIDERS, value: env}
 - {name: KAFKA_CFG_CONFIG_PROVIDERS_ENV_CLASS, value: org.apache.kafka.common.config.provider.EnvVarConfigProvider}
+{{- end }}
+{{- if .Values.rack.names }}
 - {name: KAFKA_CFG_BROKER_RACK, value: "${env:RACK_$(KAFKA_CFG_NODE_ID)}"}
+{{- end }}
+{{- with $external }}
+{{- range $ordinal, $address := .addresses }}
+- {name: EXTERNAL_ADDRESS_{{ $ordinal }}, value: {{ quote $address }}}
+{{- end }}
+- name: KAFKA_CFG_ADVERTISED_LISTENERS
+  value: "{{ range $pairs }}{{ .client.name }}://:{{ .client.port }},{{ end }}EXTERNAL://${env:EXTERNAL_ADDRESS_$(KAFKA_CFG_NODE_ID)}"
+{{- if contains "SSL" .protocol }}
+- {name: KAFKA_CFG_LISTENER_NAME_EXTERNAL_SSL_CLIENT_AUTH, value: {{ .clientAuth }}}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -58,7 +78,7 @@
 - {name: KAFKA_CFG_HANZO_REGISTRY_LISTENER, value: "https://:8081"}
 - {name: KAFKA_CFG_SSL_KEYSTORE_TYPE, value: PEM}
 - {name: KAFKA_CFG_SSL_KEYSTORE_LOCATION, value: /etc/hanzo-stream/tls/tls-combined.pem}
-{{- if include "hanzo-stream.replicated" . }}
+{{- if or (include "hanzo-stream.replicated" .) (include "hanzo-stream.external" . | fromYaml | dig "clientAuth" "none" | ne "none") }}
 - {name: KAFKA_CFG_SSL_TRUSTSTORE_TYPE, value: PEM}
 - {name: KAFKA_CFG_SSL_TRUSTSTORE_LOCATION, value: /etc/hanzo-stream/tls/ca.crt}
 {{- end }}

@@ -13,7 +13,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- range $pairs }}
 {{- $client := int (index . 2) }}
 {{- $controller := int (index . 3) }}
-- protocol: {{ index . 1 }}
+- protocol: {{ index . 1 | default "" | quote }}
   suffix: "{{ index . 0 }}"
   client: {name: CLIENT{{ if ne $client 9092 }}{{ $client }}{{ end }}, port: {{ $client }}}
   controller: {name: CONTROLLER{{ if ne $controller 9094 }}{{ $controller }}{{ end }}, port: {{ $controller }}}
@@ -24,13 +24,23 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ (include "hanzo-stream.listeners" . | fromYamlArray | first).client.port }}
 {{- end }}
 
+{{/* The protocol of each listener, as YAML: the value that sets it -> the protocol. */}}
+{{- define "hanzo-stream.protocols" -}}
+{{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+listeners.{{ empty .suffix | ternary "client" "extra" }}.protocol: {{ quote .protocol }}
+{{- end }}
+{{- with include "hanzo-stream.external" . | fromYaml }}
+listeners.external.protocol: {{ quote .protocol }}
+{{- end }}
+{{- end }}
+
 {{/* These three are "true" or empty. The first two hold if any listener uses it. */}}
 {{- define "hanzo-stream.tls" -}}
-{{ if contains "SSL" (include "hanzo-stream.listeners" .) }}true{{ end }}
+{{ if contains "SSL" (include "hanzo-stream.protocols" .) }}true{{ end }}
 {{- end }}
 
 {{- define "hanzo-stream.sasl" -}}
-{{ if contains "SASL" (include "hanzo-stream.listeners" .) }}true{{ end }}
+{{ if contains "SASL" (include "hanzo-stream.protocols" .) }}true{{ end }}
 {{- end }}
 
 {{- define "hanzo-stream.replicated" -}}
@@ -54,19 +64,30 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{- define "hanzo-stream.validate" -}}
-{{- $ports := list }}
-{{- range include "hanzo-stream.listeners" . | fromYamlArray }}
-{{- $value := printf "listeners.%s.protocol=%v" (empty .suffix | ternary "client" "extra") .protocol }}
-{{- if not (has .protocol (list "PLAINTEXT" "SSL" "SASL_PLAINTEXT" "SASL_SSL")) }}
+{{- include "hanzo-stream.validateTypes" . }}
+{{- $sasl := .Values.sasl | default dict }}
+{{- range $path, $protocol := include "hanzo-stream.protocols" . | fromYaml }}
+{{- $value := print $path "=" $protocol }}
+{{- if not (has $protocol (list "PLAINTEXT" "SSL" "SASL_PLAINTEXT" "SASL_SSL")) }}
 {{- fail (print $value ": give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL") }}
 {{- end }}
-{{- if and (contains "SSL" .protocol) (not $.Values.tls.existingSecret) }}
+{{- if and (contains "SSL" $protocol) (not ($.Values.tls | default dict).existingSecret) }}
 {{- fail (print $value " needs a certificate: set tls.existingSecret") }}
 {{- end }}
-{{- if and (contains "SASL" .protocol) (not (and $.Values.sasl.existingSecret $.Values.sasl.client.users)) }}
+{{- if and (contains "SASL" $protocol) (not (and $sasl.existingSecret ($sasl.client | default dict).users)) }}
 {{- fail (print $value " needs users: set sasl.client.users and sasl.existingSecret") }}
 {{- end }}
+{{- end }}
+{{- $ports := list }}
+{{- range include "hanzo-stream.listeners" . | fromYamlArray }}
 {{- $ports = concat $ports (list .client.port .controller.port) }}
+{{- end }}
+{{- with include "hanzo-stream.external" . | fromYaml }}
+{{- $ports = append $ports .port }}
+{{- /* The Service and the NetworkPolicy would open that HTTP port to the outside. */}}
+{{- if has (int .port) (list 3000 8080 8081 8082) }}
+{{- fail (printf "listeners.external.containerPort=%v is the port of an HTTP listener: choose another" .port) }}
+{{- end }}
 {{- end }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
 {{- fail (printf "the listeners have the ports %v: give each its own" $ports) }}
@@ -83,16 +104,21 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if and (include "hanzo-stream.replicated" .) .Values.persistence.existingClaim }}
 {{- fail "persistence.existingClaim is one volume, and each replica needs its own: unset it, or set replicaCount=1" }}
 {{- end }}
+{{- if include "hanzo-stream.replicated" . }}
+{{- if not (kindIs "map" .Values.pdb) }}{{ fail "pdb must be a map, not null: to have no budget, set pdb.create=false" }}{{ end }}
+{{- range list "interbroker" "controller" }}
+{{- if and (include "hanzo-stream.sasl" $) (not (get $sasl . | default dict).user) }}
+{{- fail (printf "several replicas with SASL log in to each other: set sasl.%s.user" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- if not (has .Values.podAntiAffinityPreset (list "hard" "soft" "")) }}
 {{- fail "podAntiAffinityPreset must be hard, soft or empty" }}
 {{- end }}
 {{- if and .Values.clusterId (not (kindIs "string" .Values.clusterId)) }}
 {{- fail "clusterId must be text: put it in quotes, or use --set-string" }}
 {{- end }}
-{{- if and .Values.rack.names (not (kindIs "slice" .Values.rack.names)) }}
-{{- fail "rack.names must be a list, such as --set 'rack.names={a,b,c}'" }}
-{{- end }}
-{{- range $key, $value := .Values.config }}
+{{- range $key, $value := .Values.config | default dict }}
 {{- if or (kindIs "map" $value) (kindIs "slice" $value) }}
 {{- fail (printf "config.%s must be a single value: with --set, put a backslash before each dot of the key" $key) }}
 {{- end }}
@@ -114,4 +140,6 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if and .Values.rack.topologyKey .Values.rack.names }}
 {{- fail "set rack.topologyKey or rack.names, not both" }}
 {{- end }}
+{{- include "hanzo-stream.validateExternal" . }}
+{{- include "hanzo-stream.validateSecurity" . }}
 {{- end }}

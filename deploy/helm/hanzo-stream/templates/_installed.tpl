@@ -14,6 +14,19 @@ objects, so such an upgrade is refused here. `helm template` sees no installed o
 {{- $policy }}
 {{- end }}
 
+{{/* Storage classes are a name, "-" for none, or empty for the cluster's default. */}}
+{{- define "hanzo-stream.configuredStorageClass" -}}
+{{ .Values.persistence.storageClass | default (.Values.global).storageClass | default (.Values.global).defaultStorageClass | default "" }}
+{{- end }}
+
+{{/* Charts up to 0.4.0 ignored the global class. Their claim template cannot change, so it keeps the cluster's default. */}}
+{{- define "hanzo-stream.storageClass" -}}
+{{- $claims := ((lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec).volumeClaimTemplates }}
+{{- if or .Values.persistence.storageClass (not $claims) (hasKey (first $claims).spec "storageClassName") }}
+{{- include "hanzo-stream.configuredStorageClass" . }}
+{{- end }}
+{{- end }}
+
 {{/* The API server rewrites a quantity such as 1024Mi, so sizes are compared in bytes. */}}
 {{- define "hanzo-stream.bytes" -}}
 {{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "m" 1e-3 }}
@@ -28,6 +41,10 @@ objects, so such an upgrade is refused here. `helm template` sees no installed o
 {{- fail (printf "podManagementPolicy=%s of the installed StatefulSet cannot change in place: %s" .podManagementPolicy $orphan) }}
 {{- end }}
 {{- range .volumeClaimTemplates }}
+{{- $class := hasKey .spec "storageClassName" | ternary (.spec.storageClassName | default "-") "" }}
+{{- if ne $class (include "hanzo-stream.storageClass" $) }}
+{{- fail (printf "the storage class cannot change in place: set persistence.storageClass=%s; or, to change it for new claims only, %s" $class $orphan) }}
+{{- end }}
 {{- $size := .spec.resources.requests.storage }}
 {{- if ne (include "hanzo-stream.bytes" $size) (include "hanzo-stream.bytes" $.Values.persistence.size) }}
 {{- fail (printf "persistence.size=%s cannot change in place: resize each claim (docs/kubernetes.md, Enlarge the volumes), then %s" $size $orphan) }}

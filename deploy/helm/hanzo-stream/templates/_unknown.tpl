@@ -4,15 +4,20 @@
   terminationGracePeriodSeconds, podLabels, podAnnotations, nodeSelector, tolerations, affinity, topologySpreadConstraints,
   priorityClassName, serviceAccount, podSecurityContext, containerSecurityContext, podAntiAffinityPreset, rack, pdb, config, extraEnvVars,
   extraVolumes, extraVolumeMounts, initContainers, sidecars, listeners, sasl, tls, schemaRegistry, capture, rest, objectStore,
-  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics]
+  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics, externalAccess]
 image.: [registry, repository, tag, digest, pullPolicy, pullSecrets]
 serviceAccount.: [name]
 rack.: [topologyKey, names]
 pdb.: [create, maxUnavailable]
-listeners.: [client, controller, extra]
+listeners.: [client, controller, extra, external]
 listeners.client.: [protocol, containerPort]
 listeners.controller.: [containerPort]
 listeners.extra.: [protocol, clientPort, controllerPort]
+listeners.external.: [protocol, containerPort, sslClientAuth]
+externalAccess.: [enabled, service]
+externalAccess.service.: [type, ports, loadBalancerNames, loadBalancerIPs, loadBalancerSourceRanges, loadBalancerClass,
+  loadBalancerAnnotations, annotations, nodePorts, domain, externalTrafficPolicy]
+externalAccess.service.ports.: [external]
 sasl.: [client, interbroker, controller, extraUsers, existingSecret]
 sasl.client.: [users]
 sasl.interbroker.: [user, passwordKey]
@@ -26,7 +31,8 @@ mirror.: [existingSecret]
 diagnosticMode.: [enabled]
 persistence.: [size, storageClass, existingClaim]
 resources.: [limits, requests, claims]
-networkPolicy.: [enabled, metricsNamespace, ingressNamespace]
+networkPolicy.: [enabled, metricsNamespace, ingressNamespace, externalAccess]
+networkPolicy.externalAccess.: [from]
 metrics.: [serviceMonitor]
 metrics.serviceMonitor.: [enabled, existingSecret]
 {{- end }}

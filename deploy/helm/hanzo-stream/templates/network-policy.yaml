@@ -36,6 +36,14 @@ spec:
               kubernetes.io/metadata.name: {{ .Values.networkPolicy.metricsNamespace }}
       ports:
         - {protocol: TCP, port: 8080}
+    {{- with include "hanzo-stream.external" . | fromYaml }}
+    # Clients outside Kubernetes. Without `from`, every source may connect to this port, which authenticates.
+    - ports:
+        - {protocol: TCP, port: {{ .port }}}
+      {{- with ($.Values.networkPolicy.externalAccess | default dict).from }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     # Controllers. Also with one replica: the pods of a larger release need it until they have stopped.
     - from:
         - podSelector:

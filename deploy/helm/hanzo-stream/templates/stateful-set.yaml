@@ -65,6 +65,9 @@ spec:
             - {name: controller{{ .suffix }}, containerPort: {{ .controller.port }}}
             {{- end }}
             {{- end }}
+            {{- with include "hanzo-stream.external" . | fromYaml }}
+            - {name: external, containerPort: {{ .port }}}
+            {{- end }}
             - {name: http, containerPort: 8080}
             - {name: registry, containerPort: 8081}
             {{- if .Values.rest.enabled }}
@@ -81,6 +84,9 @@ spec:
             {{- end }}
             {{- if $logsIn }}
             {{- include "hanzo-stream.env.sasl" . | nindent 12 }}
+            {{- else if and .Values.metrics.serviceMonitor.enabled (include "hanzo-stream.external" .) }}
+            {{- /* The external listener's certificates would be required here too, and Prometheus has none. */}}
+            - {name: KAFKA_CFG_HANZO_HTTP_METRICS_AUTH, value: open}
             {{- end }}
             {{- if .Values.rest.enabled }}
             - {name: KAFKA_CFG_HANZO_REST_LISTENER, value: "{{ if $speaksTls }}https://{{ end }}:8082"}
@@ -170,8 +176,8 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
+        {{- with include "hanzo-stream.storageClass" . }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
         resources:
           requests:
