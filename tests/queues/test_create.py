@@ -109,7 +109,8 @@ def test_a_catalog_declares_queues(deployment, tmp_path):
         deployment.command("apply", str(file), "--yes")
         assert "mailers" not in deployment.command("plan", str(file))
         described = describe(deployment, "mails")
-        assert (described["settings"]["hanzo.share.retry.backoff.ms"], described["is_held"], described["backlog"]) == (str(backoff), True, 0)
+        assert described["settings"]["hanzo.share.retry.backoff.ms"] == str(backoff)
+        assert (described["is_held"], described["backlog"]) == (True, 0)
     file.write_text("groups: {mailers: {config: {share.auto.offset.reset: latest}}}\nqueues: {mails: {group: mailers}}")
     assert "elsewhere in this file" in deployment.run("plan", str(file)).stderr
 

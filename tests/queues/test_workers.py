@@ -11,7 +11,7 @@ import pytest
 from lib.broker import wait_for
 from lib.metrics import samples
 from lib.production import OneNode, deployed
-from lib.queues import ACCEPT, SETTINGS, Member, Queue, Worker, acquired, error_of, queues_of, serve_http_queues
+from lib.queues import SETTINGS, Member, Queue, Worker, acquired, error_of, queues_of, serve_http_queues
 from lib.rest import Rest
 from lib.router import SECONDS
 

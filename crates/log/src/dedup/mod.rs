@@ -63,8 +63,8 @@ pub struct DedupStats {
     pub window_ms: i64,
     /// Whether that is less than configured, for lack of memory.
     pub is_shortened: bool,
-    /// Whether that is less than configured, because the ids of records in tiered storage are not known.
-    pub lacks_tiered_ids: bool,
+    /// It is also less if the ids below this offset are not known, because their records are only in tiered storage.
+    pub unknown_below: Option<Offset>,
     /// The counters.
     pub counts: DedupCounts,
 }
@@ -143,7 +143,7 @@ impl Dedup {
             ids: self.index.len(),
             bytes: self.index.bytes(),
             window_ms: shortened.into_iter().chain(complete).fold(self.config.window_ms, i64::min),
-            lacks_tiered_ids,
+            unknown_below: lacks_tiered_ids.then_some(self.complete_from),
             is_shortened: shortened.is_some(),
             counts: self.counts,
         });

@@ -1,9 +1,12 @@
 //! The checks at the end of a round, when the faults and the clients have ended.
 
+use std::collections::BTreeSet;
+
 use stream_client::{AclFilter, ConfigResource};
 
 use super::operator::{COUNTER_KEY, acl};
 use super::{Feature, GROUP, PARTITIONS, Run, TOPIC};
+use crate::requests::Values;
 use crate::{Cluster, retry};
 
 impl Run {
@@ -69,9 +72,18 @@ impl Run {
         }
     }
 
+    /// Why records are absent from `values`, or which rule they break.
+    pub(super) fn check(&self, partition: i32, values: &Values) -> Result<BTreeSet<&'static str>, String> {
+        let report = format!("the event ids of {TOPIC}-{partition} below offset ");
+        let lines = [&self.cluster].into_iter().chain(&self.standby).flat_map(|cluster| cluster.logged(&report));
+        let offsets = lines.filter_map(|line| line.split_once(&report)?.1.split(' ').next()?.parse().ok());
+        self.model.borrow_mut().partition(partition).unknown_ids_below = offsets.max().unwrap_or(0);
+        self.model.borrow().check(partition, values)
+    }
+
     async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<(), String> {
         let values = cluster.read(TOPIC, partition).await;
-        let reasons = self.model.borrow().check(partition, &values)?;
+        let reasons = self.check(partition, &values)?;
         self.reached.borrow_mut().extend(reasons);
         Ok(())
     }

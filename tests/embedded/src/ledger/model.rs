@@ -35,6 +35,8 @@ pub(super) struct PartitionModel {
     pub(super) released_below: i64,
     /// These records were restored, so their event ids may be unknown.
     pub(super) inherited_below: i64,
+    /// A new replica has reported that it lacks the ids of the tiered records below this offset.
+    pub(super) unknown_ids_below: i64,
 }
 
 #[derive(Clone, Debug)]
@@ -168,6 +170,7 @@ impl Model {
                 Fate::Committed | Fate::InDoubt => {}
                 // An id is remembered only while its record is in the log.
                 Fate::RepeatOf(original) if original < model.purged_below.max(model.released_below) => {}
+                Fate::RepeatOf(original) if original < model.unknown_ids_below => {}
                 Fate::RepeatOf(_) => return Err(broken("rule 1: stored twice")),
                 Fate::Open | Fate::Aborted | Fate::Invalid => return Err(broken("rule 3: delivered")),
             }

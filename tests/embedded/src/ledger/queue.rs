@@ -57,7 +57,7 @@ impl Run {
             retry("the queue delivers every record", async || {
                 self.poll(&client, partition, Habit::Accepts).await.map_err(|error| error.to_string())?;
                 let delivered = self.model.borrow_mut().partition(partition).delivered.clone();
-                let absent = self.model.borrow().check(partition, &delivered)?;
+                let absent = self.check(partition, &delivered)?;
                 // Retention waits for the workers too.
                 if absent.contains("expired") { Err("rule 1: lost before its delivery".to_owned()) } else { Ok(()) }
             })

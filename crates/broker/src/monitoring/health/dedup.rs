@@ -29,7 +29,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
             );
             findings.push(Finding::problem("dedup-window-shortened", &topic, message));
         }
-        if let Some(window) = shortest(|stats| stats.lacks_tiered_ids) {
+        if let Some(window) = shortest(|stats| stats.unknown_below.is_some()) {
             let message = format!(
                 "broker {node} knows the event ids of only the last {window} of topic {topic}, because earlier records are only in \
                  tiered storage; this ends within one window"

@@ -1,7 +1,7 @@
 //! Drives a partition's deduplication: its worker loads and expires the ids between other work.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::ArcSwapOption;
 use stream_log::{BatchIds, CheckedBatch, DedupConfig, DedupStats, IdHasher, ReadError, SyncWork};
@@ -18,6 +18,8 @@ pub(super) struct DedupDriver {
     hasher: ArcSwapOption<IdHasher>,
     /// The worker has a [`WorkerEvent::LoadIds`].
     is_scheduled: AtomicBool,
+    /// The last [`DedupStats::unknown_below`] that was logged.
+    reported_below: AtomicI64,
 }
 
 impl Partition {
@@ -65,6 +67,14 @@ impl Partition {
         if let Some(error) = error.filter(|error| !matches!(error, ReadError::Offline { .. })) {
             self.read_failed(&error);
             tracing::error!(partition = %self.id, "cannot load some event ids, so their repeats will be stored: {error}");
+        }
+        if let Some(offset) = self.dedup_stats().and_then(|stats| stats.unknown_below)
+            && self.dedup.reported_below.swap(offset.get(), Ordering::Relaxed) != offset.get()
+        {
+            tracing::info!(
+                "the event ids of {} below offset {offset} are only in tiered storage, so their repeats are stored",
+                self.id
+            );
         }
         self.carry_out(effects)
     }
