@@ -49,6 +49,15 @@ def test_a_broker_without_a_sasl_listener_logs_in_at_the_controller(tmp_path):
     check_replication(tmp_path, "PLAINTEXT", "SASL_PLAINTEXT", CONTROLLER_USER, {})
 
 
+def test_a_broker_takes_its_login_for_the_controller_from_the_jaas_file(tmp_path):
+    module = "org.apache.kafka.common.security.plain.PlainLoginModule"
+    file = tmp_path / "jaas.conf"
+    file.write_text(f'KafkaServer {{ {module} required username="node" password="of-nodes-3" user_node="of-nodes-3"; }};')
+    file.chmod(0o600)
+    settings = {"sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.controller.protocol": "PLAIN"}
+    check_replication(tmp_path, "PLAINTEXT", "SASL_PLAINTEXT", {"KAFKA_OPTS": f"-Djava.security.auth.login.config={file}"}, settings)
+
+
 @pytest.mark.parametrize("prefixes", [[""], ["listener.name.internal.", "listener.name.controller."]], ids=["global", "per-listener"])
 def test_an_empty_identification_algorithm_applies_between_nodes(tmp_path, prefixes):
     authority = Authority(tmp_path / "authority")

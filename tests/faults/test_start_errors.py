@@ -255,7 +255,6 @@ RELIED_ON = {
     "alter.config.policy.class.name": ("org.example.ConfigPolicy", "grant AlterConfigs only"),
     "client.quota.callback.class": ("org.example.Quotas", "set quotas with kafka-configs.sh"),
     "broker.rack": ("${file:/etc/rack:name}", "add 'file' to config.providers"),
-    "cordoned.log.dirs": ("/data/old", "remove the key"),
     "remote.log.storage.system.enable": ("true", "hanzo.store.url"),
     "metadata.log.dir": ("/metadata", "list this directory first"),
     "controller.quorum.bootstrap.servers": ("kafka-1:9094,kafka-2:9094", "list the nodes in controller.quorum.voters"),

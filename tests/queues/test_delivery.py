@@ -82,6 +82,13 @@ def test_a_waiting_fetch_wakes_for_new_released_and_expired_records(make_queue):
 
 
 @one_node
+def test_batch_size_splits_what_is_acquired_between_batches(make_queue):
+    queue = make_queue()
+    queue.produce(2, 2, 5, 1, 1)
+    assert acquired(queue.member().await_records(batch_size=3)) == [(0, 3, 1), (4, 8, 1), (9, 10, 1)]
+
+
+@one_node
 def test_min_bytes(make_queue):
     queue = make_queue()
     member = queue.member()

@@ -85,6 +85,8 @@ pub enum Warning {
     },
     /// Capture is on without static tokens. The cluster may have dynamic ones.
     NoCaptureTokens,
+    /// Users are named by their email address, which a token need not call verified.
+    UnverifiedEmail,
     /// `hanzo.mirror.source.file` names no file.
     NoMirrorSource(std::path::PathBuf),
 }
@@ -137,7 +139,11 @@ impl fmt::Display for Warning {
                 if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" }
             ),
             Warning::NoMirrorSource(path) => write!(f, "hanzo.mirror.source.file: {} is not a file", path.display()),
-Warning::NoCaptureTokens => f.write_str(
+Warning::UnverifiedEmail => f.write_str(
+                "the user claim is email, and a token without email_verified is accepted, so anybody who can register an address \
+                 may act as its owner: set hanzo.oauth.require.verified.email=true",
+            ),
+            Warning::NoCaptureTokens => f.write_str(
                 "hanzo.capture.tokens is not set: unless it is set dynamically, capture responds to every event with 401",
             ),
             Warning::OpenSecrets { paths } => {

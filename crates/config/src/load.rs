@@ -176,6 +176,11 @@ impl ServerConfig {
         if config.capture.is_some() && config.settings.text(capture::TOKENS).is_none_or(str::is_empty) {
             warnings.push(Warning::NoCaptureTokens);
         }
+        let mut policies =
+            config.sasl.listeners.values().filter_map(|listener| Some(&listener.bearer.as_ref()?.policy));
+        if policies.any(|policy| policy.user_claim == "email" && !policy.requires_verified_email) {
+            warnings.push(Warning::UnverifiedEmail);
+        }
         (config.store, config.archive_url) =
             super::store::resolve(Reader { settings: &config.settings }, &config.log_dirs, outside)?.unzip();
         let advertised: Vec<String> = config.advertised_listeners.iter().map(ToString::to_string).collect();

@@ -94,6 +94,12 @@ pub(super) fn sasl_listeners(settings: &Settings) -> Result<Vec<String>, ConfigE
             names.push(name);
         }
     }
+    // A node that is only a broker logs in on these, and does not listen on them.
+    for name in list(reader.text("controller.listener.names").unwrap_or_default()).map(str::to_ascii_uppercase) {
+        if !names.contains(&name) && security::protocol_of(reader, &name).is_ok_and(|protocol| protocol.speaks_sasl()) {
+            names.push(name);
+        }
+    }
     Ok(names)
 }
 

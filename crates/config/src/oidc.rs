@@ -39,6 +39,8 @@ pub struct OidcSettings {
     pub policy: OidcPolicy,
     /// `sasl.oauthbearer.jwks.endpoint.url`
     pub keys_url: String,
+    /// `hanzo.oauth.proxy`
+    pub proxy: Option<String>,
     /// None for a public client.
     pub client_secret: Option<Secret>,
     /// The console's URL in browsers: the redirect URL without [`CALLBACK_PATH`].
@@ -90,6 +92,7 @@ pub(super) fn resolve(
             bearer: bearer.policy.clone(),
         },
         keys_url: bearer.keys_url.clone(),
+        proxy: bearer.proxy.clone(),
         client_secret: reader.text(CLIENT_SECRET).map(Secret::new),
         console_url: console_url(reader, path_prefix)?,
         scope: std::iter::once("openid").chain(scopes).collect::<Vec<_>>().join(" "),

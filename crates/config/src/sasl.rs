@@ -18,6 +18,7 @@ use super::reader::{Reader, invalid};
 use super::settings::{Setting, Settings};
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const PROXY: &str = "hanzo.oauth.proxy";
 const JAAS: &str = "sasl.jaas.config";
 const REAUTHENTICATION: &str = "connections.max.reauth.ms";
 const SPOKEN: &str = "the supported mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
@@ -69,6 +70,10 @@ pub struct BearerSettings {
     pub keys_url: String,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`
     pub keys_refresh: Duration,
+    /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.ms`, and its maximum.
+    pub keys_backoff: (Duration, Duration),
+    /// `hanzo.oauth.proxy`
+    pub proxy: Option<String>,
 }
 
 impl SaslSettings {
@@ -331,6 +336,11 @@ impl<'a> ListenerKeys<'a> {
                 return Err(ConfigError::Missing { key, problem });
             }
         }
+        let proxy = self.reader.text(PROXY);
+        if let Some(Err(problem)) = proxy.map(stream_client::http::check_proxy) {
+            return Err(self.reader.invalid(PROXY, problem));
+        }
+        let millis = |key| self.long(mechanism, key).map(Duration::from_millis);
         let some = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         Ok(BearerSettings {
             policy: BearerPolicy {
@@ -339,9 +349,15 @@ impl<'a> ListenerKeys<'a> {
                 user_claim: text("sasl.oauthbearer.sub.claim.name").to_owned(),
                 scope_claim: text("sasl.oauthbearer.scope.claim.name").to_owned(),
                 clock_skew_seconds: self.long(mechanism, "sasl.oauthbearer.clock.skew.seconds")? as i64,
+                requires_verified_email: self.reader.bool("hanzo.oauth.require.verified.email")?,
             },
             keys_url: url.to_owned(),
-            keys_refresh: Duration::from_millis(self.long(mechanism, "sasl.oauthbearer.jwks.endpoint.refresh.ms")?),
+            keys_refresh: millis("sasl.oauthbearer.jwks.endpoint.refresh.ms")?,
+            keys_backoff: (
+                millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")?,
+                millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")?,
+            ),
+            proxy: proxy.map(str::to_owned),
         })
     }
 }

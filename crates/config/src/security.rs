@@ -1,25 +1,11 @@
 //! Refuses every security setting that the broker cannot honour. A warning would leave open what its owner wants closed.
 
 use stream_metadata::SecurityProtocol;
-use stream_metadata::config_def::{self, ConfigType, is_security_key};
+use stream_metadata::config_def::unhonoured_security;
 
 use super::error::ConfigError;
-use super::keys;
 use super::reader::Reader;
 use super::settings::{Settings, Source};
-
-/// Whether a value says only what Kafka does without the key.
-fn asks_for_nothing(key: &str, text: &str) -> bool {
-    text.is_empty() || config_def::broker_key(key).and_then(|row| row.default) == Some(text)
-}
-
-fn what_is_missing(key: &str) -> &'static str {
-    match config_def::broker_key(key).map(|row| row.kind) {
-        Some(ConfigType::Class) => "Java classes cannot be loaded",
-        _ if key.contains("kerberos") => "Kerberos is not supported",
-        _ => "this setting is not implemented",
-    }
-}
 
 /// Refuses keys and variables that ask for security.
 pub(crate) fn refuse_unhonoured(settings: &Settings, credentials: &[String]) -> Result<(), ConfigError> {
@@ -30,11 +16,11 @@ pub(crate) fn refuse_unhonoured(settings: &Settings, credentials: &[String]) -> 
     }
     for (key, setting) in settings.iter() {
         // What a row calls honoured is checked where it is read.
-        if is_security_key(key) && !keys::is_honoured(key) && !asks_for_nothing(key, &setting.text) {
+        if let Some(problem) = unhonoured_security(key, &setting.text) {
             return Err(ConfigError::Security {
                 key: key.to_owned(),
                 given: setting.source.clone(),
-                problem: what_is_missing(key).to_owned(),
+                problem: problem.to_owned(),
             });
         }
     }

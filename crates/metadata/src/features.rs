@@ -24,6 +24,10 @@ pub const SHARE_VERSION: &str = "share.version";
 /// Kafka's name of the version of streams groups. Level 1 enables them (KIP-1071).
 pub const STREAMS_VERSION: &str = "streams.version";
 
+/// Kafka's name of the version of eligible leader replicas (KIP-966). They are always on, so clients are told level 1, and no record
+/// stores it.
+pub const ELIGIBLE_REPLICAS_VERSION: &str = "eligible.leader.replicas.version";
+
 /// The version of everything that nodes of this broker exchange and store beyond Kafka's formats.
 pub const HANZO_VERSION: &str = "hanzo.version";
 

@@ -56,9 +56,6 @@ pub enum OidcError {
     /// The ID token belongs to another login.
     #[error("the ID token has the wrong nonce")]
     Nonce,
-    /// Anybody could have claimed the user's name.
-    #[error("the identity provider has not verified the email address")]
-    UnverifiedEmail,
     /// OAUTHBEARER would reject the access token.
     #[error(
         "the access token is invalid for OAUTHBEARER: {0}; request one for the brokers' audience, or set hanzo.console.oidc.principal.token=id"
@@ -67,7 +64,12 @@ pub enum OidcError {
 }
 
 impl OidcError {
-    /// Whether the provider may have rotated its keys.
+    /// As [`BearerError::may_have_old_keys`].
+    pub fn may_have_old_keys(&self) -> bool {
+        matches!(self, OidcError::IdToken(error) | OidcError::AccessToken(error) if error.may_have_old_keys())
+    }
+
+    /// Whether the provider has certainly signed with a key that is not known here.
     pub fn is_unknown_key(&self) -> bool {
         matches!(
             self,
@@ -125,10 +127,7 @@ impl OidcPolicy {
         if !text("nonce").is_some_and(|nonce| same_secret(attempt.nonce().as_bytes(), nonce.as_bytes())) {
             return Err(OidcError::Nonce);
         }
-        let is_unverified = claims.get("email_verified").is_some_and(|is| is.as_bool() == Some(false) || is == "false");
-        if self.bearer.user_claim == "email" && is_unverified {
-            return Err(OidcError::UnverifiedEmail);
-        }
+        self.bearer.check_email(&claims).map_err(OidcError::IdToken)?;
         match self.principal_token {
             PrincipalToken::Access => self.bearer.check(&tokens.access, keys, now).map_err(OidcError::AccessToken),
             PrincipalToken::Id => Ok(login),

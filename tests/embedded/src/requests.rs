@@ -162,7 +162,9 @@ impl Cluster {
     pub async fn wait_until_healthy(&self) {
         self.wait_for_quorum().await;
         retry("the cluster is healthy", async || {
-            let problems = self.problems().await;
+            let mut problems = self.problems().await;
+            // It reports a purge for an hour. The ledger checks itself which records may be gone.
+            problems.retain(|problem| !problem.contains("queue-records-deleted"));
             if problems.is_empty() { Ok(()) } else { Err(problems) }
         })
         .await;

@@ -146,7 +146,9 @@ impl OidcClient {
         }
         let turn = timeout(QUEUE_WAIT_MAX, self.exchanges.acquire()).await;
         let _turn = turn.map_err(|_| unavailable("too many logins are waiting for it"))?;
-        let response = http::post_form(&provider.token_endpoint, &form, basic, RESPONSE_BYTES_MAX).await;
+        let response =
+            http::post_form(&provider.token_endpoint, self.settings.proxy.as_deref(), &form, basic, RESPONSE_BYTES_MAX)
+                .await;
         let (status, body) = response.map_err(|problem| unavailable(&problem))?;
         match (status, serde_json::from_slice::<TokenResponse>(&body).unwrap_or_default()) {
             (200, TokenResponse { id_token: Some(id), access_token, .. }) => {
@@ -168,7 +170,13 @@ impl OidcClient {
                 Err(error) if error.is_unknown_key() && clock.monotonic().since(began) < KEY_WAIT_MAX => {
                     keys.ask_again(url)
                 }
-                result => return result.map_err(|error| rejected(&error.to_string())),
+                Err(error) => {
+                    if error.may_have_old_keys() {
+                        keys.ask_again(url);
+                    }
+                    return Err(rejected(&error.to_string()));
+                }
+                Ok(login) => return Ok(login),
             }
             tokio::time::sleep(KEY_POLL_INTERVAL).await;
         }
@@ -185,7 +193,9 @@ impl OidcClient {
         }
         let issuer = &self.settings.policy.issuer;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let result = http::get(&url, RESPONSE_BYTES_MAX).await.and_then(|json| Provider::parse(&json, issuer));
+        let result = http::get(&url, self.settings.proxy.as_deref(), RESPONSE_BYTES_MAX)
+            .await
+            .and_then(|json| Provider::parse(&json, issuer));
         let result = result.map_err(|problem| unavailable(&format!("{url}: {problem}")));
         *cached = Some(Discovery { at: self.broker.clock.monotonic(), result: result.clone() });
         result

@@ -373,8 +373,10 @@ impl FetchSession {
         let last_sent = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
         let has_error = data.error_code != ErrorCode::None.code();
         let is_diverging = data.diverging_epoch.end_offset >= 0;
-        let must_respond = has_records || has_error || is_diverging || cached.last_sent != last_sent;
-        cached.last_sent = if has_error || is_diverging { None } else { last_sent };
+        // The client acts on these, and has to be told again for as long as it asks here.
+        let is_urgent = has_error || is_diverging || data.preferred_read_replica >= 0;
+        let must_respond = has_records || is_urgent || cached.last_sent != last_sent;
+        cached.last_sent = last_sent.filter(|_| !is_urgent);
         if has_records && let Some(moved) = self.order.remove(place) {
             self.order.insert(self.next_place, moved);
             *place = self.next_place;

@@ -4,14 +4,15 @@
 //!   DescribeLogDirs tells how far they are. Asked to go where it is, a partition stays.
 //! - Needs Alter on the cluster.
 //! - LOG_DIR_NOT_FOUND for a directory that is none of `log.dirs`, KAFKA_STORAGE_ERROR for one that has failed or lacks the room, and
-//!   REPLICA_NOT_AVAILABLE for a partition that is not here: it may be on its way, and Kafka's tools ask again.
+//!   REPLICA_NOT_AVAILABLE for a partition that is not here: it is then created in that directory when it arrives.
+//! - INVALID_REPLICA_ASSIGNMENT for a cordoned directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use stream_security::acl::Operation;
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
 use stream_wire::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
@@ -20,6 +21,7 @@ use stream_wire::alter_replica_log_dirs::{
 use super::request::Request;
 use crate::broker::Broker;
 use crate::net::Pending;
+use crate::storage::cordon::Cordon;
 use crate::storage::partitions::Partition;
 
 /// Begins to move partitions.
@@ -70,14 +72,17 @@ fn log_dir<'a>(broker: &'a Broker, name: &str) -> Result<&'a Path, ErrorCode> {
     if !broker.log_dirs.has(to) || broker.log_dirs.offline().iter().any(|failed| failed.path == *to) {
         return Err(ErrorCode::KafkaStorageError);
     }
-    Ok(to)
+    if Cordon::of(broker, &broker.image()).has(to) { Err(ErrorCode::InvalidReplicaAssignment) } else { Ok(to) }
 }
 
 fn relocate(broker: &Broker, topic: &str, index: i32, to: &Path) -> Result<(), ErrorCode> {
     let image = broker.image();
     let topic = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let not_here = |error| match error {
-        ErrorCode::NotLeaderOrFollower => ErrorCode::ReplicaNotAvailable,
+        ErrorCode::NotLeaderOrFollower => {
+            broker.log_dirs.prefer(&TopicPartition::new(&*topic.name, PartitionIndex(index)), topic.id, to);
+            ErrorCode::ReplicaNotAvailable
+        }
         other => other,
     };
     let partition = broker.partition(topic, index).map_err(not_here)?;

@@ -13,6 +13,8 @@
 use std::sync::Arc;
 
 use stream_controller::is_expected_node;
+use stream_metadata::features::{self, ELIGIBLE_REPLICAS_VERSION};
+use stream_metadata::image::SupportedVersions;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::api::{API_TABLE, ApiKey};
 use stream_wire::api_versions::{
@@ -88,7 +90,10 @@ fn versions(broker: &Broker, session: &Session) -> Vec<ApiVersion> {
 
 fn add_features(broker: &Broker, version: i16, response: &mut ApiVersionsResponse) {
     let image = broker.image();
-    for (name, versions) in stream_metadata::features::supported() {
+    let (mut supported, mut levels) = (features::supported(), image.features().clone());
+    supported.insert(ELIGIBLE_REPLICAS_VERSION.to_owned(), SupportedVersions { min: 1, max: 1 });
+    levels.insert(ELIGIBLE_REPLICAS_VERSION.to_owned(), 1);
+    for (name, versions) in supported {
         if versions.min == 0 && version < 4 {
             continue;
         }
@@ -99,7 +104,7 @@ fn add_features(broker: &Broker, version: i16, response: &mut ApiVersionsRespons
         });
     }
     response.finalized_features_epoch = broker.metadata.offset();
-    for (name, level) in image.features() {
+    for (name, level) in &levels {
         response.finalized_features.push(FinalizedFeatureKey {
             name: name.as_str().into(),
             max_version_level: *level,

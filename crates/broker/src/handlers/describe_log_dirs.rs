@@ -24,6 +24,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::features::store::TieredSize;
 use crate::net::{Pending, ResponseAction};
+use crate::storage::cordon::Cordon;
 use crate::storage::partitions::Partition;
 
 /// Describes the log directories of this broker.
@@ -54,7 +55,7 @@ fn describe(broker: &Broker, wanted: Option<&[DescribableLogDirTopic]>) -> Vec<D
     let mut dirs = held(broker, wanted);
     let offline = broker.log_dirs.offline();
     let mut missing = broker.log_dirs.missing();
-    let log_dirs = broker.config.log_dirs.iter();
+    let (log_dirs, cordon) = (broker.config.log_dirs.iter(), Cordon::of(broker, &broker.image()));
     let mut results: Vec<DescribeLogDirsResult> = log_dirs
         .filter_map(|path| {
             let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -65,7 +66,7 @@ fn describe(broker: &Broker, wanted: Option<&[DescribableLogDirTopic]>) -> Vec<D
                 return None;
             }
             let log_dir = absolute.to_string_lossy().as_ref().into();
-            let mut result = DescribeLogDirsResult { log_dir, ..Default::default() };
+            let mut result = DescribeLogDirsResult { log_dir, is_cordoned: cordon.has(path), ..Default::default() };
             if is_missing || offline.iter().any(|failed| failed.path == *path) {
                 result.error_code = ErrorCode::KafkaStorageError.code();
                 return Some(result);

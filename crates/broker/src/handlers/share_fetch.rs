@@ -86,6 +86,7 @@ fn begin(
     }
     let plan = FetchPlan { awaits_loading, ..plan(&member, request, &body, partitions, wait) };
     let client_id = request.client_id.as_ref().map(Str::detached);
+    let batch_size = Some(body.batch_size).filter(|size| *size > 0 && body.share_acquire_mode == BATCH_OPTIMIZED);
     Ok(Pending::parked(async move {
         results.add_acknowledged(acknowledged.await);
         if !plan.partitions.is_empty() {
@@ -94,7 +95,7 @@ fn begin(
                 () = ended.requested() => Default::default(),
                 pass = member.broker.queues.fetch(&plan) => pass,
             };
-            results.add_pass(&mut member, pass);
+            results.add_pass(&mut member, pass, batch_size);
         }
         results.respond(&member, client_id.as_deref())
     }))
@@ -181,9 +182,12 @@ impl Results {
         }
     }
 
-    fn add_pass(&mut self, member: &mut Member, pass: Pass) {
+    fn add_pass(&mut self, member: &mut Member, pass: Pass, batch_size: Option<i32>) {
         pass.errors.into_iter().for_each(|(id, error)| self.fail(id, error));
-        for (id, delivery) in pass.deliveries {
+        for (id, mut delivery) in pass.deliveries {
+            if let Some(size) = batch_size {
+                delivery.split(size.into());
+            }
             match member.authorize_delivery(id.0) {
                 Ok(()) => self.add_delivery(id, delivery),
                 Err(error) => self.fail(id, error),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stream_host::Exit;
 use stream_metadata::controller::{
-    ElectLeaders, ElectionType, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
+    ElectLeaders, ElectionType, FenceBroker, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
 };
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_rpc::join_address;
@@ -19,6 +19,8 @@ use crate::broker::Broker;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a controller may take to move what this broker leads, before it stops all the same.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Enough for an election, if this node was the active controller.
+const UNLIST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Unfences this broker, now and whenever the controller has fenced it, until the broker stops.
 pub(super) async fn stay_registered(broker: Arc<Broker>, registration: RegisterBroker) {
@@ -78,13 +80,14 @@ pub(super) async fn step_aside(broker: &Broker, has_records: bool, partitions: V
     let _ = broker.controller.submit(Command::StepAside(command)).await;
 }
 
-/// Has others lead what this broker leads, before it stops.
-pub(super) async fn controlled_shutdown(broker: &Broker) {
+/// Has others lead what this broker leads, before it stops. Returns whether a controller has done that.
+pub(super) async fn controlled_shutdown(broker: &Broker) -> bool {
     if broker.controller.is_alone() || !broker.config.cluster.controlled_shutdown {
-        return;
+        return false;
     }
     if !broker.config.roles.broker {
-        return broker.controller.resign();
+        broker.controller.resign();
+        return false;
     }
     let command = ShutDownBroker { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch() };
     let is_handed_over = tokio::select! {
@@ -98,6 +101,14 @@ pub(super) async fn controlled_shutdown(broker: &Broker) {
         );
     }
     broker.controller.resign();
+    is_handed_over
+}
+
+/// Takes a stopping broker out of Metadata responses, so that clients do not dial an address that may have gone silent. Otherwise that
+/// happens when its session expires.
+pub(super) async fn unlist(broker: &Broker) {
+    let command = FenceBroker { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch() };
+    let _ = tokio::time::timeout(UNLIST_TIMEOUT, broker.controller.submit(Command::FenceBroker(command))).await;
 }
 
 /// Waits until there has been no active controller for a while: all nodes of the cluster stop.

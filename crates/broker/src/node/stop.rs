@@ -67,7 +67,7 @@ async fn stop(
         broker.store.backups_end.request();
     }
     // While this broker still serves and replicates, so that clients move without an outage.
-    membership::controlled_shutdown(broker).await;
+    let is_handed_over = membership::controlled_shutdown(broker).await;
     broker.queues.finish_handovers().await;
     broker.stopping.request();
     broker.replication.stop();
@@ -80,6 +80,9 @@ async fn stop(
     }
     // After the connections, whose last requests can add events.
     broker.audit.finish().await;
+    if is_handed_over {
+        membership::unlist(broker).await;
+    }
     if let Some(wait) = backup_wait {
         // No other broker backs up what a single node has acknowledged meanwhile.
         broker.store.back_up_last(wait).await;

@@ -1,5 +1,6 @@
 //! The log directories, the partitions in them, and their background work.
 
+pub(crate) mod cordon;
 pub mod data_dir;
 pub(crate) mod disk_watch;
 pub(crate) mod maintenance;

@@ -1,4 +1,4 @@
-//! HTTP for what is no Kafka: small, bounded in size and time, without proxies and redirects.
+//! HTTP for what is no Kafka: a connection to a schema registry, with the TLS settings of Kafka's clients, and single requests.
 
 pub(crate) mod address;
 mod request;
@@ -22,7 +22,7 @@ use crate::error::ClientError;
 use crate::security::{Tls, tls_error};
 pub(crate) use address::HttpAddress;
 pub use address::check_confidential;
-pub use request::{encode_form, get, post_form};
+pub use request::{check_proxy, encode_form, get, post_form};
 
 /// A connection that carries one request after the other.
 #[derive(Debug)]

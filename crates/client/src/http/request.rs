@@ -1,53 +1,66 @@
-//! Single requests, for what a configuration names.
+//! Single requests to an identity provider, bounded in size and time.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http_body_util::Full;
-use hyper::http::request::Builder;
-use hyper::{Method, Request, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
-use tokio::time::timeout;
+use reqwest::redirect::Policy;
+use reqwest::{Client, Proxy, RequestBuilder, StatusCode, Url, header};
 
-use super::{HttpAddress, HttpConnection};
+use super::HttpAddress;
 use crate::security::{SecurityError, Tls};
 
 /// Longest time from the look-up of the name to the last byte.
 const TIME_MAX: Duration = Duration::from_secs(10);
+const REDIRECTS_MAX: usize = 5;
+/// Some firewalls refuse a request without one.
+const USER_AGENT: &str = concat!("hanzo-stream/", env!("CARGO_PKG_VERSION"));
 
-/// The body that `url` answers with 200. With HTTPS, whom the machine trusts is trusted.
+/// The body with which `url` responds with 200, after redirects. With HTTPS, whom the machine trusts is trusted.
 ///
 /// # Errors
 /// What went wrong, in a few words.
-pub async fn get(url: &str, bytes_max: usize) -> Result<Bytes, String> {
-    match send(url, Request::builder(), Bytes::new(), bytes_max).await? {
+pub async fn get(url: &str, proxy: Option<&str>, bytes_max: usize) -> Result<Bytes, String> {
+    let redirects = Policy::custom(|attempt| match refuse_redirect(attempt.previous(), attempt.url()) {
+        Some(reason) => attempt.error(reason),
+        None => attempt.follow(),
+    });
+    match send(client(url, proxy, redirects)?.get(url), bytes_max).await? {
         (StatusCode::OK, body) => Ok(body),
         (status, _) => Err(format!("the response is {status}")),
     }
 }
 
-/// Posts a form, and returns the response's status and body. `client` is an OAuth client's id and secret (RFC 6749, 2.3.1).
+/// Posts a form, and returns the response's status and body. `login` is an OAuth client's id and secret (RFC 6749, 2.3.1). It follows no
+/// redirect, which would send the secret elsewhere.
 ///
 /// # Errors
 /// Why there is no response.
 pub async fn post_form(
     url: &str,
+    proxy: Option<&str>,
     form: &[(&str, &str)],
-    client: Option<(&str, &str)>,
+    login: Option<(&str, &str)>,
     bytes_max: usize,
 ) -> Result<(u16, Bytes), String> {
-    let mut head =
-        Request::builder().method(Method::POST).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-    if let Some((id, secret)) = client {
-        let login = STANDARD.encode(format!("{}:{}", encode(id), encode(secret)));
-        head = head.header(header::AUTHORIZATION, format!("Basic {login}"));
+    let mut request = client(url, proxy, Policy::none())?.post(url);
+    request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(encode_form(form));
+    if let Some((id, secret)) = login {
+        request = request.basic_auth(encode(id), Some(encode(secret)));
     }
-    let (status, body) = send(url, head, encode_form(form).into(), bytes_max).await?;
+    let (status, body) = send(request, bytes_max).await?;
     Ok((status.as_u16(), body))
+}
+
+/// Checks the address of a proxy.
+///
+/// # Errors
+/// What is wrong, without the address.
+pub fn check_proxy(url: &str) -> Result<(), &'static str> {
+    HttpAddress::parse(url).map(drop)
 }
 
 /// A form's body, or a URL's query.
@@ -61,24 +74,47 @@ fn encode(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, ENCODED)
 }
 
-async fn send(url: &str, head: Builder, body: Bytes, bytes_max: usize) -> Result<(StatusCode, Bytes), String> {
-    let address = HttpAddress::parse(url)?;
-    let tls = if address.is_tls { Some(machines_tls()?) } else { None };
-    let request = head
-        .uri(&address.path)
-        .header(header::HOST, address.host())
-        .header(header::ACCEPT, "application/json")
-        .header(header::CONNECTION, "close")
-        .body(Full::new(body))
-        .map_err(|error| error.to_string())?;
-    let response = async {
-        let machines = address.resolve().await?;
-        HttpConnection::open(&address, &machines, tls, TIME_MAX).await?.ask(request, bytes_max).await
-    };
-    match timeout(TIME_MAX, response).await {
-        Ok(response) => response.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response in {} s", TIME_MAX.as_secs())),
+fn refuse_redirect(previous: &[Url], next: &Url) -> Option<&'static str> {
+    if previous.len() > REDIRECTS_MAX {
+        return Some("it redirects too often");
     }
+    let leaves_tls = next.scheme() != "https" && previous.iter().any(|url| url.scheme() == "https");
+    leaves_tls.then_some("it redirects from https to http")
+}
+
+fn client(url: &str, proxy: Option<&str>, redirects: Policy) -> Result<Client, String> {
+    // A machine without trusted certificates can still reach a provider over plain HTTP.
+    let tls = match machines_tls() {
+        Err(_) if !HttpAddress::parse(url)?.is_tls => Tls::trusting_nobody(),
+        tls => tls?.config(),
+    };
+    let mut builder = Client::builder().no_proxy().redirect(redirects).referer(false).tls_backend_preconfigured(tls);
+    if let Some(proxy) = proxy {
+        builder = builder.proxy(Proxy::all(proxy).map_err(cause)?);
+    }
+    builder.user_agent(USER_AGENT).timeout(TIME_MAX).build().map_err(cause)
+}
+
+async fn send(request: RequestBuilder, bytes_max: usize) -> Result<(StatusCode, Bytes), String> {
+    let (mut response, mut body) =
+        (request.header(header::ACCEPT, "application/json").send().await.map_err(cause)?, Vec::new());
+    while let Some(chunk) = response.chunk().await.map_err(cause)? {
+        if body.len() + chunk.len() > bytes_max {
+            return Err(format!("the response has more than {bytes_max} bytes"));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok((response.status(), body.into()))
+}
+
+/// The innermost error: the outer ones only say that a request has failed.
+fn cause(error: reqwest::Error) -> String {
+    if error.is_timeout() {
+        return format!("no response in {} s", TIME_MAX.as_secs());
+    }
+    let error = error.without_url();
+    let innermost = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source()).last();
+    innermost.map(ToString::to_string).unwrap_or_default()
 }
 
 /// Trusts what the machine trusts.
@@ -86,4 +122,17 @@ fn machines_tls() -> Result<&'static Tls, String> {
     static TLS: OnceLock<Result<Tls, SecurityError>> = OnceLock::new();
     let read = || Tls::from_properties(&BTreeMap::new(), &mut Vec::new());
     TLS.get_or_init(read).as_ref().map_err(ToString::to_string)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redirect_never_leaves_tls_and_does_not_go_on_for_ever() {
+        let [plain, tls] = ["http://a/", "https://a/"].map(|text| Url::parse(text).expect("a URL"));
+        let follows = |previous: &Url, count, next| refuse_redirect(&vec![previous.clone(); count], next).is_none();
+        assert!(follows(&plain, 1, &plain) && follows(&plain, 1, &tls) && follows(&tls, REDIRECTS_MAX, &tls));
+        assert!(!follows(&tls, 1, &plain) && !follows(&tls, REDIRECTS_MAX + 1, &tls));
+    }
 }

@@ -89,6 +89,17 @@ impl Tls {
         Ok(Tls { current: Arc::new(Mutex::new(Stores { config: Arc::new(config), certificate })) })
     }
 
+    /// For another library's connections.
+    pub(crate) fn config(&self) -> rustls::ClientConfig {
+        rustls::ClientConfig::clone(&self.current.lock().config)
+    }
+
+    pub(crate) fn trusting_nobody() -> rustls::ClientConfig {
+        let builder = rustls::ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().expect("ring supports them");
+        builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth()
+    }
+
     pub(super) fn certificate(&self) -> Option<CertificateDer<'static>> {
         self.current.lock().certificate.clone()
     }

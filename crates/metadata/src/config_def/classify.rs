@@ -30,6 +30,36 @@ pub fn is_security_key(key: &str) -> bool {
     SECURITY_KEYS.contains(&key) || SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
+/// Values of Kafka's security keys that ask for what this broker does anyway.
+const HARMLESS: [(&str, &[&str]); 3] = [
+    (
+        "sasl.server.callback.handler.class",
+        &[
+            "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+            "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+        ],
+    ),
+    ("ssl.keymanager.algorithm", &["PKIX", "NewSunX509"]),
+    ("ssl.trustmanager.algorithm", &["SunX509", "SunPKIX", "X509", "X.509"]),
+];
+
+/// Why a security setting is refused, at startup and at run time; `None` if the broker does what it says.
+pub fn unhonoured_security(key: &str, value: &str) -> Option<&'static str> {
+    let row = super::broker_key(key);
+    let is_harmless = |row: &super::ConfigKey| {
+        let named = HARMLESS.iter().any(|(name, values)| *name == row.name && values.contains(&value.trim()));
+        row.honoured || row.default == Some(value) || named
+    };
+    if !is_security_key(key) || value.is_empty() || row.is_some_and(is_harmless) {
+        return None;
+    }
+    Some(match row.map(|row| row.kind) {
+        Some(super::ConfigType::Class) => "Java classes cannot be loaded",
+        _ if key.contains("kerberos") => "Kerberos is not supported",
+        _ => "this setting is not implemented",
+    })
+}
+
 /// What a key of the server's configuration is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyClass {

@@ -26,7 +26,10 @@ mod topic;
 mod validate;
 
 pub use address_counts::{address_counts, locked_out};
-pub use classify::{KeyClass, ZOOKEEPER_KEYS, classify_key, is_security_key};
+/// The broker key that keeps new partitions out of log directories.
+pub const CORDONED_KEY: &str = "cordoned.log.dirs";
+
+pub use classify::{KeyClass, ZOOKEEPER_KEYS, classify_key, is_security_key, unhonoured_security};
 pub use consumer::{ConsumerGroupConfig, effective_consumer_group_config, effective_membership_config};
 pub use delivery::{
     DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY, DeliveryConfig, OffsetReset, check_dead_letter_prefix,

@@ -235,6 +235,10 @@ pub(crate) fn check_broker_change(resource_name: &str, name: &str, value: &str) 
     let Some(key) = broker_key(name) else {
         return Err(BrokerRefusal::Config(unknown_key(ConfigResourceType::Broker, name)));
     };
+    // Startup would refuse these too, so the advice must not be to set them there.
+    if let Some(problem) = super::unhonoured_security(name, value).or(Some(key.instead).filter(|it| !it.is_empty())) {
+        return Err(BrokerRefusal::Request(format!("{name}: {problem}")));
+    }
     // A key of one listener belongs to one broker.
     let scope = if key.name == name || !key.live { key.live_scope() } else { Scope::PerBroker };
     match scope {

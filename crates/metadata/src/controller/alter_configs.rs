@@ -293,6 +293,10 @@ impl Controller {
                     .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
             }
             check_change(resource, name, value.as_deref())?;
+            if name == crate::config_def::CORDONED_KEY && value.is_some() {
+                crate::features::require_version_3(&self.image, name)
+                    .map_err(|it| ApiError::new(ErrorCode::InvalidConfig, it))?;
+            }
             if before == value.as_ref() {
                 continue;
             }

@@ -12,7 +12,8 @@ use stream_types::{ErrorCode, NodeId};
 
 use super::drained_brokers::undrained_brokers;
 use super::{ApiError, RandomSource};
-use crate::image::{BrokerRegistration, MetadataImage};
+use crate::config_def::CORDONED_KEY;
+use crate::image::{BrokerRegistration, ConfigResource, MetadataImage};
 
 /// The first round is one of this many, so that small topics with one leader do not all fail over to one broker.
 const FIRST_ROUNDS: usize = 840;
@@ -24,7 +25,11 @@ pub(super) fn place(
     partition_count: usize,
     replication_factor: usize,
 ) -> Result<Vec<Vec<NodeId>>, ApiError> {
-    let mut candidates: Vec<&BrokerRegistration> = undrained_brokers(image).collect();
+    let is_cordoned = |broker: &BrokerRegistration| {
+        image.configs().value(&ConfigResource::broker(broker.id), CORDONED_KEY).is_some_and(|dirs| dirs.trim() == "*")
+    };
+    let mut candidates: Vec<&BrokerRegistration> =
+        undrained_brokers(image).filter(|broker| !is_cordoned(broker)).collect();
     if candidates.len() < replication_factor || !candidates.iter().any(|broker| broker.is_active()) {
         candidates = image.brokers().map(|broker| &**broker).collect();
     }

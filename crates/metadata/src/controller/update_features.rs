@@ -58,6 +58,11 @@ impl Controller {
     fn update_feature(&self, update: &FeatureUpdate) -> Result<bool, String> {
         let FeatureUpdate { name, level, may_lower } = update;
         let now = self.image.features().get(name).copied().unwrap_or(0);
+        if name == features::ELIGIBLE_REPLICAS_VERSION {
+            let refusal =
+                format!("{name} is always 1: without eligible leader replicas, an election could lose records");
+            return if *level == 1 { Ok(false) } else { Err(refusal) };
+        }
         let Some(own) = features::supported().remove(name) else {
             return Err(format!("there is no feature {name}"));
         };

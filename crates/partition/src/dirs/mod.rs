@@ -129,6 +129,10 @@ struct Places {
     left_over: Vec<LeftOver>,
     /// Logs that were removed since the checkpoints were last written, with their topic ids.
     removed: HashSet<(TopicPartition, Uuid)>,
+    /// Where replicas that have yet to arrive were asked to go.
+    preferred: HashMap<(TopicPartition, Uuid), usize>,
+    /// `cordoned.log.dirs`
+    cordoned: HashSet<usize>,
     /// Partitions in each directory.
     counts: Vec<usize>,
     /// How many logs have moved to another directory.
@@ -287,9 +291,18 @@ impl LogDirs {
             let is_offline = |index: usize| self.dirs[index].health.failure().is_some();
             // Another topic's directory of this name may not have been set aside yet.
             let is_taken = |index: usize| places.left_over.iter().any(|other| other.dir == index && other.id == *id);
-            let counts = places.counts.iter().enumerate();
-            let fewest = counts.min_by_key(|(index, count)| (is_taken(*index), is_offline(*index), **count));
+            let (counts, preferred) = (places.counts.iter().enumerate(), places.preferred.get(&(id.clone(), topic_id)));
+            let fewest = counts.min_by_key(|(index, count)| {
+                (
+                    is_taken(*index),
+                    is_offline(*index),
+                    places.cordoned.contains(index),
+                    preferred != Some(index),
+                    **count,
+                )
+            });
             let dir = fewest.map_or(0, |(index, _)| index);
+            places.preferred.remove(&(id.clone(), topic_id));
             places.counts[dir] += 1;
             let found = Found { dir, topic_id: Some(topic_id) };
             places.found.insert(id.clone(), found);
@@ -309,6 +322,19 @@ impl LogDirs {
             health: Arc::clone(&dir.health),
             journal: Arc::clone(&dir.journal),
         })
+    }
+
+    /// Has a replica that is not here yet created in `dir`, unless this broker restarts first.
+    pub fn prefer(&self, id: &TopicPartition, topic_id: Uuid, dir: &Path) {
+        if let Some(index) = self.dirs.iter().position(|known| known.held.path == dir) {
+            self.places.lock().preferred.insert((id.clone(), topic_id), index);
+        }
+    }
+
+    /// These directories get a new partition only if no other can take it.
+    pub fn cordon(&self, is_cordoned: impl Fn(&Path) -> bool) {
+        self.places.lock().cordoned =
+            (0..self.dirs.len()).filter(|index| is_cordoned(&self.dirs[*index].held.path)).collect();
     }
 
     /// Whether the directory is there, or was when the broker started.

@@ -27,6 +27,8 @@ pub struct BearerPolicy {
     pub scope_claim: String,
     /// How far clocks may differ.
     pub clock_skew_seconds: i64,
+    /// Whether a token without `email_verified` is refused, where the user claim is `email`.
+    pub requires_verified_email: bool,
 }
 
 /// Why a token is refused. Nothing of the token itself is shown but names of keys, claims and algorithms.
@@ -50,6 +52,8 @@ pub enum BearerError {
     Issuer,
     /// It is for others.
     Audience,
+    /// Anybody could have claimed the user's name.
+    UnverifiedEmail,
 }
 
 impl fmt::Display for BearerError {
@@ -65,11 +69,19 @@ impl fmt::Display for BearerError {
             BearerError::NotYet => f.write_str("it is not valid yet"),
             BearerError::Issuer => f.write_str("it is from an unexpected issuer"),
             BearerError::Audience => f.write_str("it is for another audience"),
+            BearerError::UnverifiedEmail => f.write_str("the identity provider has not verified the email address"),
         }
     }
 }
 
 impl std::error::Error for BearerError {}
+
+impl BearerError {
+    /// Whether the provider may have rotated its keys. Some keep the key's id when they do.
+    pub fn may_have_old_keys(&self) -> bool {
+        matches!(self, BearerError::UnknownKey(_) | BearerError::Signature)
+    }
+}
 
 impl BearerPolicy {
     /// Whom a token is about.
@@ -136,11 +148,20 @@ impl BearerPolicy {
             return Err(BearerError::Audience);
         }
         self.check_scopes(claims)?;
+        self.check_email(claims)?;
         let user = claims.get(&self.user_claim).and_then(Value::as_str).map(trim).unwrap_or_default();
         if user.is_empty() {
             return Err(missing(&self.user_claim));
         }
         Ok(BearerLogin { user: user.to_owned(), expires: WallMillis(expires.saturating_mul(1000)) })
+    }
+
+    pub(crate) fn check_email(&self, claims: &Map<String, Value>) -> Result<(), BearerError> {
+        let is_verified = match claims.get("email_verified") {
+            None | Some(Value::Null) => !self.requires_verified_email,
+            Some(value) => value == true || value == "true",
+        };
+        if is_verified || self.user_claim != "email" { Ok(()) } else { Err(BearerError::UnverifiedEmail) }
     }
 
     /// As Kafka: none of them is empty, and none is there twice.
@@ -250,6 +271,7 @@ mod tests {
             user_claim: "sub".to_owned(),
             scope_claim: "scope".to_owned(),
             clock_skew_seconds: 30,
+            requires_verified_email: false,
         }
     }
 
@@ -296,6 +318,26 @@ mod tests {
         assert!(check(CLAIMS.replace("\"iat\":1700000000", "\"iat\":1700000300.5")).is_ok());
         assert!(check(CLAIMS.replace("\"iat\":1700000000", "\"iat\":1700000000,\"nbf\":1700000030")).is_ok());
         assert!(check(CLAIMS.replace("[\"x\",\"kafka\"]", "\"other\"")).is_ok());
+    }
+
+    #[test]
+    fn an_email_address_names_a_user_only_if_it_is_verified() {
+        let provider = Provider::new();
+        let accepts = |requires_verified_email, claim: &str| {
+            let policy = BearerPolicy { user_claim: "email".to_owned(), requires_verified_email, ..policy() };
+            let claims = CLAIMS.replace(r#""sub":"alice""#, &format!(r#""email":"a@b"{claim}"#));
+            policy.check(&provider.token(HEADER, &claims), &provider.keys, NOW).is_ok()
+        };
+        for (value, expected) in
+            [("true", [true; 2]), ("\"true\"", [true; 2]), ("false", [false; 2]), ("0", [false; 2])]
+        {
+            assert_eq!(
+                [false, true].map(|is| accepts(is, &format!(r#","email_verified":{value}"#))),
+                expected,
+                "{value}"
+            );
+        }
+        assert_eq!([false, true].map(|is_required| accepts(is_required, "")), [true, false]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod deletion;
 mod elections;
 mod groups;
 mod idle_partitions;
+mod kafka_parity;
 mod ledger;
 mod migration;
 #[cfg(all(feature = "planted", target_env = "gnu"))]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::LogSlice;
-use stream_partition::share::{Acquisition, Demand, Owner};
-use stream_types::ErrorCode;
+use stream_partition::share::{Acquired, Acquisition, Demand, Owner};
+use stream_types::{ErrorCode, Offset};
 use tokio::time::{Instant, timeout_at};
 
 use super::read::{Batches, READ_BYTES_MAX, ReadFailure, ReadPlan, readable_end};
@@ -44,6 +44,8 @@ pub(crate) struct Delivery {
     pub(super) acquisition: Acquisition,
     pub(super) queue: Arc<Queue>,
     pub(super) owner: Owner,
+    /// The base offsets of those batches.
+    batch_starts: Vec<Offset>,
 }
 
 /// What one pass over the queues has found.
@@ -240,11 +242,34 @@ impl Queues {
         }
         let records = batches.select(|offsets| acquisition.find(offsets).is_some());
         queue.partition.traffic.fetched(records.len as u64);
-        Some(Delivery { records, acquisition, queue: Arc::clone(queue), owner: Arc::clone(&demand.owner) })
+        let batch_starts =
+            log_batches.iter().filter(|it| acquisition.find(&it.offsets).is_some()).map(|it| it.offsets.start);
+        Some(Delivery {
+            batch_starts: batch_starts.collect(),
+            records,
+            acquisition,
+            queue: Arc::clone(queue),
+            owner: Arc::clone(&demand.owner),
+        })
     }
 }
 
 impl Delivery {
+    /// Splits the acquired ranges where a batch begins, into parts of at least `size` offsets. Clients acknowledge a part at a time.
+    pub(crate) fn split(&mut self, size: i64) {
+        let (mut parts, mut starts) = (Vec::new(), self.batch_starts.iter().copied().peekable());
+        for mut range in self.acquisition.ranges.drain(..) {
+            while let Some(start) = starts.next_if(|start| *start < range.offsets.end) {
+                if start.get() - range.offsets.start.get() >= size.max(1) {
+                    parts.push(Acquired { offsets: range.offsets.start..start, ..range });
+                    range.offsets.start = start;
+                }
+            }
+            parts.push(range);
+        }
+        self.acquisition.ranges = parts;
+    }
+
     /// The records go into a response.
     pub(crate) fn send(mut self) -> (LogSlice, Acquisition) {
         (std::mem::take(&mut self.records), std::mem::take(&mut self.acquisition))

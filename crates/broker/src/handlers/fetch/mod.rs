@@ -106,6 +106,8 @@ struct FetchPlan {
     bound: ReadBound,
     /// Whether consumers also read from followers: then these learn soon what is committed.
     is_spread: bool,
+    /// Whether a follower may serve it.
+    allows_follower: bool,
     bytes_max: usize,
     bytes_min: usize,
     wait: Duration,
@@ -210,19 +212,18 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchP
     let bound = read_bound(follower, &body);
     let bytes_max = usize::try_from(body.max_bytes).unwrap_or(0).min(broker.config.network.fetch_bytes_max);
     let (session, client_id) = (&request.session, request.client_id.as_deref());
-    let listener = Arc::clone(&session.listener);
     let is_limited = follower.is_none() && broker.quotas.limits_any(QuotaType::Fetch);
     let quota = is_limited.then(|| (session.clone(), request.client_id.clone()));
     // More than a window holds could never be given.
-    let bytes_max = match broker.quotas.at_once_max(QuotaType::Fetch, session, client_id).filter(|_| is_limited) {
-        Some(bytes) => bytes_max.min(bytes),
-        None => bytes_max,
-    };
+    let quota_bytes = broker.quotas.at_once_max(QuotaType::Fetch, session, client_id).filter(|_| is_limited);
+    let bytes_max = bytes_max.min(quota_bytes.unwrap_or(usize::MAX));
     let bytes_min = usize::try_from(body.min_bytes).unwrap_or(0).min(bytes_max);
     let wait = Duration::from_millis(u64::try_from(body.max_wait_ms).unwrap_or(0));
     let mut readable = Readable::new(broker, request, &body)?;
     let is_spread = broker.config.cluster.reads_closest && (follower.is_some() || request.version() >= CLOSEST_VERSION);
     let rack = body.rack_id.clone();
+    // The leader that has sent the consumer here may have a selector that this broker lacks, as during a rolling restart.
+    let allows_follower = follower.is_none() && (is_spread || !rack.is_empty());
     let now = broker.clock.monotonic();
     let replica = follower.filter(|node| readable.may_replicate() && image.broker(*node).is_some());
     let random = || clock::random_u64() as i32;
@@ -257,7 +258,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchP
         wait.min(throttle_time(broker, now, &fetches)).min(fetching_replica.map_or(Duration::MAX, Follower::wait_max));
     Ok(FetchPlan {
         responder: request.responder,
-        listener,
+        listener: Arc::clone(&request.session.listener),
         visit: request.session.visit.clone(),
         session,
         fetches,
@@ -266,6 +267,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchP
         follower,
         bound,
         is_spread,
+        allows_follower,
         bytes_max,
         bytes_min,
         wait,
@@ -396,7 +398,7 @@ impl FetchPlan {
         };
         let requested = &fetch.requested.partition;
         let epoch = LeaderEpoch(requested.current_leader_epoch);
-        let checked = match self.is_spread && self.follower.is_none() {
+        let checked = match self.allows_follower {
             true => partition.check_epoch(epoch),
             false => partition.check_leader_epoch(epoch),
         };

@@ -8,6 +8,7 @@
 //! - A time of zero or more gives the first record at or after it, found inside batches too; none:
 //!   offset -1, timestamp -1.
 //! - OFFSET_NOT_AVAILABLE while the result depends on records that a new leader does not know to be committed (KIP-207).
+//! - With replica id -2, for debugging, any replica responds, and its end is that of its log.
 //! - Needs Describe on each topic.
 //! - v4: leader epochs checked and answered.
 //! - Records that were acknowledged before the question count: it waits for their sync.
@@ -37,6 +38,7 @@ use crate::clock::Clock;
 use crate::net::{Pending, ResponseAction, Session};
 use crate::storage::partitions::{Partition, error_map};
 
+const DEBUGGING_REPLICA_ID: i32 = -2;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
@@ -110,7 +112,9 @@ impl Lookup {
     fn is_too_early(&self) -> bool {
         let asks_for_start =
             matches!(self.wanted.timestamp, EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD);
-        !asks_for_start && self.partition.as_ref().is_ok_and(|partition| partition.is_ahead())
+        !asks_for_start
+            && !matches!(self.bound, ReadBound::LogEnd)
+            && self.partition.as_ref().is_ok_and(|partition| partition.is_ahead())
     }
 
     async fn wait(&mut self, clock: Clock) {
@@ -141,7 +145,11 @@ impl Lookup {
 
 fn lookups(broker: &Broker, session: &Session, version: i16, body: &ListOffsetsRequest) -> Vec<Lookup> {
     let image = broker.image();
-    let bound = if body.isolation_level == 1 { ReadBound::LastStable } else { ReadBound::HighWatermark };
+    let bound = match (body.replica_id, body.isolation_level) {
+        (DEBUGGING_REPLICA_ID, _) => ReadBound::LogEnd,
+        (_, 1) => ReadBound::LastStable,
+        _ => ReadBound::HighWatermark,
+    };
     let mut count_of: HashMap<(&str, i32), u32> = HashMap::new();
     for topic in &body.topics {
         for partition in &topic.partitions {
@@ -205,10 +213,11 @@ fn locate(
     tiered: Option<Tiered>,
 ) -> Result<(i64, i64, LeaderEpoch), ErrorCode> {
     let reader = partition.online_reader()?;
-    partition.check_leader_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
+    let (epoch, is_debugging) = (LeaderEpoch(wanted.current_leader_epoch), matches!(bound, ReadBound::LogEnd));
+    if is_debugging { partition.check_epoch(epoch) } else { partition.check_leader_epoch(epoch) }?;
     let at = |offset: Offset| (offset.get(), -1, epoch_at(reader, offset));
     // Read before the high watermark is.
-    let is_settled = partition.is_settled() && !partition.is_copied_again(reader);
+    let is_settled = is_debugging || (partition.is_settled() && !partition.is_copied_again(reader));
     Ok(match wanted.timestamp {
         // What earlier leaders have shown must not seem to be gone (KIP-207).
         LATEST if !is_settled => return Err(ErrorCode::OffsetNotAvailable),
@@ -216,6 +225,7 @@ fn locate(
         LATEST => {
             let end = match bound {
                 ReadBound::LastStable => reader.last_stable_offset(),
+                ReadBound::LogEnd => reader.log_end(),
                 _ => reader.high_watermark(),
             };
             (end.get(), -1, partition.leader_epoch())

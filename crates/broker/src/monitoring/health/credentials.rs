@@ -1,4 +1,4 @@
-//! Declared users whose password is overridden by a stored SCRAM credential.
+//! Declared users whose password is overridden by a stored SCRAM credential, and identity providers that cannot be reached.
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
@@ -16,5 +16,5 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         );
         Finding::problem("overridden-password", user, message)
     };
-    users.into_iter().map(finding).collect()
+    users.into_iter().map(finding).chain(broker.credentials.bearer_keys().findings(broker.node_id())).collect()
 }

@@ -66,6 +66,7 @@ const SOURCES: &[Source] = &[
     mirror::findings,
     capture::findings,
     credentials::findings,
+    crate::storage::cordon::findings,
     feature_level::findings,
 ];
 

@@ -15,9 +15,9 @@ use stream_codec::stored::metadata::UserScramCredentialRecord;
 use stream_config::{ListenerSasl, ServerConfig};
 use stream_metadata::MetadataImage;
 use stream_security::Secret;
+use stream_security::sasl::Mechanism;
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism};
 use stream_security::sasl::server::{BearerLogin, ScramShape, TokenLogin, Users, made_up_salt};
-use stream_security::sasl::{BearerError, Mechanism};
 use stream_types::{Uuid, WallMillis};
 use tokio::sync::Semaphore;
 
@@ -144,17 +144,21 @@ impl Users for ListenerUsers<'_> {
     }
 
     fn scram_shape(&self, mechanism: ScramMechanism, name: &str) -> ScramShape {
-        let stored = self.image.security().scram.iter_from(&(name.to_owned(), i8::MIN));
-        let next =
-            stored.map(|((user, code), record)| (user, *code, record)).find(|(_, code, _)| *code == mechanism.code());
-        let declared = self.credentials.declared.range(name.to_owned()..).next();
-        match next {
-            Some((user, _, record)) if declared.is_none_or(|(declared, _)| user <= declared) => ScramShape {
-                salt_bytes: record.salt.len(),
-                iterations: u32::try_from(record.iterations).unwrap_or(ITERATIONS_MIN),
-            },
-            _ => ScramShape::USUAL,
-        }
+        let first_from = |name: &str| {
+            let stored = self.image.security().scram.iter_from(&(name.to_owned(), i8::MIN));
+            let next = stored
+                .map(|((user, code), record)| (user, *code, record))
+                .find(|(_, code, _)| *code == mechanism.code());
+            let declared = self.credentials.declared.range(name.to_owned()..).next();
+            match next {
+                Some((user, _, record)) if declared.is_none_or(|(declared, _)| user <= declared) => {
+                    Some(ScramShape::of(&record.salt, u32::try_from(record.iterations).unwrap_or(ITERATIONS_MIN)))
+                }
+                _ => declared.map(|_| ScramShape::USUAL),
+            }
+        };
+        // The first user is the neighbour of the last.
+        first_from(name).or_else(|| first_from("")).unwrap_or(ScramShape::USUAL)
     }
 
     fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<TokenLogin> {
@@ -165,7 +169,7 @@ impl Users for ListenerUsers<'_> {
         let Some(bearer) = &self.listener.bearer else { return Err("the listener does not accept tokens".to_owned()) };
         let keys = self.credentials.bearer_keys.of(&bearer.keys_url);
         bearer.policy.check(token, &keys, now).map_err(|error| {
-            if matches!(error, BearerError::UnknownKey(_)) {
+            if error.may_have_old_keys() {
                 self.credentials.bearer_keys.ask_again(&bearer.keys_url);
             }
             error.to_string()

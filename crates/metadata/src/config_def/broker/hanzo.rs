@@ -217,6 +217,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .range(100, 3_600_000)
         .honoured()
         .doc("How often topics, their configuration, group offsets, ACLs and quotas are compared with a mirror's source."),
+    unset("hanzo.oauth.proxy", ConfigType::String)
+        .honoured()
+        .doc("The HTTP proxy for requests to the identity provider, such as http://proxy:3128.")
+        .note("Without it no proxy is used, whatever the environment says."),
+    boolean("hanzo.oauth.require.verified.email", "false")
+        .honoured()
+        .doc("Whether a token needs email_verified: true, where email is the user claim.")
+        .note("Some providers omit that claim for an address that is not verified."),
     list("hanzo.reassignment.throttles", "")
         .cluster_wide()
         .live()

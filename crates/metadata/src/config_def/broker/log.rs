@@ -41,8 +41,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The zstd level when the broker compresses."),
     list("cordoned.log.dirs", "")
         .per_broker()
-        .doc("Log directories that take no new partitions.")
-        .refused("new partitions would still be placed there; remove the key"),
+        .live()
+        .doc("Log directories that take no new partitions, or * for all.")
+        .note("To keep new partitions off a whole broker, set * at run time, or use `cluster drain`."),
     unset("create.topic.policy.class.name", ConfigType::Class)
         .low()
         .doc("A class that may reject new topics.")

@@ -161,9 +161,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .note("At least 1000."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "10000")
         .low()
+        .honoured()
         .doc("The longest wait between two attempts to read the identity provider's keys."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "100")
         .low()
+        .honoured()
         .doc("The first wait between two attempts to read the identity provider's keys."),
     unset("sasl.oauthbearer.jwks.endpoint.url", ConfigType::String)
         .honoured()

@@ -54,11 +54,19 @@ pub struct ScramShape {
     pub salt_bytes: usize,
     /// The rounds of PBKDF2.
     pub iterations: u32,
+    /// Whether the salt is a number in base 36, as Kafka's tools write it.
+    pub is_base_36: bool,
 }
 
 impl ScramShape {
-    /// That of credentials which this broker or Kafka's own tool has made.
-    pub const USUAL: ScramShape = ScramShape { salt_bytes: 26, iterations: ITERATIONS_MIN };
+    /// That of the credentials that this broker derives.
+    pub const USUAL: ScramShape = ScramShape { salt_bytes: 26, iterations: ITERATIONS_MIN, is_base_36: false };
+
+    /// That of a stored credential.
+    pub fn of(salt: &[u8], iterations: u32) -> ScramShape {
+        let is_base_36 = salt.iter().all(|byte| byte.is_ascii_digit() || byte.is_ascii_lowercase());
+        ScramShape { salt_bytes: salt.len(), iterations, is_base_36: is_base_36 && (20..=26).contains(&salt.len()) }
+    }
 }
 
 /// A delegation token as somebody logs in with it.

@@ -128,11 +128,28 @@ pub(super) fn decoy(mechanism: ScramMechanism, user: &str, users: &dyn Users, sa
     }
     salt.truncate(shape.salt_bytes);
     ScramCredential {
-        salt,
+        salt: if shape.is_base_36 { base_36_salt(made("salt")) } else { salt },
         stored_key: mechanism.stored_key(&made("stored key")),
         server_key: Secret::new(made("server key")),
         iterations: shape.iterations,
     }
+}
+
+/// 130 of these random bits in base 36, so that the length and the first digits are distributed as in Kafka's salts.
+fn base_36_salt(mut number: Vec<u8>) -> Vec<u8> {
+    number.truncate(17);
+    number[0] &= 0b11;
+    let mut digits = Vec::new();
+    while number.iter().any(|byte| *byte != 0) {
+        let remainder = number.iter_mut().fold(0_u32, |carry, byte| {
+            let value = (carry << 8) | u32::from(*byte);
+            *byte = (value / 36) as u8;
+            value % 36
+        });
+        digits.extend(char::from_digit(remainder, 36).map(|digit| digit as u8));
+    }
+    digits.reverse();
+    digits
 }
 
 /// The salt of a user that nothing is stored of: always the same for the same name and key.

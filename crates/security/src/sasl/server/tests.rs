@@ -29,7 +29,7 @@ impl Users for World {
     }
 
     fn scram_shape(&self, _: ScramMechanism, _: &str) -> ScramShape {
-        ScramShape { salt_bytes: 40, iterations: 8192 }
+        ScramShape { salt_bytes: 40, iterations: 8192, is_base_36: false }
     }
 
     fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<TokenLogin> {
