@@ -175,7 +175,7 @@ public final class Node {
         end(false);
         try {
             // A controller whose port is not known yet is the only voter.
-            settings = new Settings(config, clusterId, asBroker, voters.getNow(Map.of(id(), new InetSocketAddress(0))), sockets);
+            settings = new Settings(this, asBroker, voters.getNow(Map.of(id(), new InetSocketAddress(0))), sockets);
             removeKafkasBootstrap();
             log = Path.of(System.getProperty("standin.logs"), "node-" + id() + ".log");
             Path file = log.resolveSibling("node-" + id() + ".properties");
@@ -200,8 +200,7 @@ public final class Node {
 
     /** Kafka's formatter keeps no passwords, but those of its tests are all of one form. */
     private void declareUsers(Map<String, String> environment) {
-        List<String> users = ALL.stream().filter(node -> node.clusterId.equals(clusterId)).flatMap(node -> node.scramUsers.stream())
-                .toList();
+        List<String> users = controllers().stream().flatMap(node -> node.scramUsers.stream()).toList();
         if (!users.isEmpty() && settings.hasSasl()) {
             environment.put("KAFKA_CLIENT_USERS", String.join(",", users));
             environment.put("KAFKA_CLIENT_PASSWORDS", String.join("-secret,", users) + "-secret");
@@ -276,6 +275,10 @@ public final class Node {
         } catch (IOException failure) {
             throw new UncheckedIOException(failure);
         }
+    }
+
+    List<Node> controllers() {
+        return ALL.stream().filter(node -> node.clusterId.equals(clusterId) && node.hasRole("controller")).toList();
     }
 
     /** The brokers of this node's cluster that serve. */

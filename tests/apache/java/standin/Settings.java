@@ -40,8 +40,8 @@ final class Settings {
     private final Map<String, String> advertised = new LinkedHashMap<>();
     private final Map<String, String> protocols = new LinkedHashMap<>();
 
-    Settings(KafkaConfig config, String clusterId, boolean asBroker, Map<Integer, InetSocketAddress> voters, ServerSocketFactory sockets)
-            throws IOException {
+    Settings(Node node, boolean asBroker, Map<Integer, InetSocketAddress> voters, ServerSocketFactory sockets) throws IOException {
+        KafkaConfig config = node.config;
         config.originals().forEach((key, value) -> {
             if (value != null) {
                 keys.setProperty(key, text(value));
@@ -54,7 +54,7 @@ final class Settings {
             keys.setProperty("controller.quorum.voters",
                     join(voters, (id, voter) -> id + "@localhost:" + (voter.getPort() == 0 ? controllerPort() : voter.getPort())));
         }
-        replacePrincipalBuilder(asBroker);
+        replacePrincipalBuilder(node, asBroker);
         if (asBroker) {
             findListenerToAsk();
         } else {
@@ -71,7 +71,7 @@ final class Settings {
         keys.keySet().removeIf(key -> key.toString().matches("(.*\\.)?ssl\\.(key|trust)manager\\.algorithm"));
         // Its certificates have the host in the common name alone, which our nodes do not accept of each other.
         keys.putIfAbsent("ssl.endpoint.identification.algorithm", "");
-        keys.putAll(Map.of("hanzo.cluster.id", clusterId, "hanzo.http.listener", "", "hanzo.registry.listener", "",
+        keys.putAll(Map.of("hanzo.cluster.id", node.clusterId, "hanzo.http.listener", "", "hanzo.registry.listener", "",
                 "hanzo.allow.unsecured", "true", "hanzo.memory.bytes", String.valueOf(512 << 20)));
     }
 
@@ -118,14 +118,16 @@ final class Settings {
      * On plaintext listeners a builder is asked once for each listener's user, and a proxy logs in as that.
      * Any other builder is refused.
      */
-    private void replacePrincipalBuilder(boolean asBroker) {
+    private void replacePrincipalBuilder(Node node, boolean asBroker) {
         String name = keys.getProperty("principal.builder.class");
         if (name == null || !listeners.keySet().stream().allMatch(listener -> "PLAINTEXT".equals(protocols.get(listener)))) {
             return;
         }
         keys.remove("principal.builder.class");
-        keys.setProperty("sasl.mechanism.controller.protocol", "PLAIN");
-        controllerListeners.forEach(listener -> requireLogin(listener, OWN_USER));
+        if (node.controllers().stream().anyMatch(controller -> controller.config.originals().containsKey("principal.builder.class"))) {
+            keys.setProperty("sasl.mechanism.controller.protocol", "PLAIN");
+            controllerListeners.forEach(listener -> requireLogin(listener, OWN_USER));
+        }
         if (!asBroker) {
             return;
         }
@@ -201,6 +203,8 @@ final class Settings {
         }
         String plugin = keys.getProperty("remote.log.storage.manager.class.name", "");
         if (plugin.endsWith("NoOpRemoteStorageManager")) {
+            keys.remove("remote.log.storage.manager.class.name");
+            keys.remove("remote.log.metadata.manager.class.name");
             keys.setProperty("hanzo.store.url", "file://" + Path.of(System.getProperty("java.io.tmpdir"), "store"));
         } else if (!plugin.isEmpty()) {
             throw new UnsupportedOperationException("the test watches a plugin in the broker's JVM: " + plugin);
