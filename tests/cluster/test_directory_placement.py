@@ -21,7 +21,7 @@ def test_cordoned_directories_are_avoided_and_a_wish_is_kept_until_the_replica_a
     cordon("--set", f"cordoned.log.dirs={second}")
     cluster.create_topic("wide", 6)
     wait_for(lambda: len(list(first.glob("wide-*"))) == 6, SECONDS, "all are in the other directory")
-    assert move("wide", second) == "INVALID_REPLICA_ASSIGNMENT"
+    assert move("wide", second) == "INVALID_REPLICATION_ASSIGNMENT"
     cordon("--set", "cordoned.log.dirs=/nowhere")
     assert "names /nowhere, which is not in its log.dirs" in cluster.run("cluster", "status").stdout
     cordon("--delete", "cordoned.log.dirs")

@@ -10,7 +10,7 @@ import pytest
 
 from lib.broker import wait_for
 from lib.metrics import samples
-from lib.production import OneNode, deployed
+from lib.production import OneNode, deployed, password
 from lib.queues import SETTINGS, Member, Queue, Worker, acquired, error_of, queues_of, serve_http_queues
 from lib.rest import Rest
 from lib.router import SECONDS
@@ -128,7 +128,9 @@ def test_records_are_authorized_when_they_are_delivered(deployment, make_queue):
 
 @in_cluster
 def test_a_changed_password_is_not_remembered(deployment, make_queue):
-    queue, user = make_queue(), deployment.new_user()
+    queue, user = make_queue(), "leaving"
+    assert deployment.run("users", "create", user, "--password-file", "-", stdin=password(user)).returncode == 0
+    deployment.sync()
     worker = Worker(deployment, queue, user, brokers=[1])
     assert [worker.post("acquire")[0] for _ in range(2)] == [403, 403]
     deployment.command("users", "delete", user)
