@@ -65,7 +65,11 @@ def preview(browser, page: str, link: str, **fields: str) -> str:
 
 def submit(browser, **fields: str) -> str:
     for name, value in fields.items():
-        browser.call("selectOption" if name == "level" else "fill", f"#{name}", value)
+        if name == "operations":
+            for operation in value.split(", "):
+                browser.check(f"[name=operations][value={operation}]")
+        else:
+            browser.call("selectOption" if name == "level" else "fill", f"#{name}", value)
     browser.click("main .buttons button")
     return browser.text()
 

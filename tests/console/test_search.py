@@ -259,8 +259,11 @@ def test_protobuf_is_read_by_its_schema(browser):
     assert '{"id":300,"unit":"kg"}' in text and "Protobuf" in text, text
 
 
-def test_a_value_can_be_copied(browser):
-    browser.open("/topics/orders/messages?text=plain")
+@pytest.mark.parametrize("is_plain_http", [False, True])
+def test_a_value_can_be_copied(browser, is_plain_http):
+    browser.open(f"/topics/orders/messages?text={'HYPERLINK' if is_plain_http else 'plain'}")
+    if is_plain_http:
+        browser.evaluate('void Object.defineProperty(navigator, "clipboard", { value: undefined })')
     # The label changes for only a moment, so the page records it.
     browser.evaluate("""{
         const button = document.querySelector(".copy-value");
@@ -271,7 +274,7 @@ def test_a_value_can_be_copied(browser):
     browser.fill("input[name=key]", "")
     browser.focus("input[name=key]")
     browser.key("Control+V")
-    assert browser.inputValue("input[name=key]") == "plain <b>text</b> café"
+    assert browser.inputValue("input[name=key]") == ORDERS[3 if is_plain_http else 2]["value"]
 
 
 def test_what_is_found_can_be_taken_away(filled):
@@ -284,6 +287,8 @@ def test_what_is_found_can_be_taken_away(filled):
     assert headers["Content-Disposition"] == 'attachment; filename="orders.csv"' and text.startswith("\ufeff")
     rows = list(csv.DictReader(io.StringIO(text[1:])))
     assert [row["value"] for row in rows] == ["'=HYPERLINK(1)"] + [order["value"] for order in ORDERS[2::-1]]
+    text = get(filled, "/topics/orders/messages", file="csv", since="4h", columns="team_id")[2]
+    assert [row["team_id"] for row in csv.DictReader(io.StringIO(text[1:]))] == ["", "", "8", "7"]
     lines = get(filled, "/api/v1/topics/many/messages", file="jsonl", text="hay 1", limit=25_000)[2].splitlines()
     values = {json.loads(line)["value"] for line in lines}
     assert len(lines) == len(values) == 25_000 and all(value.startswith("hay 1") for value in values)

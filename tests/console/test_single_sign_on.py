@@ -10,7 +10,7 @@ import pytest
 from lib.broker import WithVariables, wait_for
 from lib.browser import Browser
 from lib.clock import Clock
-from lib.console_cluster import SECONDS, api
+from lib.console_cluster import SECONDS, api, append, place
 from lib.openid_provider import CLIENT_SECRET, OpenIdProvider
 from lib.production import ProductionCluster, deployed
 from lib.proxy import PROXY_ADDRESS, Proxy, Reply, Visitor
@@ -19,6 +19,7 @@ pytestmark = pytest.mark.timeout(600)
 PREFIX, KEY = "/kafka", "hanzo.console.oidc."
 # Registered for the single nodes. Their tests deliver the callback themselves.
 NODE_REDIRECT = "https://localhost/login/callback"
+DENIED = {"permission": "deny", "operations": ["read"], "name": "sre-secrets"}
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +34,7 @@ def site(tmp_path_factory):
         closing(Browser(proxy.url)) as browser,
     ):
         for broker in cluster.brokers.values():
-            broker.settings |= provider.broker_settings(f"{proxy.url}/login/callback")
+            broker.settings |= provider.broker_settings(f"{proxy.url}/login/callback") | {"hanzo.oauth.groups.claim.name": "groups"}
         cluster.start()
         yield cluster, provider, browser
 
@@ -294,3 +295,44 @@ def test_invalid_settings_are_refused(node, key, value, problem):
     node.settings[key] = value
     done = subprocess.run([*node.command(), "--check"], check=False, capture_output=True, text=True, timeout=SECONDS)
     assert done.returncode == 2 and KEY in done.stderr and problem in done.stderr and CLIENT_SECRET not in done.stderr, done.stderr
+
+
+def test_the_acls_of_a_group_apply_on_every_broker(cluster, provider):
+    for topic in ("sre-logs", "sre-secrets"):
+        place(cluster, topic, [[1]])
+        append(cluster, topic, 0, [b"on broker one"])
+    for acl in ({"preset": "consumer", "name": "sre-", "group": "sre-", "pattern": "prefixed"}, DENIED):
+        assert api(cluster, 1).ask("POST", "/access/acls/add", {"principal": "Group:sre", "execute": True} | acl)[0] == 200
+    cluster.sync()
+    provider.inject(access_token={"groups": ["dev", "sre"]})
+    member = Login(provider, cluster.http_url(2), cluster.tls)
+    assert member.finish().status == 200
+    provider.inject(access_token={"groups": ["dev"]})
+    other = Login(provider, cluster.http_url(2), cluster.tls)
+    assert other.finish().status == 200
+    topics = f"{cluster.http_url(4)}/api/v1/topics"
+    assert "on broker one" in member.visitor.request(f"{topics}/sre-logs/messages").text
+    assert member.visitor.request(f"{topics}/sre-secrets/messages").status == 403
+    assert other.visitor.request(f"{topics}/sre-logs/messages").status == 403
+    assert "There are no topics that you may see" in other.visitor.request(f"{cluster.http_url(4)}/topics").text
+    provider.inject(access_token={"_claim_names": {"groups": "elsewhere"}})
+    assert_fails(Login(provider, cluster.http_url(2), cluster.tls).finish(), "its groups are truncated")
+
+
+def test_two_logins_at_once_and_a_form_that_outlives_its_session(cluster, provider, browser):
+    cluster.allow("erin", "--operation", "Create", "--topic", "*")
+    first, second = (browser.location(f"{browser.origin}/login/start?to=/create-topic") for _ in range(2))
+    browser.goto(first)
+    log_in_at_provider(browser, "erin")
+    browser.fill("#name", "half-typed")
+    # As another tab would, this replaces the session.
+    browser.location(provider.authorize(second, "erin"))
+    browser.click("main .buttons button")
+    assert "earlier session" in browser.text() and browser.inputValue("#name") == "half-typed"
+    browser.clearCookies()
+    browser.click("main .buttons button")
+    browser.click("#sign-on")
+    log_in_at_provider(browser, "erin")
+    assert browser.inputValue("#name") == "half-typed"
+    browser.click("main .buttons button")
+    assert "New topic: half-typed" in browser.text()

@@ -130,3 +130,25 @@ def test_an_invented_salt_looks_like_those_of_kafkas_tool(start, provider):
         assert re.fullmatch(rb"[0-9a-z]{20,25}|1[0-9a-o][0-9a-z]{24}", salt), salt
         lengths.add(len(salt))
     assert lengths >= {25, 26}
+
+
+def test_groups_come_from_the_token_and_their_deny_wins(start, provider):
+    settings = {"sasl.oauthbearer.jwks.endpoint.url": provider.url, "hanzo.oauth.groups.claim.name": "groups"}
+    settings |= {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
+    broker = start(settings | {"delegation.token.secret.key": "a key for the tokens"})
+    for acl in (["--principal", "Group:sre"], ["--principal", "Group:interns", "--deny"]):
+        command = [release_binary(), "acls", "add", *acl, "--operation", "create", "--topic", "*", "-b", broker.bootstrap]
+        subprocess.run(command, check=True, timeout=SECONDS)
+    wait_for(lambda: accepts(broker, provider.token()), SECONDS, "the keys are read")
+
+    def errors(**claims) -> tuple[int, int]:
+        topic = {"name": "t", "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
+        with Connection(broker.address("TOKEN")) as connection:
+            say(handshake(connection, "OAUTHBEARER"), f"n,,\x01auth=Bearer {provider.token(**claims)}\x01\x01".encode())
+            created = connection.ask("CreateTopics", 7, topics=[topic], timeout_ms=60_000, validate_only=True).topics[0]
+            return created.error_code, connection.ask("CreateDelegationToken", 2, renewers=[], max_lifetime_ms=-1).error_code
+
+    # TOPIC_AUTHORIZATION_FAILED, and DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+    assert [errors(groups=["sre"]), errors(groups=["sre", "interns"]), errors(), errors(sub="sre")] == [(0, 64)] + [(29, 64)] * 3
+    for claims in ({"groups": ["sre", 7]}, {"groups": ["sre"], "hasgroups": True}):
+        assert not accepts(broker, provider.token(**claims))

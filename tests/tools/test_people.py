@@ -139,6 +139,23 @@ def test_a_topic_is_deleted_when_somebody_says_yes(hanzo, at_terminal, topic_nam
     assert topic not in hanzo("topics", "list")
 
 
+def test_a_confirmation_is_for_what_the_prompt_showed(hanzo, at_terminal, topic_name):
+    topic = topic_name()
+    hanzo("topics", "create", topic, "--partitions", "1")
+    hanzo("produce", topic, stdin="old\n")
+    purge, delete = (at_terminal("topics", verb, topic, columns=200) for verb in ("purge", "delete"))
+    purge.wait_for("[y/N] ")
+    delete.wait_for("[y/N] ")
+    hanzo("produce", topic, stdin="new\n")
+    purge.type("y\n")
+    assert purge.finish() == 0 and hanzo("consume", topic, "--exit-at-end") == "new\n"
+    assert "-- --dry-run" not in hanzo("topics", "delete", topic, "--dry-run", status=2)
+    hanzo("topics", "delete", topic)
+    hanzo("topics", "create", topic)
+    delete.type("y\n")
+    assert delete.finish() == 1 and "created again" in delete.shown and topic in hanzo("topics", "list")
+
+
 def test_a_key_that_is_not_there_is_named_before_it_is_set_back(hanzo, at_terminal, topic_name):
     topic = topic_name()
     hanzo("topics", "create", topic, "--config", "retention.ms=7d")

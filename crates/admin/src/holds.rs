@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stream_catalog::retention_groups::{GROUPS_KEY, group_names};
 use stream_client::{Client, ClientError, ConfigChange, ConfigEntry};
 
+use crate::offset_reset::ResetPlan;
 use crate::retention::{ConfigLevel, effective_value};
 use crate::text::{bytes, escaped, list};
 
@@ -82,6 +83,15 @@ pub fn group_deletion_warning(topic: &str, group: &str) -> String {
         "retention of topic {topic} keeps waiting for group {} until you remove it from {GROUPS_KEY}",
         escaped(group)
     )
+}
+
+/// For resetting a group that this topic names; `None` if the reset skips none of its records.
+pub fn reset_warning(topic: &str, group: &str, plan: &ResetPlan) -> Option<String> {
+    let (group, skipped) = (escaped(group), plan.skipped(topic));
+    let records = if skipped == 1 { "record" } else { "records" };
+    (skipped > 0).then(|| {
+        format!("retention of topic {topic} waits for group {group}, and will no longer keep the {skipped} {records} that this reset skips")
+    })
 }
 
 /// For a change of `hanzo.retention.groups`; `None` if every group stays.

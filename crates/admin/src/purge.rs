@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_client::{Client, ClientError, Topic};
+use stream_client::{Client, ClientError, ConfigChange, ConfigOperation, OffsetSpec, Topic};
 use stream_types::ErrorCode;
 
 use crate::error::{AdminError, Tried, short_reason};
@@ -14,6 +14,49 @@ pub fn holds_cluster_state(topic: &str) -> bool {
         topic,
         "__consumer_offsets" | "__transaction_state" | "__share_group_state" | "__cluster_metadata" | "_schemas"
     )
+}
+
+/// For a change that lets retention delete from a compacted topic with the cluster's state.
+pub fn state_loss_warning(topic: &str, changes: &[ConfigChange]) -> Option<String> {
+    let deletes = |change: &ConfigChange| {
+        change.name == "cleanup.policy"
+            && change.operation != ConfigOperation::Subtract
+            && change.value.as_deref().is_none_or(|policy| policy.contains("delete"))
+    };
+    let state = match topic {
+        "__consumer_offsets" => "the committed offsets of groups",
+        "__transaction_state" => "the state of transactions",
+        "_schemas" => "registered schemas",
+        _ => return None,
+    };
+    changes
+        .iter()
+        .any(deletes)
+        .then(|| format!("retention will delete {state} that are still in use: {topic} must stay compacted"))
+}
+
+/// What a purge that is confirmed later deletes: each partition up to its end of now. `None` while one is offline.
+///
+/// # Errors
+/// What is wrong with the topic as a whole.
+pub async fn plan_purge(client: &Client, topic: &Topic) -> Result<Option<BTreeMap<i32, i64>>, ClientError> {
+    let indexes: Vec<i32> = topic.partitions.iter().map(|partition| partition.index).collect();
+    let ends = client.list_offsets_online(&topic.name, &indexes, OffsetSpec::Latest).await?;
+    Ok(ends.offline.is_empty().then(|| ends.found.iter().map(|(index, end)| (*index, end.offset)).collect()))
+}
+
+/// Checks that a name still belongs to the topic of a preview.
+///
+/// # Errors
+/// When it was created again, or cannot be looked up.
+pub async fn check_same_topic(client: &Client, previewed: &Topic) -> Result<(), AdminError> {
+    let tried = || format!("changing topic '{}'", previewed.name);
+    match client.topic(&previewed.name).await.tried(tried)?.id == previewed.id {
+        true => Ok(()),
+        false => {
+            Err(AdminError::refused(tried(), "it was deleted and created again after the preview; nothing was changed"))
+        }
+    }
 }
 
 /// The topic with all of its partitions, or with only one.
@@ -35,11 +78,15 @@ pub async fn partitions_to_purge(client: &Client, name: &str, partition: Option<
     Ok(topic)
 }
 
-/// Deletes all records of the topic's partitions, and returns the new log start offset of each.
+/// Deletes the records of the topic's partitions before the `ends` of [`plan_purge`], or all. Returns the new log start offsets.
 ///
 /// # Errors
 /// When a partition has no leader; nothing is deleted then. When deleting fails in some partitions, the error names them.
-pub async fn purge(client: &Client, topic: &Topic) -> Result<BTreeMap<i32, i64>, AdminError> {
+pub async fn purge(
+    client: &Client,
+    topic: &Topic,
+    ends: Option<&BTreeMap<i32, i64>>,
+) -> Result<BTreeMap<i32, i64>, AdminError> {
     let tried = || format!("purging topic '{}'", topic.name);
     let offline = topic.partitions.iter().filter(|partition| partition.leader < 0);
     let offline: Vec<i32> = offline.map(|partition| partition.index).collect();
@@ -48,7 +95,7 @@ pub async fn purge(client: &Client, topic: &Topic) -> Result<BTreeMap<i32, i64>,
         return Err(AdminError::refused(tried(), reason));
     }
     let (mut starts, mut failed, mut first_error) = (BTreeMap::new(), Vec::new(), None);
-    for (partition, result) in client.delete_all_records(topic).await {
+    for (partition, result) in client.delete_all_records(topic, ends).await {
         match result {
             Ok(start) => drop(starts.insert(partition, start)),
             Err(error) => {

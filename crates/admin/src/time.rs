@@ -49,11 +49,11 @@ fn plain_duration(text: &str, units: &[(&str, u64)]) -> Option<u64> {
 }
 
 /// Reads a moment as milliseconds since 1970: RFC 3339 with or without time and zone (without one it is UTC),
-/// a number as [`epoch_millis`] does, or a duration before `now`.
+/// the same without separators, another number as [`epoch_millis`] does, or a duration before `now`.
 pub fn parse_moment(text: &str, now: i64) -> Result<i64, String> {
     let text = text.trim();
     if let Ok(number) = text.parse::<i64>() {
-        return epoch_millis(number);
+        return compact_date(text).map_or_else(|| epoch_millis(number), Ok);
     }
     if let Some(millis) = rfc_3339(text) {
         return Ok(millis);
@@ -81,6 +81,14 @@ pub fn epoch_millis(number: i64) -> Result<i64, String> {
         ));
     }
     Ok(number)
+}
+
+/// `20261229`, `202612291200` or `20261229120000`. As milliseconds, these would be in 1970, 1976 or 2612.
+fn compact_date(digits: &str) -> Option<i64> {
+    let padded = format!("{digits:0<14}");
+    let part = |from: usize| padded.get(from..from + 2).unwrap_or_default();
+    let text = format!("20{}-{}-{}T{}:{}:{}", part(2), part(4), part(6), part(8), part(10), part(12));
+    rfc_3339(&text).filter(|_| digits.starts_with("20") && matches!(digits.len(), 8 | 12 | 14))
 }
 
 fn rfc_3339(text: &str) -> Option<i64> {
@@ -200,6 +208,8 @@ mod tests {
         check_moment("1h", Some(10_000_000 - 3_600_000));
         check_moment("1772366400", Some(1_772_366_400_000));
         check_moment("0", Some(0));
+        check_moment("20260301", Some(1_772_323_200_000));
+        check_moment("202603011200", Some(1_772_366_400_000));
         for text in
             ["2023-02-29", "2026-13-01", "2026-00-01", "2026-01-32", "soon", "", "2026-01-01T25:00", "2026-01-01Tx"]
         {

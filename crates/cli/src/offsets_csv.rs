@@ -1,8 +1,11 @@
 //! The lines of a file of offsets, for `groups reset-offsets` and `kafka-consumer-groups`.
 
-/// The fields of a line, without quotes.
+/// The fields of a line, without quotes, and without the empty columns that a spreadsheet adds at its end.
 pub(crate) fn fields(line: &str) -> Vec<&str> {
-    line.split(',').map(|field| field.trim().trim_matches('"')).collect()
+    line.trim_end_matches(|last: char| last == ',' || last.is_whitespace())
+        .split(',')
+        .map(|field| field.trim().trim_matches('"'))
+        .collect()
 }
 
 /// The error for line `number` of `text`, counted from 1, which does not have the columns of `form`.

@@ -85,6 +85,8 @@ pub enum Warning {
     },
     /// Capture is on without static tokens. The cluster may have dynamic ones.
     NoCaptureTokens,
+    /// `KAFKA_CREATE_TOPICS` is set.
+    CreateTopics,
     /// Users are named by their email address, which a token need not call verified.
     UnverifiedEmail,
     /// `hanzo.mirror.source.file` names no file.
@@ -139,7 +141,10 @@ impl fmt::Display for Warning {
                 if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" }
             ),
             Warning::NoMirrorSource(path) => write!(f, "hanzo.mirror.source.file: {} is not a file", path.display()),
-Warning::UnverifiedEmail => f.write_str(
+            Warning::CreateTopics => f.write_str(
+                "KAFKA_CREATE_TOPICS creates no topics here; list them in a catalog, and name that in hanzo.catalog.file",
+            ),
+            Warning::UnverifiedEmail => f.write_str(
                 "the user claim is email, and a token without email_verified is accepted, so anybody who can register an address \
                  may act as its owner: set hanzo.oauth.require.verified.email=true",
             ),

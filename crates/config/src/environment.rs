@@ -53,6 +53,8 @@ pub(crate) struct Environment {
     pub credentials: Vec<String>,
     /// Whether any `KAFKA_CFG_` variable was there.
     pub bitnami: bool,
+    /// Whether `KAFKA_CREATE_TOPICS` of the wurstmeister image names topics.
+    pub names_topics: bool,
     /// The login file that options of a JVM name.
     pub login_file: Option<PathBuf>,
     /// What the Bitnami image would do about TLS, if its variables ask for it.
@@ -146,6 +148,8 @@ pub(crate) fn read(
             environment.settings.push(cluster_id(text, source));
         } else if apache_tls::is_variable(&name) {
             apache_tls.insert(name, text);
+        } else if name == "KAFKA_CREATE_TOPICS" {
+            environment.names_topics = !text.trim().is_empty();
         } else if name == login_file::VARIABLE {
             environment.login_file = login_file::named_in(&text);
         } else if let Some(rest) = name.strip_prefix("KAFKA_CFG_") {

@@ -82,6 +82,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.mirror.bytes.per.second",
     "hanzo.mirror.source.file",
     "hanzo.mirror.sync.interval.ms",
+    "hanzo.oauth.groups.claim.name",
     "hanzo.oauth.proxy",
     "hanzo.oauth.require.verified.email",
     "hanzo.reassignment.throttles",

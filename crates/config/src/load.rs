@@ -148,6 +148,7 @@ impl ServerConfig {
     ) -> Result<Loaded, ConfigError> {
         let (credentials, mut users) = (environment.credentials.clone(), environment.users.clone());
         let (image_tls, login_file) = (environment.image_tls.clone(), environment.login_file.clone());
+        let names_topics = environment.names_topics;
         let mut settings = layer(arguments, file, environment, machine)?;
         let mut open_files = placeholders::fill(&mut settings, &mut users, outside)?;
         check_all(&settings)?;
@@ -159,6 +160,7 @@ impl ServerConfig {
         relied_on::refuse(Reader { settings: &settings })?;
         let mut warnings = classify::classify(&settings);
         warnings.append(&mut declared.warnings);
+        warnings.extend(names_topics.then_some(Warning::CreateTopics));
         network::infer(&mut settings)?;
         if let Some(image_tls) = &image_tls {
             image_tls.infer(&mut settings);

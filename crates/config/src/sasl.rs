@@ -350,6 +350,7 @@ impl<'a> ListenerKeys<'a> {
                 scope_claim: text("sasl.oauthbearer.scope.claim.name").to_owned(),
                 clock_skew_seconds: self.long(mechanism, "sasl.oauthbearer.clock.skew.seconds")? as i64,
                 requires_verified_email: self.reader.bool("hanzo.oauth.require.verified.email")?,
+                groups_claim: self.reader.text("hanzo.oauth.groups.claim.name").map(str::to_owned),
             },
             keys_url: url.to_owned(),
             keys_refresh: millis("sasl.oauthbearer.jwks.endpoint.refresh.ms")?,

@@ -84,6 +84,7 @@ impl Authenticator for Fake {
 
     fn authenticate(&self, _: Visitor) -> Later<'_, Result<Visit, Refusal>> {
         let visit = Visit {
+            groups: Vec::new(),
             console: Arc::new(Shown),
             permissions: Arc::new(Shown),
             user: None,
@@ -153,7 +154,7 @@ impl Console for Shown {
         (right == Right::Cluster).then(|| "You may not Describe the cluster.".to_owned())
     }
 
-    fn change(&self, _: &Change, _: bool) -> Result<Effect, Refused> {
+    fn change(&self, _: &Change, _: console::Step<'_>) -> Result<Effect, Refused> {
         Err("nothing changes here".to_owned().into())
     }
 

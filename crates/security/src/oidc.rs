@@ -142,6 +142,7 @@ impl OidcPolicy {
                 PrincipalToken::Access => "sub".to_owned(),
                 PrincipalToken::Id => self.bearer.user_claim.clone(),
             },
+            groups_claim: self.bearer.groups_claim.clone().filter(|_| self.principal_token == PrincipalToken::Id),
             ..self.bearer.clone()
         }
     }

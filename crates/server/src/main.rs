@@ -1,5 +1,6 @@
 //! The hanzo-stream binary: its command line. `server` starts the broker; the other commands are clients.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -308,7 +309,9 @@ fn main() -> ExitCode {
         return status;
     }
     stream_cli::answer_shell(CommandLine::command);
-    let parsed = numbers_are_values(CommandLine::command()).try_get_matches();
+    let command = numbers_are_values(CommandLine::command());
+    let words = connection_options_last(&command, std::env::args_os());
+    let parsed = command.try_get_matches_from(words);
     let parsed = parsed.and_then(|mut matches| CommandLine::from_arg_matches_mut(&mut matches));
     let command_line = parsed.unwrap_or_else(|error| refuse(&error));
     match command_line.command {
@@ -385,6 +388,33 @@ fn repair(
     }
 }
 
+/// Moves the options that every client command takes behind the subcommand, as in `-b HOST:PORT topics list`.
+fn connection_options_last(mut command: &clap::Command, mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    const OPTIONS: [&str; 7] =
+        ["-b", "--bootstrap-server", "--command-config", "--profile", "--timeout", "-o", "--output"];
+    let takes_them =
+        |command: &clap::Command| command.get_arguments().any(|it| it.get_long() == Some("bootstrap-server"));
+    let (mut path, mut moved) = (Vec::from_iter(words.next()), Vec::new());
+    while command.has_subcommands()
+        && !takes_them(command)
+        && let Some(word) = words.next()
+    {
+        let text = word.to_string_lossy().into_owned();
+        if OPTIONS.contains(&text.split('=').next().unwrap_or_default()) {
+            moved.push(word);
+            moved.extend(if text.contains('=') { None } else { words.next() });
+            continue;
+        }
+        path.push(word);
+        let Some(subcommand) = command.find_subcommand(&text) else { break };
+        command = subcommand;
+    }
+    // The next word may be a further subcommand, as in `cluster quorum add`.
+    let mut words = words.peekable();
+    path.extend(words.next_if(|word| command.find_subcommand(word).is_some()));
+    path.into_iter().chain(moved).chain(words).collect()
+}
+
 /// Has `-1` taken for the value that it is meant as, so that the option can say what is wrong with it.
 fn numbers_are_values(command: clap::Command) -> clap::Command {
     let takes_hyphens = |argument: &clap::Arg| argument.is_allow_hyphen_values_set();
@@ -413,7 +443,8 @@ fn refuse(error: &clap::Error) -> ! {
     let told =
         text.lines().map(str::trim).take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"));
     let mut line = String::new();
-    for part in told.filter(|line| !line.is_empty()) {
+    // An unknown option is rarely meant as a name, and `topics delete -- --dry-run orders` would delete the topic.
+    for part in told.filter(|line| !line.is_empty() && !line.starts_with("tip: to pass '--")) {
         let part = part.trim_start_matches("error: ").trim_start_matches("tip: ");
         let joint = if line.is_empty() || line.ends_with(':') { " " } else { "; " };
         line.push_str(joint);

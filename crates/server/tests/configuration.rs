@@ -108,6 +108,19 @@ const COMPOSE: &str = "
 ";
 
 #[test]
+fn the_check_prints_what_the_server_would_use() {
+    let scratch = Scratch::new("effective");
+    let variables = [("KAFKA_CFG_LISTENERS", "PLAINTEXT://127.0.0.2:9092"), ("KAFKA_CREATE_TOPICS", "orders:1:1")];
+    let output = server(&scratch.0, &variables, &["--check"]);
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(stdout.contains("\nhanzo.http.listener=127.0.0.2:8080\n") && !stdout.contains("GSSAPI"), "{stdout}");
+    assert!(
+        stderr.contains("KAFKA_CREATE_TOPICS creates no topics here") && stderr.contains("hanzo.catalog.file"),
+        "{stderr}"
+    );
+}
+
+#[test]
 fn the_environments_of_the_documents_come_to_what_they_say() {
     let scratch = Scratch::new("environments");
     let check = |block: &str, warnings: &[&str], expected: &[&str]| {

@@ -167,6 +167,8 @@ kinds! {
     76 LogRange: Any, ClusterAction, Exempt;
     /// Gives up the records that a partition has lost, for each of its replicas.
     77 AcceptLoss: Broker, AlterCluster, Apply;
+    /// Spends the token of a console's preview, for the broker that made it.
+    78 TakePlan: Broker, ClusterAction, Exempt;
     /// A request for the coordinator of an archive's group.
     80 ArchiveGroup: Any, ClusterAction, Exempt;
     /// Begins to restore a topic from the backups.

@@ -37,6 +37,8 @@ pub struct Selection {
     pub terminal: Option<Terminal>,
     /// Partitions that are left out, because their leaders are unavailable.
     pub skipped: Vec<i32>,
+    /// The end offsets that a preview saw; `None` for those of now.
+    pub ends: Option<BTreeMap<i32, i64>>,
 }
 
 /// How the command line shows progress.
@@ -162,13 +164,19 @@ impl Selection {
         let by_partition = |found: BTreeMap<(String, i32), i64>| -> BTreeMap<i32, i64> {
             found.into_iter().map(|((_, partition), offset)| (partition, offset)).collect()
         };
-        let ends = by_partition(offsets(client, &partitions, OffsetSpec::Latest).await?);
+        let mut ends = by_partition(offsets(client, &partitions, OffsetSpec::Latest).await?);
         let first = since.map_or(OffsetSpec::Earliest, OffsetSpec::At);
         let mut starts = by_partition(offsets(client, &partitions, first).await?);
         for (partition, start) in &mut starts {
             // No dead letter is that new.
             if *start < 0 {
                 *start = ends.get(partition).copied().unwrap_or(0);
+            }
+        }
+        if let Some(previewed) = &self.ends {
+            for (partition, end) in &mut ends {
+                let offset = |of: &BTreeMap<i32, i64>| of.get(partition).copied().unwrap_or(0);
+                *end = offset(previewed).max(offset(&starts)).min(*end);
             }
         }
         Ok(Some(Range { since, starts, ends }))

@@ -34,7 +34,7 @@ pub struct ReplayOptions {
 /// A replay that may begin.
 #[derive(Debug)]
 pub struct Replay {
-    range: Range,
+    pub(super) range: Range,
     pub due: Due,
     pub plan: Plan,
     pub destinations: BTreeMap<String, Destination>,

@@ -1,5 +1,7 @@
 //! Counts and replays in one call each, for the console.
 
+use std::collections::BTreeMap;
+
 use stream_client::Client;
 
 use super::count::{Counts, LetterCount};
@@ -41,6 +43,8 @@ pub struct LettersToReplay<'a> {
     pub reason: Option<&'a str>,
     /// Also those that were replayed before.
     pub again: bool,
+    /// Only those before the [`Replayed::ends`] of a preview.
+    pub ends: Option<&'a BTreeMap<i32, i64>>,
 }
 
 /// What a replay does, or did.
@@ -48,6 +52,8 @@ pub struct LettersToReplay<'a> {
 pub struct Replayed {
     /// What is due.
     pub due: Vec<LetterCount>,
+    /// The end offsets of the dead-letter topic that it covers.
+    pub ends: BTreeMap<i32, i64>,
     /// Remarks, one per line.
     pub notes: Vec<String>,
     /// How many were sent.
@@ -70,11 +76,13 @@ pub async fn replay_letters(
     let sources: Vec<String> = wanted.topic.map(str::to_owned).into_iter().collect();
     let mut selection = Selection::of(wanted.letters, &sources);
     selection.reason = wanted.reason.map(str::to_owned);
+    selection.ends = wanted.ends.cloned();
     let options = ReplayOptions { selection, group: REPLAY_GROUP.to_owned(), again: wanted.again, force: false };
     let Some(mut replay) = Replay::prepare(client, &options).await? else { return Ok(Replayed::default()) };
     let notes = replay.plan.notes(false);
     let mut replayed = Replayed {
         due: replay.plan.counts.listed(),
+        ends: replay.range.ends.clone(),
         notes: notes.lines().map(str::to_owned).collect(),
         ..Replayed::default()
     };

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use stream_types::lag::{LagTrend, TotalLag};
 
 use super::problem::{Problem, kind};
-use super::rank::{NAMED_MAX, at};
+use super::rank::at;
 use super::symptoms::{LaggingGroup, Symptoms};
 use crate::figure::{count, duration};
 
@@ -18,7 +18,7 @@ const MENTIONED_SECONDS: f64 = 365.0 * 86_400.0;
 pub(super) fn lost_records(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
     let mut lost: Vec<&LaggingGroup> = symptoms.lagging.iter().filter(|group| group.lost > 0).collect();
     lost.sort_by_key(|group| Reverse(group.lost));
-    lost.into_iter().take(NAMED_MAX).map(|LaggingGroup { group, lost, .. }| {
+    lost.into_iter().map(|LaggingGroup { group, lost, .. }| {
         let message = format!("group {group} has lost {} records: they were deleted before it read them", count(*lost));
         Problem::warning(kind::GROUP_LOST_RECORDS, group, message)
     })
@@ -48,7 +48,7 @@ pub(super) fn falling_behind(symptoms: &Symptoms, about_to_lose: &[Problem]) -> 
     });
     let mut behind: Vec<(&LaggingGroup, f64)> = behind.collect();
     behind.sort_by(|(a, _), (b, _)| by_urgency(a, b));
-    let problems = behind.into_iter().take(NAMED_MAX).map(|(group, growth)| {
+    let problems = behind.into_iter().map(|(group, growth)| {
         let oldest = group.age_seconds.map(|age| format!(" ({})", duration(age))).unwrap_or_default();
         let (name, rate, lag) = (&group.group, count((growth * 60.0).ceil() as u64), count(group.lag));
         let message = format!("group {name} is falling behind by {rate} records a minute: its lag is {lag}{oldest}");
@@ -61,7 +61,7 @@ pub(super) fn falling_behind(symptoms: &Symptoms, about_to_lose: &[Problem]) -> 
 }
 
 pub(super) fn frequent_rebalances(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
-    symptoms.frequent_rebalances.iter().take(NAMED_MAX).map(|(group, times)| {
+    symptoms.frequent_rebalances.iter().map(|(group, times)| {
         let message = format!("group {group} rebalances frequently: {times} times in the last 5 minutes");
         Problem::warning(kind::GROUP_REBALANCING, group, message)
     })

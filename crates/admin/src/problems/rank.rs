@@ -7,7 +7,7 @@ use super::problem::{Problem, kind};
 use super::symptoms::{Certificate, InvalidTopic, RefusalKind, Symptoms};
 use crate::figure::{count, duration, minute, size};
 
-/// Warnings of one kind that are listed.
+/// Warnings of one kind that people are shown. The rest is counted, and JSON has all.
 pub const NAMED_MAX: usize = 5;
 /// A disk is nearly full with less than one part in this many free.
 const NEARLY_FULL: u64 = 10;
@@ -57,7 +57,7 @@ pub fn rank(mut causes: Vec<Problem>, symptoms: &Symptoms) -> Vec<Problem> {
 /// What is worth knowing, and needs no action.
 pub fn notes(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
     let rare = symptoms.invalid.iter().filter(|topic| topic.recent < INVALID_RECENT_MIN);
-    rare.take(NAMED_MAX).map(|invalid| invalid_warning(invalid, " since the brokers started"))
+    rare.map(|invalid| invalid_warning(invalid, " since the brokers started"))
 }
 
 /// When that will be: `2026-12-24 14:05 UTC, in 3 h`.
@@ -90,7 +90,7 @@ fn invalid_warning(InvalidTopic { topic, total, .. }: &InvalidTopic, when: &str)
 }
 
 fn invalid_records(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
-    let frequent = symptoms.invalid.iter().filter(|topic| topic.recent >= INVALID_RECENT_MIN).take(NAMED_MAX);
+    let frequent = symptoms.invalid.iter().filter(|topic| topic.recent >= INVALID_RECENT_MIN);
     frequent.map(|invalid| {
         invalid_warning(invalid, &format!(", at least {} of them in the last 5 minutes", invalid.recent))
     })

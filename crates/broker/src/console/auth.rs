@@ -10,6 +10,7 @@ use stream_http::console::{
 };
 use stream_metadata::controller::ConsoleSession;
 use stream_metadata::features::are_console_sessions_enabled;
+use stream_security::oidc::LoginAttempt;
 use stream_security::sasl::Mechanism;
 use stream_security::{Principal, SessionToken, same_secret};
 use stream_types::WallMillis;
@@ -103,12 +104,14 @@ impl ConsoleAuthenticator {
 
     fn visit(&self, session: Session, host: Option<&str>, is_user: bool) -> Visit {
         let user = is_user.then(|| session.principal.to_string());
+        let groups = session.principal.groups().unwrap_or_default().to_vec();
         let address = client_address(&self.broker.config, self.registry.as_deref(), host, is_user);
         let pages = Arc::new(Pages { viewer: Viewer { broker: Arc::clone(&self.broker), session }, address });
         Visit {
             console: Arc::clone(&pages) as Arc<dyn Console>,
             permissions: pages,
             user,
+            groups,
             can_log_in: !is_user && self.access.has_users(),
             form_key: self.form_key.clone(),
             notice: None,
@@ -120,7 +123,7 @@ impl ConsoleAuthenticator {
         let token = SessionToken::new(cookie);
         let id = token.id();
         let (stored, scope) = self.sessions.get(&id)?;
-        let principal = Principal::parse(&stored.principal)?;
+        let principal = Principal::decode(&stored.principal)?;
         let digest = token.credential_digest(&self.access.secrets(&self.broker, principal.name()));
         if !same_secret(stored.credential_digest.as_bytes(), digest.as_bytes()) {
             return None;
@@ -207,7 +210,7 @@ impl ConsoleAuthenticator {
         }
         let login = result?;
         self.sessions.catch_up().await;
-        let session = self.access.session_of(caller.peer, Principal::user(&login.user));
+        let session = self.access.session_of(caller.peer, Principal::member(&login.user, login.groups));
         Ok(self.store_session(&session, Some(login.expires), "console, by single sign-on").await)
     }
 
@@ -224,7 +227,7 @@ impl ConsoleAuthenticator {
             let cookie = random_cookie();
             let token = SessionToken::new(&cookie);
             let stored = ConsoleSession {
-                principal: session.principal.to_string(),
+                principal: session.principal.encode(),
                 credential_digest: token.credential_digest(&credentials),
                 idle_expiry: now + IDLE_MAX_MS,
                 max_expiry: token_expiry.map_or(i64::MAX, |expiry| expiry.0).min(now + SESSION_MAX_MS),
@@ -242,7 +245,7 @@ impl ConsoleAuthenticator {
     }
 
     async fn end_session(&self, caller: Caller, id: String) -> bool {
-        if let Some(principal) = self.sessions.get(&id).and_then(|(stored, _)| Principal::parse(&stored.principal)) {
+        if let Some(principal) = self.sessions.get(&id).and_then(|(stored, _)| Principal::decode(&stored.principal)) {
             self.broker.audit.changed(&self.access.session_of(caller.peer, principal), "LogOut", "console");
         }
         self.sessions.end(id).await
@@ -273,7 +276,7 @@ impl Authenticator for ConsoleAuthenticator {
         Box::pin(async {
             let secret = random_cookie();
             let url = self.oidc()?.authorization_url(&secret).await?;
-            Ok(Authorization { url, secret })
+            Ok(Authorization { url, state: LoginAttempt::new(&secret).state(), secret })
         })
     }
 

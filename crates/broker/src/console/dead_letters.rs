@@ -87,7 +87,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         false => why,
     };
     let replayed = block_on(wait, replay).map_err(|why| Refused::unavailable(late(why)))?;
-    let Replayed { due, notes, sent, refusal, again } = replayed.map_err(admin_refusal)?;
+    let Replayed { due, ends, notes, sent, refusal, again } = replayed.map_err(admin_refusal)?;
     if due.is_empty() {
         let why = if notes.is_empty() {
             "There are no such dead letters.".to_owned()
@@ -117,6 +117,7 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
         effect.says.push(format!("{letters} will be replayed:"));
         effect.says.extend(due.iter().map(line));
         effect.says.extend(notes);
+        effect.pinned.insert(wanted.letters.to_owned(), ends);
     }
     Ok(effect)
 }

@@ -47,11 +47,14 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
     let mut row = GroupRow { topics: topics.len(), ..empty_row(id, group) };
     positions.iter().for_each(|position| add(&mut row, position));
+    let partitions = topics.iter().filter_map(|name| reports.image.topic(name)).map(|topic| topic.partition_count());
+    let uncommitted_partitions = partitions.sum::<usize>().saturating_sub(positions.len());
     positions.extend(uncommitted(pages, &reports, group, &positions));
     positions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     let unknown = positions.iter().filter(|it| it.lag.is_none()).map(|it| (it.topic.as_str(), it.partition));
     Ok(Some(Group {
         row,
+        uncommitted_partitions,
         assignor: group.assignor.clone(),
         statuses: group.statuses.clone(),
         members: group.members.clone(),

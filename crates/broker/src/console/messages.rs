@@ -85,7 +85,7 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
 
 fn add_records(result: &mut Messages, selected: Vec<Selected>, query: &MessageQuery, before: &Cursor) {
     if let (Some(format), None) = (query.file, &query.cursor) {
-        result.file.extend(lines::beginning(format).bytes());
+        result.file.extend(lines::beginning(format, &query.columns).bytes());
     }
     result.found = before.found.saturating_add(selected.len() as u64);
     for record in selected {

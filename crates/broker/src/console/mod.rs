@@ -28,8 +28,8 @@ mod transactions;
 use stream_admin::holds::GroupHold;
 use stream_http::console::{
     Access, BrokerDetails, BrokerPartition, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow,
-    MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, StoredRecord,
-    Subject, Topic, TopicRow, Transaction,
+    MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, Step,
+    StoredRecord, Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
@@ -90,8 +90,8 @@ impl Console for Pages {
         (!self.broker.may(&self.session, operation, kind, name)).then(why)
     }
 
-    fn change(&self, change: &Change, executes: bool) -> Result<Effect, Refused> {
-        change::change(self, change, executes)
+    fn change(&self, change: &Change, step: Step<'_>) -> Result<Effect, Refused> {
+        change::change(self, change, step)
     }
 
     fn stored_record(&self, topic: &str, partition: i32, offset: i64) -> Result<StoredRecord, Refused> {

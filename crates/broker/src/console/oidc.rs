@@ -115,7 +115,7 @@ impl OidcClient {
             callback.secret.ok_or_else(|| rejected("this browser has not started a login, or it took too long"))?;
         let attempt = LoginAttempt::new(secret);
         if !callback.state.is_some_and(|state| same_secret(attempt.state().as_bytes(), state.as_bytes())) {
-            return Err(rejected("the state is not that of this browser's latest login"));
+            return Err(rejected("the state is not that of this browser's login"));
         }
         if callback.issuer.is_some_and(|issuer| issuer != self.settings.policy.issuer) {
             return Err(rejected("the response is from another issuer"));

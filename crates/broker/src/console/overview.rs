@@ -43,6 +43,7 @@ pub(super) fn overview(pages: &Pages) -> Overview {
         quorum_leader: quorum.leader,
         voters: quorum.members.iter().filter(|member| member.votes).count(),
         log_dirs: cluster::log_dirs(&reports),
+        is_limited: !pages.broker.would_show_everything(&pages.session),
         problems: Vec::new(),
         notes: summarize(diagnosis.notes),
         missing: [reports.missing_brokers("The traffic and health"), groups.missing].concat(),

@@ -53,6 +53,7 @@ impl Permissions for Pages {
             Action::Quotas(_) => on_cluster(Operation::AlterConfigs),
             Action::Drain(_) | Action::Throttle => on_cluster(Operation::Alter) && on_cluster(Operation::AlterConfigs),
             Action::Replay(topic) => on_topic(Operation::Read, topic) && on_any_topic(Operation::Write),
+            Action::SeeEverything => broker.would_show_everything(session),
             Action::DescribeCluster => broker.would_let_on_cluster(session, Operation::Describe),
         }
     }

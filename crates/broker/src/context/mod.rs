@@ -2,6 +2,7 @@
 
 mod metadata;
 mod permits;
+mod plans;
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use crate::tasks;
 
 pub(crate) use metadata::Metadata;
 pub(crate) use permits::{PermitPool, Permits};
+pub(crate) use plans::{Plan, Plans, TakePlanRequest, TakenPlan};
 
 /// This node's configuration, metadata and partitions, and its way to other nodes.
 #[derive(Debug)]
@@ -43,6 +45,7 @@ pub(crate) struct Context {
     pub(crate) router: Router,
     pub(crate) permits: Permits,
     pub(crate) large_work: LargeWork,
+    pub(crate) plans: Plans,
     pub(crate) stopping: Stopping,
 }
 

@@ -48,7 +48,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let refused = |error: ErrorCode| CreateDelegationTokenResponse { error_code: error.code(), ..answer.clone() };
     let users_only = (name.is_none() || kind == Principal::USER)
         && body.renewers.iter().all(|renewer| *renewer.principal_type == *Principal::USER);
-    if !broker.tokens.may_ask(&request.session) {
+    // A delegation token has no groups, so its holder would escape their DENY.
+    if !broker.tokens.may_ask(&request.session) || requester.groups().is_some() {
         return request.ready(&refused(ErrorCode::DelegationTokenRequestNotAllowed));
     }
     if owner != requester

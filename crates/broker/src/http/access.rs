@@ -70,7 +70,7 @@ struct Failure {
 /// Whether the configuration names this user as one who reads metrics.
 fn reads_metrics(broker: &Broker, principal: &Principal) -> bool {
     let named = broker.config.http_listener.iter().flat_map(|http| &http.metrics_users);
-    named.into_iter().any(|user| Principal::user(user) == *principal)
+    named.into_iter().any(|user| principal.is_named_by(&Principal::user(user)))
 }
 
 impl HttpAccess {
@@ -138,7 +138,9 @@ impl HttpAccess {
             let stored = image.security().scram.get(&(user.to_owned(), mechanism.code()))?;
             Some(Secret::new(stored.stored_key.to_vec()))
         });
-        scram.chain([users.password(user)]).collect()
+        // A session from before the groups were read must end: it would escape their DENY.
+        let groups_claim = sasl.bearer.as_ref().and_then(|bearer| bearer.policy.groups_claim.as_deref());
+        scram.chain([users.password(user)]).chain(groups_claim.map(|claim| Some(Secret::new(claim)))).collect()
     }
 
     /// Whether anybody has a name and a password, or a token.
@@ -232,7 +234,7 @@ impl HttpAccess {
                 let users = broker.credentials.users(sasl, &image);
                 let login = users.bearer(&token, broker.clock.wall()).map_err(failure)?;
                 broker.metrics.authenticated(Some(Mechanism::OAuthBearer), true);
-                Ok(Some(Known { principal: Principal::user(&login.user), ends: Some(login.expires) }))
+                Ok(Some(Known { principal: Principal::member(&login.user, login.groups), ends: Some(login.expires) }))
             }
             Some(Credentials::Malformed) => {
                 let reason = "the Authorization header cannot be read".to_owned();

@@ -94,7 +94,7 @@ impl RestBackend for Backend {
     }
 
     fn principal(&self, session: &Session) -> String {
-        session.principal.to_string()
+        session.principal.encode()
     }
 
     fn client(&self, session: &Session) -> Client {

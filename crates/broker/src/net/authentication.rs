@@ -251,11 +251,13 @@ impl Authentication {
             Step::Done(login, message) => {
                 let session_max = sasl.mechanism(mechanism).and_then(|settings| settings.session_max);
                 let lifetime = lifetime(&login, session_max, now.wall.0);
-                let principal = Principal::user(&login.user);
+                let principal = Principal::member(&login.user, login.groups.clone());
                 // Checked before any state changes: the connection's quotas, fetch sessions and requests in flight belong to the first
-                // principal.
-                if let Some(authenticated) =
-                    self.authenticated.as_ref().filter(|authenticated| authenticated.principal != principal)
+                // principal. Its groups may change.
+                if let Some(authenticated) = self
+                    .authenticated
+                    .as_ref()
+                    .filter(|authenticated| authenticated.principal.name() != principal.name())
                 {
                     let text = format!(
                         "Cannot change principals during re-authentication from {} to {}",
@@ -338,6 +340,7 @@ mod tests {
     fn a_session_ends_with_its_credential_or_at_the_listeners_limit() {
         let login = |expires: Option<i64>| Login {
             user: "u".to_owned(),
+            groups: None,
             expires: expires.map(WallMillis),
             by_delegation_token: false,
         };

@@ -108,6 +108,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
         stopping: Stopping::default(),
         permits: Permits::new(cores),
         large_work: LargeWork::new(&host),
+        plans: Default::default(),
         host,
         config,
         static_config,

@@ -54,6 +54,7 @@ pub(crate) struct Envelope {
 /// The original caller.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Caller {
+    /// See [`Principal::encode`].
     principal: String,
     address: SocketAddr,
     /// For the audit log.
@@ -79,7 +80,7 @@ impl Forwarding {
         request: &[u8],
         wait: Duration,
     ) -> io::Result<Bytes> {
-        let (principal, listener) = (session.principal.to_string(), session.listener.name.clone());
+        let (principal, listener) = (session.principal.encode(), session.listener.name.clone());
         let metadata_offset = self.context.metadata.offset();
         let mut content = serde_json::to_vec(&Caller { principal, address: session.peer, listener, metadata_offset })?;
         content.push(b'\n');
@@ -144,7 +145,7 @@ impl Envelope {
             peer: caller.address,
             number: 0,
             opened: peer.opened,
-            principal: Principal::parse(&caller.principal).ok_or_else(malformed)?,
+            principal: Principal::decode(&caller.principal).ok_or_else(malformed)?,
             by_token: false,
             // The caller's quota and errors must not pause or close the peer's connection.
             closer: Closer::default(),

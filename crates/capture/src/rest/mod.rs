@@ -76,7 +76,7 @@ pub trait RestBackend: Send + Sync + 'static {
     /// `hanzo.rest.fail.uncommitted`
     fn fails_uncommitted(&self) -> bool;
 
-    /// The caller's principal.
+    /// The caller's principal, with all that its ACLs depend on. Callers with the same one share a producer.
     fn principal(&self, session: &Self::Session) -> String;
 
     /// A client in the caller's name that gives each operation [`Rest::COMMIT_WAIT_MAX`].

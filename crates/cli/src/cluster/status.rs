@@ -28,7 +28,7 @@ Examples:
       after a restart: exits as soon as the cluster is healthy
   hanzo-stream cluster status --bootstrap-server broker-1:9092 --output json";
 
-/// How many problems are shown to people; scripts get all.
+/// How many problems of one kind are shown to people; scripts get all.
 const SHOWN_MAX: usize = 20;
 /// How long one node is waited for that may not answer: a broker that has just died is still listed.
 const PATIENCE_MAX: Duration = Duration::from_secs(3);
@@ -306,17 +306,8 @@ impl Status {
         if !self.cluster.fenced.is_empty() {
             lines.push(format!("fenced      {}", list(&self.cluster.fenced)));
         }
-        for problem in self.problems.iter().take(SHOWN_MAX) {
-            lines.push(format!("problem     {}", problem.message));
-            lines.extend(problem.effects.iter().map(|effect| format!("            {effect}")));
-        }
-        if self.problems.len() > SHOWN_MAX {
-            lines.push(format!("            and {} more; --output json has all", self.problems.len() - SHOWN_MAX));
-        }
-        for note in &self.notes {
-            lines.push(format!("note        {}", note.message));
-            lines.extend(note.effects.iter().map(|effect| format!("            {effect}")));
-        }
+        lines.extend(listed("problem", &self.problems, SHOWN_MAX));
+        lines.extend(listed("note", &self.notes, problems::NAMED_MAX));
         lines.extend(self.unseen.iter().map(|unseen| format!("unchecked   {unseen}")));
         lines.iter().map(|line| escaped(line) + "\n").collect()
     }
@@ -339,6 +330,22 @@ impl Status {
             "not_seen": self.unseen,
         })
     }
+}
+
+/// The first `shown_max` of each kind, and a line that counts the others.
+fn listed(label: &str, problems: &[Problem], shown_max: usize) -> Vec<String> {
+    let (mut lines, mut seen) = (Vec::new(), BTreeMap::<&str, usize>::new());
+    for problem in problems {
+        let number = *seen.entry(&problem.kind).and_modify(|number| *number += 1).or_insert(1);
+        if number <= shown_max {
+            lines.push(format!("{label:12}{}", problem.message));
+            lines.extend(problem.effects.iter().map(|effect| format!("            {effect}")));
+        } else if number == shown_max + 1 {
+            let more = problems.iter().filter(|other| other.kind == problem.kind).count() - shown_max;
+            lines.push(format!("            and {more} more ({}); --output json has all", problem.kind));
+        }
+    }
+    lines
 }
 
 fn unseen(what: &str, error: &ClientError) -> String {

@@ -2,6 +2,7 @@
 
 use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::release_warning_of;
+use stream_admin::purge::state_loss_warning;
 use stream_client::{Client, ClientError, ConfigChange, ConfigResource, ResourceType};
 
 use super::what;
@@ -40,7 +41,8 @@ async fn warnings(
     resource: &ConfigResource,
     changes: &[ConfigChange],
 ) -> Result<Vec<String>, ClientError> {
-    let mut warnings = Vec::new();
+    let is_topic = resource.resource_type == ResourceType::Topic;
+    let mut warnings = Vec::from_iter(state_loss_warning(&resource.name, changes).filter(|_| is_topic));
     if !changes.iter().any(|change| Retention::depends_on(&change.name)) {
         return Ok(warnings);
     }

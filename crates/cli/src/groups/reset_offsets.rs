@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
-use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, check_inactive};
+use stream_admin::holds::{GroupHold, reset_warning};
+use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan, check_inactive};
 use stream_admin::share_config::has_share_keys;
 use stream_client::{Client, CommittedOffset, wall_millis};
 
@@ -118,6 +119,7 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
     if plan.unshifted > 0 {
         eprintln!("note: partitions without a committed offset are not shifted: {}", plan.unshifted);
     }
+    warn_of_holds(&client, group, &plan).await;
     if arguments.execute {
         reset.commit(&client, &plan).await.tried(tried)?;
     }
@@ -131,6 +133,16 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
     as_rows(&planned, is_share).print_or("the group has no offsets to set")?;
     let done = if arguments.execute { "done" } else { "this was a preview; add --execute to apply it" };
     print(&format!("{done}\n"))
+}
+
+async fn warn_of_holds(client: &Client, group: &str, plan: &ResetPlan) {
+    for topic in plan.planned.iter().map(|planned| planned.topic.as_str()).collect::<BTreeSet<_>>() {
+        if let Some(warning) = reset_warning(topic, group, plan)
+            && GroupHold::of_topic(client, topic).await.iter().any(|hold| hold.group == group)
+        {
+            eprintln!("hanzo-stream: warning: {warning}");
+        }
+    }
 }
 
 fn destination(arguments: &ResetOffsetsArguments) -> Result<Destination, CliError> {
@@ -270,6 +282,7 @@ mod tests {
         let read = parse_offsets(&as_csv(&planned)).expect("valid");
         assert_eq!(read, BTreeMap::from([(("orders".to_owned(), 1), 7)]));
         assert_eq!(parse_offsets("orders,0,1\norders,1\n"), Err(2));
+        assert_eq!(parse_offsets("orders,1,7,,\r\n,,,,\r\n"), Ok(read));
         assert_eq!(parse_offsets("orders,0,end\n"), Err(1));
     }
 

@@ -66,7 +66,7 @@ async fn delete_here(session: &Session, status: &Status, group: &str) -> Result<
     let positions = session.client.group_positions(group, is_share).await.tried(tried)?;
     if let Some((topic, _)) = positions.keys().find(|(topic, _)| !status.copying().any(|it| it.name == *topic)) {
         return Err(session.refused(format!(
-            "it would lose its offsets of {topic}, which is not copied: remove them with 'hanzo-stream groups delete-offsets' first"
+            "it would lose its offsets of {topic}, which is not copied: remove them first, with the command groups delete-offsets"
         )));
     }
     match session.client.delete_group(group).await {

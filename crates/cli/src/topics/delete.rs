@@ -4,6 +4,7 @@ use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
 use stream_admin::holds::topic_deletion_warning;
+use stream_admin::purge::check_same_topic;
 use stream_admin::undo;
 use stream_types::ErrorCode;
 use stream_wire::ApiKey;
@@ -39,6 +40,7 @@ pub struct DeleteArguments {
 
 pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
+    let mut previewed = Vec::new();
     for name in &arguments.names {
         // Waits for a broker, which the request for holds does not.
         client.offers(ApiKey::DeleteTopics).await.tried(|| format!("deleting topic '{name}'"))?;
@@ -48,11 +50,15 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         }
         if !arguments.yes && can_ask() {
             eprintln!("note: topic '{name}': {}", undo::clause(&client, name, false).await);
+            previewed.extend(client.topic(name).await.ok());
         }
     }
     if !arguments.yes {
         let plural = if arguments.names.len() == 1 { "" } else { "s" };
         confirm(&format!("delete topic{plural} {} with every record", arguments.names.join(", ")))?;
+    }
+    for topic in &previewed {
+        check_same_topic(&client, topic).await?;
     }
     let mut results = Vec::new();
     for name in &arguments.names {

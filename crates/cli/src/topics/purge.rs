@@ -4,7 +4,7 @@ use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
 use stream_admin::holds::purge_warning;
-use stream_admin::purge::{partitions_to_purge, purge};
+use stream_admin::purge::{check_same_topic, partitions_to_purge, plan_purge, purge};
 
 use crate::completions;
 use crate::confirm::{can_ask, confirm};
@@ -44,14 +44,19 @@ pub(crate) async fn run(arguments: PurgeArguments) -> Result<(), CliError> {
     if let Some(warning) = purge_warning(Holds::of(client.topic_holds(name).await).groups()) {
         eprintln!("hanzo-stream: warning: {warning}");
     }
+    let mut ends = None;
     if !arguments.yes && can_ask() {
+        // Before the estimate, so that this is an upper bound. Records that arrive during the prompt stay.
+        let offline = || CliError::refused(tried(), "nothing was deleted, because some partitions are offline");
+        ends = Some(plan_purge(&client, &topic).await.tried(tried)?.ok_or_else(offline)?);
         let mut counter = LossCounter::new(&client);
         let estimate = counter.of(&topic, Retention::default(), Retention::NOTHING).await.tried(tried)?;
         estimate.caveats().iter().for_each(|caveat| eprintln!("hanzo-stream: warning: {caveat}"));
         eprintln!("note: {}", stream_admin::undo::clause(&client, name, true).await);
         confirm(&format!("purge topic '{name}' and delete {}", estimate.loss.text()))?;
+        check_same_topic(&client, &topic).await?;
     }
-    let starts = purge(&client, &topic).await?;
+    let starts = purge(&client, &topic, ends.as_ref()).await?;
     if arguments.connection.is_json() {
         let partitions = starts.iter().map(|(partition, start)| json!({"partition": partition, "start_offset": start}));
         return print_json(&json!({"name": name, "partitions": partitions.collect::<Vec<_>>()}));

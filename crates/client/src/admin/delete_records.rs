@@ -19,12 +19,18 @@ impl Client {
         self.on_leader(topic, partition, |leader| self.delete_records_on(leader, topic, partition, before)).await
     }
 
-    /// Deletes all records of the topic's partitions, with one request for each leader. Returns the new start of each, or its error.
-    pub async fn delete_all_records(&self, topic: &Topic) -> BTreeMap<i32, Result<i64, ClientError>> {
+    /// Deletes the records of the topic's partitions before `ends`, or all, with one request for each leader. Returns the new start of
+    /// each, or its error.
+    pub async fn delete_all_records(
+        &self,
+        topic: &Topic,
+        ends: Option<&BTreeMap<i32, i64>>,
+    ) -> BTreeMap<i32, Result<i64, ClientError>> {
         let name = topic.name.as_str();
+        let end = |index: i32| ends.map_or(-1, |ends| ends.get(&index).copied().unwrap_or(0));
         let mut by_leader: BTreeMap<i32, Vec<DeleteRecordsPartition>> = BTreeMap::new();
         for partition in &topic.partitions {
-            let all = DeleteRecordsPartition { partition_index: partition.index, offset: -1 };
+            let all = DeleteRecordsPartition { partition_index: partition.index, offset: end(partition.index) };
             by_leader.entry(partition.leader).or_default().push(all);
         }
         let (mut results, mut violation) = (BTreeMap::new(), None);
@@ -47,7 +53,7 @@ impl Client {
                 }
                 let reason = violation.filter(|_| is_violation);
                 let start = match ClientError::check(format!("partition {name}-{index}"), result.error_code, reason) {
-                    Err(error) if error.is_stale_metadata() => self.delete_records(name, index, -1).await,
+                    Err(error) if error.is_stale_metadata() => self.delete_records(name, index, end(index)).await,
                     checked => checked.map(|()| result.low_watermark),
                 };
                 results.insert(index, start);

@@ -54,12 +54,22 @@ pub enum Action<'a> {
     CancelReassignments,
     /// Open the pages about brokers, clients and ACLs.
     DescribeCluster,
+    /// See every topic and group, whichever exist.
+    SeeEverything,
 }
 
 impl Action<'_> {
     /// Whether read-only mode forbids it.
     pub fn is_change(self) -> bool {
-        !matches!(self, Action::ReadRecords(_) | Action::DescribeCluster)
+        !matches!(self, Action::ReadRecords(_) | Action::DescribeCluster | Action::SeeEverything)
+    }
+
+    fn deletes(self) -> bool {
+        use Action::{DeleteGroup, DeleteOffsets, DeleteSchema, DeleteTopic, Purge, Users};
+        matches!(
+            self,
+            Purge(_) | DeleteTopic(_) | DeleteGroup(_) | DeleteOffsets(_) | DeleteSchema(_) | Users("delete")
+        )
     }
 
     /// The address of its form, with these fields filled in.
@@ -93,6 +103,7 @@ impl Action<'_> {
             Action::Throttle => path(&["cluster", "reassignments", "throttle"]),
             Action::CancelReassignments => path(&["cluster", "reassignments", "cancel"]),
             Action::DescribeCluster => path(&["cluster"]),
+            Action::SeeEverything => "/".to_owned(),
         }
     }
 }
@@ -112,6 +123,11 @@ impl Actions<'_> {
         self.0.allows(action)
     }
 
+    /// Says that ACLs may hide something. It does not depend on whether they do.
+    pub(crate) fn limited_view(self) -> Markup {
+        html! { @if !self.may(Action::SeeEverything) { p.note { "Your view is limited: it has only what your ACLs let you describe." } } }
+    }
+
     /// A button that leads to the action's page, or nothing.
     pub(crate) fn button(self, action: Action<'_>, label: &str) -> Markup {
         self.button_with(action, &[], label)
@@ -119,7 +135,7 @@ impl Actions<'_> {
 
     /// As [`Actions::button`], with these fields of the form filled in.
     pub(crate) fn button_with(self, action: Action<'_>, fields: &[(&str, &str)], label: &str) -> Markup {
-        html! { @if self.may(action) { a.button href=(action.link(fields)) { (label) } } }
+        html! { @if self.may(action) { a.button.danger[action.deletes()] href=(action.link(fields)) { (label) } } }
     }
 }
 
@@ -142,7 +158,7 @@ mod tests {
     #[test]
     fn a_forbidden_action_has_no_button() {
         let delete = |actions: Actions<'_>| actions.button(Action::DeleteGroup("a/b"), "Delete").into_string();
-        assert_eq!(delete(Actions::ALL), "<a class=\"button\" href=\"/groups/a%2Fb/delete\">Delete</a>");
+        assert_eq!(delete(Actions::ALL), "<a class=\"button danger\" href=\"/groups/a%2Fb/delete\">Delete</a>");
         assert_eq!(delete(Actions(&Only(|action| !action.is_change()))), "");
     }
 }

@@ -36,6 +36,10 @@ impl Route {
     pub(super) const fn change(path: &'static str, does: &'static str, takes: &'static [Parameter]) -> Route {
         Route { method: "post", path, does, takes, gives: of::<Effect> }
     }
+
+    fn parameters(&self) -> impl Iterator<Item = &Parameter> {
+        self.takes.iter().chain((self.method == "post").then_some(&PLAN))
+    }
 }
 
 const TABLE: &[(&str, &str, &str)] = &[
@@ -45,6 +49,11 @@ const TABLE: &[(&str, &str, &str)] = &[
 ];
 pub(super) const EXECUTE: (&str, &str, &str) =
     ("execute", "boolean", "Whether to make the change; without it the response is a preview.");
+const PLAN: Parameter = (
+    "plan",
+    "string",
+    "Instead of `execute`: the token of a preview with the same fields. Status 409 is a new preview.",
+);
 pub(super) const CONFIRM: (&str, &str, &str) =
     ("confirm", "string", "The name of what is changed; required for an irreversible or risky change.");
 const CONFIGURATION: (&str, &str, &str) =
@@ -315,7 +324,7 @@ pub(super) fn knows(method: &str, parts: &[&str]) -> bool {
 
 /// What is wrong with a request that names something that is not taken.
 pub(super) fn stranger<'a>(method: &str, parts: &[&str], mut names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let known: Vec<&str> = route(method, parts)?.takes.iter().map(|(name, ..)| *name).collect();
+    let known: Vec<&str> = route(method, parts)?.parameters().map(|(name, ..)| *name).collect();
     let name = names.find(|name| !known.contains(name))?;
     let others = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
     Some(format!("Unknown parameter {name}; valid parameters: {others}."))
@@ -388,7 +397,7 @@ fn operation(route: &Route, gives: schemars::Schema, error: &Value) -> Value {
     } else {
         let field =
             |(name, kind, does): &(&str, &str, &str)| ((*name).to_owned(), json!({"type": kind, "description": does}));
-        let properties: Map<String, Value> = route.takes.iter().map(field).collect();
+        let properties: Map<String, Value> = route.parameters().map(field).collect();
         let schema = json!({"type": "object", "properties": properties});
         operation["requestBody"] = json!({"required": true, "content": {"application/json": {"schema": schema}}});
     }

@@ -67,6 +67,8 @@ pub struct Visit {
     pub permissions: Arc<dyn Permissions>,
     /// The principal; none for an anonymous visitor.
     pub user: Option<String>,
+    /// The groups that its token names.
+    pub groups: Vec<String>,
     /// Whether an anonymous visitor could log in.
     pub can_log_in: bool,
     /// The CSRF token that forms carry.

@@ -121,6 +121,25 @@ pub enum ResetTarget {
     Each(BTreeMap<(String, i32), i64>),
 }
 
+/// How far a request takes a change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Step<'a> {
+    /// Plans it.
+    Preview,
+    /// Executes the plan with this token. If that is not possible, the result is a new preview with an error.
+    Confirm(&'a str),
+    /// Plans and executes it at once.
+    Execute,
+}
+
+impl Step<'_> {
+    /// Ends the token of a preview with a warning. Without it, a plan needs no typed name, because it cannot gain a warning.
+    pub const WARNED: &'static str = ".w";
+}
+
+/// Absolute offsets, by topic and partition.
+pub type Pinned = BTreeMap<String, BTreeMap<i32, i64>>;
+
 /// What a change does, or did.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Effect {
@@ -138,6 +157,15 @@ pub struct Effect {
     pub missing: Vec<Missing>,
     /// False for a preview.
     pub is_done: bool,
+    /// Of a preview: its one-time token. The same request with this `plan` makes exactly the previewed change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
+    /// With status 409: why a plan was not executed. The other fields are a new preview.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The offsets that a confirmation applies, whatever has been produced or committed since.
+    #[serde(skip)]
+    pub pinned: Pinned,
 }
 
 /// The offset reset of one partition.
@@ -196,7 +224,10 @@ impl Change {
         Some(match path {
             ["topics"] => create(fields),
             ["topics", topic, "configuration"] => {
-                Ok(Change::Configure { topic: text(topic), configuration: fields.lines("configuration") })
+                // The form shows the keys that are set. One that was not edited must not undo what a colleague has set since.
+                let (mut configuration, shown) = (fields.lines("configuration"), fields.lines("shown"));
+                configuration.retain(|line| !shown.contains(line));
+                Ok(Change::Configure { topic: text(topic), configuration })
             }
             ["topics", topic, "partitions"] => {
                 fields.needed("partitions").map(|partitions| Change::AddPartitions { topic: text(topic), partitions })

@@ -5,6 +5,8 @@ use maud::{Markup, html};
 use super::model::Address;
 use super::parts::command::{command, quoted, shown};
 
+const OAUTH: &str = "OAUTHBEARER";
+
 /// A client, and the smallest program that consumes with it.
 struct Client {
     name: &'static str,
@@ -19,7 +21,8 @@ pub(crate) fn connect(address: &Address, is_known: bool) -> Markup {
             p { "Bootstrap server: " code { (address.bootstrap) } "."
                 @if address.tls { " The listener uses TLS; " code { "ca.pem" } " is the certificate of the CA that signed the broker's." }
                 @if address.client_certificate { " Clients need a certificate (mTLS); " code { "client.pem" } " holds it and its private key." }
-                @if let Some(mechanism) = &address.mechanism { " Clients authenticate with SASL " (mechanism) "." }
+                @if let Some(mechanism) = &address.mechanism { " Clients authenticate with SASL " (mechanism) "."
+                    @if mechanism == OAUTH { " The examples take an access token from the variable " code { "TOKEN" } "; a service asks its identity provider for one." } }
                 @else if !address.client_certificate { " It needs no authentication." }
                 @if let Some(registry) = &address.registry { " The schema registry is at " code { (registry) } "." } }
             @for (index, client) in clients(address).iter().enumerate() {
@@ -66,18 +69,22 @@ fn clients(address: &Address) -> Vec<Client> {
     let produce = command(address, "produce", Some("orders"));
     let consume = command(address, "consume", Some("orders"));
     let file = if protocol.is_some() {
-        format!("cat > client.properties <<'END'\n{}END\n", properties(&security))
+        format!("cat > client.properties <<'END'\n{}END\n", properties(&security, cli_login))
     } else {
         String::new()
     };
-    vec![
+    let mut clients = vec![
         Client { name: "Command line", text: format!("{file}echo hello | {produce}\n{consume} --from-beginning") },
         Client { name: "Python", text: python(bootstrap, &security) },
         Client { name: "Node.js", text: node(bootstrap, &security) },
         Client { name: "Go", text: go(bootstrap, &security) },
         Client { name: "Java, Spring", text: java(bootstrap, &security) },
-        Client { name: "kcat", text: kcat(bootstrap, &security) },
-    ]
+    ];
+    // kcat cannot be given a token.
+    if security.mechanism != Some(OAUTH) {
+        clients.push(Client { name: "kcat", text: kcat(bootstrap, &security) });
+    }
+    clients
 }
 
 fn python(bootstrap: &str, security: &Security<'_>) -> String {
@@ -88,13 +95,18 @@ fn python(bootstrap: &str, security: &Security<'_>) -> String {
             "    \"ssl.ca.location\": \"ca.pem\",\n    \"ssl.certificate.location\": \"client.pem\",\n    \"ssl.key.location\": \"client.pem\",\n",
         ],
         |mechanism| {
+            if mechanism == OAUTH {
+                let callback = "lambda _: (os.environ[\"TOKEN\"], time.time() + 300)";
+                return format!("    \"sasl.mechanism\": \"{OAUTH}\",\n    \"oauth_cb\": {callback},\n");
+            }
             format!(
                 "    \"sasl.mechanism\": \"{mechanism}\",\n    \"sasl.username\": \"me\",\n    \"sasl.password\": \"secret\",\n"
             )
         },
     );
+    let imports = if security.mechanism == Some(OAUTH) { "import os, time\n" } else { "" };
     format!(
-        "# pip install confluent-kafka\nfrom confluent_kafka import Consumer\n\nconsumer = Consumer({{\n    \"bootstrap.servers\": \"{bootstrap}\",\n{parts}    \"group.id\": \"my-service\",\n    \"auto.offset.reset\": \"earliest\",\n}})\nconsumer.subscribe([\"orders\"])\nwhile True:\n    message = consumer.poll(1.0)\n    if message:\n        print(message.error() or message.value())"
+        "# pip install confluent-kafka\n{imports}from confluent_kafka import Consumer\n\nconsumer = Consumer({{\n    \"bootstrap.servers\": \"{bootstrap}\",\n{parts}    \"group.id\": \"my-service\",\n    \"auto.offset.reset\": \"earliest\",\n}})\nconsumer.subscribe([\"orders\"])\nwhile True:\n    message = consumer.poll(1.0)\n    if message:\n        print(message.error() or message.value())"
     )
 }
 
@@ -107,8 +119,11 @@ fn node(bootstrap: &str, security: &Security<'_>) -> String {
         |_| String::new(),
         tls,
         |mechanism| {
-            let mechanism = mechanism.to_lowercase();
-            format!(", sasl: {{ mechanism: \"{mechanism}\", username: \"me\", password: \"secret\" }}")
+            let login = match mechanism {
+                OAUTH => "oauthBearerProvider: async () => ({ value: process.env.TOKEN })",
+                _ => "username: \"me\", password: \"secret\"",
+            };
+            format!(", sasl: {{ mechanism: \"{}\", {login} }}", mechanism.to_lowercase())
         },
     );
     format!(
@@ -128,16 +143,16 @@ fn go(bootstrap: &str, security: &Security<'_>) -> String {
 }
 
 /// For Java clients and the command line.
-fn properties(security: &Security<'_>) -> String {
+fn properties(security: &Security<'_>, login: fn(&str) -> String) -> String {
     let tls = [
         "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\n",
         "ssl.truststore.type=PEM\nssl.truststore.location=ca.pem\nssl.keystore.type=PEM\nssl.keystore.location=client.pem\n",
     ];
-    security.parts(|protocol| format!("security.protocol={protocol}\n"), tls, java_login)
+    security.parts(|protocol| format!("security.protocol={protocol}\n"), tls, login)
 }
 
 fn java(bootstrap: &str, security: &Security<'_>) -> String {
-    let parts = properties(security);
+    let parts = properties(security, java_login);
     format!(
         "bootstrap.servers={bootstrap}\n{parts}group.id=my-service\nauto.offset.reset=earliest\n\n# Spring Boot takes the same keys with the prefix spring.kafka.properties."
     )
@@ -152,7 +167,9 @@ fn kcat(bootstrap: &str, security: &Security<'_>) -> String {
         ],
         |mechanism| format!("-X sasl.mechanism={mechanism} -X sasl.username=me -X sasl.password=secret "),
     );
-    format!("kcat -b {} {parts}-t orders -C", quoted(bootstrap))
+    let is_scram = security.mechanism.is_some_and(|mechanism| mechanism.starts_with("SCRAM"));
+    let note = if is_scram { "# SCRAM needs librdkafka 2.6.1 or later; see kcat -V\n" } else { "" };
+    format!("{note}kcat -b {} {parts}-t orders -C", quoted(bootstrap))
 }
 
 /// In the words of franz-go.
@@ -160,17 +177,31 @@ fn go_login(mechanism: &str) -> String {
     let login = match mechanism {
         "SCRAM-SHA-256" => "scram.Auth{User: \"me\", Pass: \"secret\"}.AsSha256Mechanism()",
         "SCRAM-SHA-512" => "scram.Auth{User: \"me\", Pass: \"secret\"}.AsSha512Mechanism()",
-        "OAUTHBEARER" => "oauth.Auth{Token: token}.AsMechanism()",
+        OAUTH => "oauth.Auth{Token: os.Getenv(\"TOKEN\")}.AsMechanism()",
         _ => "plain.Auth{User: \"me\", Pass: \"secret\"}.AsMechanism()",
     };
     format!("\tkgo.SASL({login}),\n")
+}
+
+const JAVA_OAUTH: &str = "sasl.mechanism=OAUTHBEARER
+sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;
+sasl.login.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler
+# A file with the token. Start Java with -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=file:///path/to/token
+sasl.oauthbearer.token.endpoint.url=file:///path/to/token
+";
+
+fn cli_login(mechanism: &str) -> String {
+    match mechanism {
+        OAUTH => format!("sasl.mechanism={OAUTH}\nhanzo.oauthbearer.token.env=TOKEN\n"),
+        _ => java_login(mechanism),
+    }
 }
 
 /// In the words of Java's clients.
 fn java_login(mechanism: &str) -> String {
     let module = match mechanism {
         "PLAIN" => "plain.PlainLoginModule",
-        "OAUTHBEARER" => "oauthbearer.OAuthBearerLoginModule",
+        OAUTH => return JAVA_OAUTH.to_owned(),
         _ => "scram.ScramLoginModule",
     };
     format!(

@@ -63,6 +63,12 @@ impl Fields {
         found.map(|(_, value)| value.as_str()).filter(|value| !value.trim().is_empty())
     }
 
+    /// The words of a field, or of the checkboxes with this name.
+    pub(crate) fn words(&self, name: &str) -> Vec<&str> {
+        let values = self.pairs.iter().filter(|(known, _)| known == name);
+        values.flat_map(|(_, value)| value.split([',', ' ', '\n'])).filter(|word| !word.is_empty()).collect()
+    }
+
     /// The field with all of its white space, even if it is empty.
     pub(crate) fn whole(&self, name: &str) -> Option<String> {
         let found = self.pairs.iter().rev().find(|(known, _)| known == name);

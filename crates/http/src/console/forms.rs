@@ -119,6 +119,7 @@ fn configure(asked: &Asked, topic: &str, fields: &Fields) -> Markup {
     let lines = lines.map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or_default()));
     let now = lines.collect::<Vec<_>>().join("\n");
     html! {
+        input type="hidden" name="shown" value=(fields.text("configuration").map_or(now.as_str(), |_| typed(fields, "shown")));
         label for="configuration" { "Keys to change " span.note { "one per line: KEY=VALUE, such as retention.ms=7d; KEY= reverts to the broker's default, which may retain less" } }
         textarea #configuration name="configuration" rows="6" spellcheck="false" autofocus placeholder="retention.ms=7d" {
             (fields.text("configuration").unwrap_or(&now))

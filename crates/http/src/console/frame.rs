@@ -121,7 +121,7 @@ fn who(visit: &Visit) -> Markup {
         @if let Some(user) = &visit.user {
             form.who method="post" action="/logout" {
                 input type="hidden" name="form_key" value=(visit.form_key);
-                span title="This user's ACLs apply" { (foreign(user)) }
+                span title={ "This user's ACLs apply" @if !visit.groups.is_empty() { ", and those of the groups " (visit.groups.join(", ")) } } { (foreign(user)) }
                 button type="submit" { "Log out" }
             }
         } @else if visit.can_log_in { a.who href="/login" { "Log in" } }

@@ -14,7 +14,7 @@ use super::frame::Page;
 use super::guarantees::holds_section;
 use super::model::{self, Group, GroupRow, Member, Position};
 use super::parts::command::{command, shown};
-use super::parts::figure::{count, duration, figure};
+use super::parts::figure::{count, duration, figure, many};
 use super::parts::missing::{Listing, banner};
 use super::parts::table::{Column, choose, plain, table};
 use super::parts::text::foreign;
@@ -277,7 +277,9 @@ pub(super) fn answer(asked: &Asked) -> Response {
         let live = html! {
             h1 { "Consumer groups" }
             (banner(missing))
+            (asked.actions().limited_view())
             @if rows.total > 0 { (table(address, "Groups", COLUMNS, rows)) }
+            @else if missing.is_empty() && !asked.may(Action::SeeEverything) { p.empty { "There are no groups that you may see." } }
             @else if missing.is_empty() {
                 section.empty {
                     p { "There are no consumer groups yet. A consumer with a group id creates one:" }
@@ -318,6 +320,17 @@ fn progress_text(group: &Group) -> String {
     match trend(&group.row) {
         LagTrend::CaughtUp if !holds_records && group.row.topics == 0 => {
             "has no committed offsets to measure its lag from".to_owned()
+        }
+        _ if !holds_records && group.uncommitted_partitions > 0 => {
+            let unknown = many(group.uncommitted_partitions, "partition", "partitions");
+            let others = if group.row.lag == 0 && group.row.unknown_partitions == 0 {
+                "has no lag".to_owned()
+            } else {
+                trend_text(&group.row)
+            };
+            format!(
+                "has no committed offset in {unknown} of its topics, so its lag there is unknown. In the others it {others}"
+            )
         }
         _ if !holds_records => trend_text(&group.row),
         LagTrend::CaughtUp | LagTrend::KeepingUp => "holds expired records that it has not read".to_owned(),

@@ -21,9 +21,14 @@ const LOGOUT_PENDING: &str = "You are logged out of this broker, but the cluster
 
 /// The value of the session cookie.
 pub(super) fn session_of(headers: &HeaderMap, name: &str) -> Option<Zeroizing<String>> {
+    find_cookie(headers, |known| known == name)
+}
+
+/// The value of the first cookie with such a name.
+pub(super) fn find_cookie(headers: &HeaderMap, is_wanted: impl Fn(&str) -> bool) -> Option<Zeroizing<String>> {
     let texts = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let mut pairs = texts.flat_map(|text| text.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(known, _)| *known == name).map(|(_, value)| Zeroizing::new(value.to_owned()))
+    pairs.find(|(known, _)| is_wanted(known)).map(|(_, value)| Zeroizing::new(value.to_owned()))
 }
 
 /// Sets the session cookie; an empty `session` deletes it.
@@ -90,8 +95,8 @@ pub(super) fn page(settings: &Settings, bearer: bool, to: &str, typed: &str, why
                     p.note { "Cluster " code { (settings.cluster_id) } }
                     @if !typed.is_empty() {
                         p.warning role="status" {
-                            "Your session has expired. What you typed is kept"
-                            @if settings.sign_on_url.is_some() { ", unless you use single sign-on" } "."
+                            "Your session has expired. What you typed is kept."
+                            @if settings.sign_on_url.is_some() { noscript { " With single sign-on, that needs JavaScript." } }
                         }
                     }
                     @if let Some(why) = why { p.warning role="alert" { (why) } }

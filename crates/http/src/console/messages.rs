@@ -44,7 +44,11 @@ pub(super) const PARAMETERS: &[(&str, &str, &str)] = &[
         "string",
         "A JSON path into the value, or a comparison such as `path=value`. If repeated, all must match.",
     ),
-    ("columns", "string", "JSON paths, separated by commas, whose values are returned as `fields` of each record."),
+    (
+        "columns",
+        "string",
+        "JSON paths, separated by commas, whose values are returned as `fields` of each record, or end each row of a CSV file.",
+    ),
     ("limit", "integer", "The most records: 50 by default, up to 500. A download has no limit by default."),
     ("cursor", "string", "The `cursor` of the previous response. A response may have a cursor but no records."),
     ("after", "string", "Only records appended since the response that had this `after`."),
@@ -85,6 +89,13 @@ pub(crate) fn answer(asked: &Asked, topic: &str) -> Response {
         _ if asked.is_json() && !found.faults.is_empty() => json_answer(StatusCode::BAD_REQUEST, &found),
         _ => asked.show(&found, |found| page(address, &console.address(), asked.actions(), &query, found)),
     }
+}
+
+/// For the topic's page.
+pub(super) fn newest(asked: &Asked, topic: &str) -> Markup {
+    let (query, _) = query::parse(&Address::parse("/", "limit=5"));
+    let found = asked.may(Action::ReadRecords(topic)).then(|| asked.visit.console.messages(topic, &query)).flatten();
+    html! { @if let Some(found) = found.filter(|found| !found.records.is_empty()) { h2 { "Newest records" } (table::short(&found)) } }
 }
 
 fn page(

@@ -70,7 +70,7 @@ pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
 pub use broker::{BrokerDetails, BrokerPartition, ReplicaLog, ReplicaState};
-pub use change::{Change, Effect, Failure, Moved, Refused, ResetTarget};
+pub use change::{Change, Effect, Failure, Moved, Pinned, Refused, ResetTarget, Step};
 pub use client_metrics::{ClientInstance, ClientMetric};
 pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
@@ -123,7 +123,7 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     ///
     /// # Errors
     /// Why it is not done.
-    fn change(&self, change: &Change, executes: bool) -> Result<Effect, Refused>;
+    fn change(&self, change: &Change, step: Step<'_>) -> Result<Effect, Refused>;
 
     /// One record with its exact bytes, to edit and resend.
     ///

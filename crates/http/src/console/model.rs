@@ -58,7 +58,9 @@ pub struct Overview {
     pub voters: usize,
     /// The log directories of all brokers.
     pub log_dirs: Vec<LogDir>,
-    /// The most severe first.
+    /// Whether the user's ACLs may hide topics, groups or problems.
+    pub is_limited: bool,
+    /// All of them, the most severe first.
     pub problems: Vec<Problem>,
     /// What is worth knowing, and does not make the cluster unhealthy.
     pub notes: Vec<String>,
@@ -75,6 +77,8 @@ pub struct Overview {
 /// Something that needs an operator.
 #[derive(Clone, PartialEq, Eq, Debug, JsonSchema, Serialize)]
 pub struct Problem {
+    /// As in `cluster status`, such as `broker-down`.
+    pub kind: String,
     /// Whether records cannot be read or written now.
     pub is_outage: bool,
     /// What is wrong.
@@ -344,6 +348,8 @@ pub struct Group {
     /// As in the list.
     #[serde(flatten)]
     pub row: GroupRow,
+    /// Partitions of its topics without a committed offset. The lag leaves them out.
+    pub uncommitted_partitions: usize,
     /// The partition assignor.
     pub assignor: String,
     /// Why a streams group does not work.

@@ -2,6 +2,7 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
+use stream_admin::problems::{NAMED_MAX, kind};
 
 use super::connect::connect;
 use super::frame::{Page, is_offered};
@@ -12,6 +13,9 @@ use super::parts::missing::banner;
 use super::parts::text::inert;
 use super::{Action, Actions, Asked, PastOf, history, problems};
 use crate::Readiness;
+
+/// Notes on the page. JSON has all.
+const NOTES_MAX: usize = 20;
 
 pub(super) fn answer(asked: &Asked) -> Response {
     let mut overview = asked.visit.console.overview();
@@ -29,8 +33,10 @@ fn page(overview: &Overview, actions: Actions<'_>, charts: &Markup) -> Page {
         p.note { "Cluster " code { (overview.cluster_id) } ", served by broker " (overview.node_id) ", version " (overview.version) }
         (problem_list(&overview.problems, actions))
         (banner(&overview.missing))
-        @for note in &overview.notes { p.note { (inert(note)) } }
-        @if overview.topics == 0 && actions.may(Action::CreateTopic) { (begin(overview)) }
+        (actions.limited_view())
+        @for note in overview.notes.iter().take(NOTES_MAX) { p.note { (inert(note)) } }
+        (rest(overview.notes.len(), NOTES_MAX))
+        @if overview.topics == 0 && !overview.is_limited && actions.may(Action::CreateTopic) { (begin(overview)) }
         (figures(overview))
         (charts)
     };
@@ -46,25 +52,64 @@ fn health(overview: &Overview) -> (&'static str, &'static str, &'static str, Str
         ("warning", "!", "Needs attention", format!("The cluster needs attention: {problems}."))
     } else if !overview.missing.is_empty() {
         ("warning", "?", "Health unknown", "The cluster's health is partly unknown.".to_owned())
+    } else if overview.is_limited {
+        ("well", "?", "Limited view", "No problems in what you may see.".to_owned())
     } else {
         ("well", "✓", "Healthy", "The cluster is healthy.".to_owned())
     }
 }
 
+/// One card for each kind, where its first problem ranks.
 fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Markup {
-    html! {
-        @if !problems.is_empty() {
-            ol.problems aria-label="Problems, the most severe first" {
-                @for problem in problems {
-                    li.outage[problem.is_outage] {
-                        p { strong { @if problem.is_outage { "Outage: " } @else { "Warning: " } } (inert(&problem.what)) @if is_offered(&problem.page, actions) { " " a href=(problem.page) { "Details" } } }
-                        p { (problem.next) }
-                        (shown(&problem.command))
-                    }
-                }
-            }
+    let mut cards: Vec<Vec<&Problem>> = Vec::new();
+    for problem in problems {
+        match cards.iter_mut().find(|card| (&card[0].kind, card[0].is_outage) == (&problem.kind, problem.is_outage)) {
+            Some(card) => card.push(problem),
+            None => cards.push(vec![problem]),
         }
     }
+    html! {
+        @if !cards.is_empty() {
+            ol.problems aria-label="Problems, the most severe first" { @for problems in &cards { (card(problems, actions)) } }
+        }
+    }
+}
+
+fn card(problems: &[&Problem], actions: Actions<'_>) -> Markup {
+    let first = problems[0];
+    let details = |problem: &Problem| html! { @if is_offered(&problem.page, actions) { " " a href=(problem.page) { "Details" } } };
+    html! {
+        li.outage[first.is_outage] {
+            p {
+                strong { @if first.is_outage { "Outage: " } @else { "Warning: " } }
+                @if problems.len() == 1 { (inert(&first.what)) (details(first)) } @else { (count(problems.len() as u64)) " " (plural(&first.kind)) "." }
+            }
+            @if problems.len() > 1 {
+                table { tbody { @for problem in problems.iter().take(NAMED_MAX) { tr { td { (inert(&problem.what)) } td { (details(problem)) } } } } }
+                (rest(problems.len(), NAMED_MAX))
+            }
+            p { @if problems.len() > 1 { "For the first: " } (first.next) }
+            (shown(&first.command))
+        }
+    }
+}
+
+/// Follows a number.
+fn plural(kind: &str) -> String {
+    match kind {
+        kind::GROUP_LOST_RECORDS => "groups have lost records".to_owned(),
+        kind::GROUP_ABOUT_TO_LOSE_RECORDS => "groups are about to lose records".to_owned(),
+        kind::GROUP_FALLING_BEHIND => "groups are falling behind".to_owned(),
+        kind::GROUP_REBALANCING => "groups rebalance frequently".to_owned(),
+        kind::INVALID_RECORDS => "topics get invalid records".to_owned(),
+        kind::BROKER_DOWN => "brokers are down".to_owned(),
+        other => format!("problems of the kind {other}"),
+    }
+}
+
+/// Counts what a list leaves out.
+fn rest(all: usize, shown: usize) -> Markup {
+    html! { @if all > shown { p.note { "And " (count((all - shown) as u64)) " more; " a href="/api/v1/overview" { "the JSON" } " has all." } } }
 }
 
 fn begin(overview: &Overview) -> Markup {
@@ -113,6 +158,7 @@ mod tests {
     fn the_headline_follows_the_worst_problem() {
         assert!(shown_with(Vec::new()).contains("The cluster is healthy."));
         let problem = |is_outage| Problem {
+            kind: kind::GROUP_FALLING_BEHIND.into(),
             is_outage,
             what: "<x>".into(),
             next: String::new(),
@@ -122,6 +168,9 @@ mod tests {
         let page = shown_with(vec![problem(false)]);
         assert!(page.contains("The cluster needs attention: 1 problem.") && page.contains("&lt;x&gt;"), "{page}");
         assert!(shown_with(vec![problem(true), problem(false)]).contains("Outage: 2 problems."));
+        let page = shown_with(vec![problem(false); 9]);
+        assert!(page.contains("9 groups are falling behind.") && page.contains("And 4 more"), "{page}");
+        assert_eq!((page.matches("<li").count(), page.matches("<tr>").count()), (1, 5));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::actions::Action;
 use super::address::path;
-use super::change::{Change, Effect, Failure, Moved, Refused};
+use super::change::{Change, Effect, Failure, Moved, Refused, Step};
 use super::edit::access::password_inputs;
 use super::fields::Fields;
 use super::frame::{Page, note};
@@ -19,7 +19,7 @@ use super::parts::text::{foreign, inert};
 use super::{AccessChange, Asked, OffsetsChange, SubjectChange, forms, json_answer, reassignments};
 
 /// The fields that a preview does not carry along: those that steer the steps, and passwords.
-const CONTROLS: &[&str] = &["form_key", "execute", "confirm", "edit", "password", "password_again"];
+const CONTROLS: &[&str] = &["form_key", "execute", "plan", "confirm", "edit", "password", "password_again"];
 const READ_ONLY: &str = "This console is read-only: hanzo.console=read-only.";
 
 /// The form at this path, filled in from the query string.
@@ -57,33 +57,37 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
     let source = fill_from_source(asked, parts, &mut fields)?;
     let Some(change) = Change::of(parts, &fields, &source).transpose()? else { return Ok(asked.missing("page")) };
     let console = &asked.visit.console;
-    let run = |executes: bool| {
-        let mut effect = console.change(&change, executes)?;
+    let run = |step| {
+        let mut effect = console.change(&change, step)?;
         if drops_value && matches!(change, Change::Produce { .. }) {
             effect.warnings.push("The given value is ignored, because the record is a tombstone.".to_owned());
         }
         Ok::<_, Refused>(effect)
     };
-    if !fields.is_set("execute") {
-        let effect = run(false)?;
-        return Ok(match asked.is_json() {
-            true => json_answer(StatusCode::OK, &effect),
-            false => preview(asked, &change, &effect, &fields, None),
-        });
-    }
-    // Only the preview knows whether a configuration deletes records. If it fails, nothing is changed.
-    if change.confirmation(true).is_some_and(|name| fields.text("confirm") != Some(name)) {
-        let effect = console.change(&change, false)?;
+    let step = match fields.text("plan") {
+        Some(token) => Step::Confirm(token),
+        None if fields.is_set("execute") => Step::Execute,
+        None => Step::Preview,
+    };
+    // Only a preview knows whether a configuration deletes records. If it fails, nothing is changed.
+    let may_warn = !matches!(step, Step::Confirm(token) if !token.ends_with(Step::WARNED));
+    if step != Step::Preview && change.confirmation(may_warn).is_some_and(|name| fields.text("confirm") != Some(name)) {
+        let effect = run(Step::Preview)?;
         if let Some(name) = change.confirmation(!effect.warnings.is_empty()) {
             let why = format!("Nothing was changed. To confirm, type the name {name}.");
             return match asked.is_json() {
                 true => Err([effect.warnings, vec![why]].concat().join(" ").into()),
-                false => Ok(preview(asked, &change, &effect, &fields, Some(&why))),
+                false => Ok(preview(asked, StatusCode::OK, &change, &Effect { error: Some(why), ..effect }, &fields)),
             };
         }
     }
-    let effect = run(true)?;
-    Ok(if asked.is_json() { json_answer(StatusCode::OK, &effect) } else { done(asked, &change, &effect) })
+    let effect = run(step)?;
+    let status = if effect.error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
+    Ok(match (asked.is_json(), effect.is_done) {
+        (true, _) => json_answer(status, &effect),
+        (false, true) => done(asked, &change, &effect),
+        (false, false) => preview(asked, status, &change, &effect, &fields),
+    })
 }
 
 /// Reads the record that a produce form names as its source, and takes from it what the fields lack.
@@ -114,15 +118,15 @@ fn refused(asked: &Asked, parts: &[&str], fields: &Fields, refused: &Refused) ->
     asked.page(status(refused), &page)
 }
 
-fn preview(asked: &Asked, change: &Change, effect: &Effect, fields: &Fields, why: Option<&str>) -> Response {
+fn preview(asked: &Asked, status: StatusCode, change: &Change, effect: &Effect, fields: &Fields) -> Response {
     let warns = !effect.warnings.is_empty();
     let still = html! {
         h1 { "Preview" }
-        @if let Some(why) = why { p.warning role="alert" { (inert(why)) } }
+        @if let Some(why) = &effect.error { p.warning role="alert" { (inert(why)) } }
         (summary(effect))
         form.fields method="post" action=(asked.address.path()) {
             (asked.form_key())
-            input type="hidden" name="execute" value="yes";
+            input type="hidden" name="plan" value=[&effect.plan];
             @for (name, value) in fields.without(CONTROLS) { input type="hidden" name=(name) value=(value); }
             @if let Change::Access(AccessChange::SetPassword { user, .. }) = change { (password_inputs(user)) }
             @if let Some(name) = change.confirmation(warns) {
@@ -136,7 +140,7 @@ fn preview(asked: &Asked, change: &Change, effect: &Effect, fields: &Fields, why
             }
         }
     };
-    asked.page(StatusCode::OK, &Page { title: format!("Preview: {}", verb(change)), live: Markup::default(), still })
+    asked.page(status, &Page { title: format!("Preview: {}", verb(change)), live: Markup::default(), still })
 }
 
 fn verb(change: &Change) -> &'static str {
@@ -275,10 +279,10 @@ fn summary(effect: &Effect) -> Markup {
     }
 }
 
-/// The form with what was typed before the session expired.
-pub(super) fn again(asked: &Asked, typed: &str) -> Option<Response> {
+/// The form with what was typed in an earlier session. `why` says that it was not accepted.
+pub(super) fn again(asked: &Asked, fields: &Fields, why: Option<&str>) -> Option<Response> {
     let parts = asked.parts();
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    let page = forms::form(asked, &parts, &Fields::of_form(typed), None)?;
-    Some(asked.page(StatusCode::OK, &page))
+    let page = forms::form(asked, &parts, fields, why)?;
+    Some(asked.page(if why.is_some() { StatusCode::FORBIDDEN } else { StatusCode::OK }, &page))
 }

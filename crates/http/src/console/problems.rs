@@ -3,25 +3,30 @@
 #[cfg(test)]
 mod tests;
 
-use stream_admin::problems::{self, NAMED_MAX, RefusalKind, kind};
+use std::collections::HashSet;
+
+use stream_admin::problems::{self, RefusalKind, kind};
 
 use super::address::path;
 use super::model::{Overview, Problem};
 use super::parts::command::{command, quoted};
 
 pub(crate) fn problems(overview: &Overview) -> Vec<Problem> {
-    let mut about_to_lose = 0;
-    // There may be thousands of these; the page of groups has all.
-    let is_listed = |problem: &problems::Problem| {
-        about_to_lose += usize::from(problem.kind == kind::GROUP_ABOUT_TO_LOSE_RECORDS);
-        problem.kind != kind::GROUP_ABOUT_TO_LOSE_RECORDS || about_to_lose <= NAMED_MAX
-    };
-    let ranked = problems::rank(overview.causes.clone(), &overview.symptoms).into_iter().filter(is_listed);
+    let without_members = overview.symptoms.lagging.iter().filter(|group| group.is_empty);
+    let without_members: HashSet<&str> = without_members.map(|group| group.group.as_str()).collect();
+    let ranked = problems::rank(overview.causes.clone(), &overview.symptoms).into_iter();
     let with_step = |problem: problems::Problem| {
         let lines: Vec<String> =
             [&problem.message].into_iter().chain(&problem.effects).map(|line| sentence(line)).collect();
-        let (next, command, page) = next_step(overview, &problem);
-        Problem { is_outage: problem.is_outage, what: lines.join(" "), next: next.to_owned(), command, page }
+        let (next, command, page) = next_step(overview, &problem, &without_members);
+        Problem {
+            kind: problem.kind,
+            is_outage: problem.is_outage,
+            what: lines.join(" "),
+            next: next.to_owned(),
+            command,
+            page,
+        }
     };
     ranked.map(with_step).collect()
 }
@@ -35,6 +40,7 @@ pub(crate) fn notes(overview: &Overview) -> Vec<String> {
 /// This broker is starting or stopping.
 pub(crate) fn not_ready(overview: &Overview, reason: &str) -> Problem {
     Problem {
+        kind: "not-ready".to_owned(),
         is_outage: true,
         what: format!("Broker {} is not ready: {reason}.", overview.node_id),
         next: "The broker's log shows its progress. To wait for it:".to_owned(),
@@ -52,7 +58,11 @@ pub(super) fn sentence(line: &str) -> String {
 }
 
 /// What to do, a command, and the page that has more.
-fn next_step(overview: &Overview, problem: &problems::Problem) -> (&'static str, String, String) {
+fn next_step(
+    overview: &Overview,
+    problem: &problems::Problem,
+    without_members: &HashSet<&str>,
+) -> (&'static str, String, String) {
     let name = problem.name.as_str();
     let run = |what: &str, name| command(&overview.address, what, name);
     let on_cluster = |next, what| (next, run(what, None), path(&["cluster"]));
@@ -79,7 +89,7 @@ fn next_step(overview: &Overview, problem: &problems::Problem) -> (&'static str,
             "cluster status --output json",
         ),
         kind::GROUP_LOST_RECORDS | kind::GROUP_ABOUT_TO_LOSE_RECORDS | kind::GROUP_FALLING_BEHIND => {
-            let next = match overview.symptoms.lagging.iter().any(|group| group.group == name && group.is_empty) {
+            let next = match without_members.contains(name) {
                 true => "It has no members. Start its consumers, or delete the group if it is unused. Its offsets:",
                 false => "Add consumers, or increase the topic's retention. Its offsets:",
             };

@@ -1,7 +1,7 @@
 //! The browser's side of single sign-on: the redirect to the provider, and the callback.
 //!
 //! In between, a cookie holds the login's secret and the page to return to. It is `SameSite=Lax`, because the callback comes from the
-//! provider's site.
+//! provider's site. Its name has a part of the login's state, so that several tabs can log in at once.
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -29,6 +29,8 @@ const RETURN_BYTES_MAX: usize = 2048;
 pub struct Authorization {
     /// The authorization request at the provider.
     pub url: String,
+    /// The state in it; hexadecimal digits.
+    pub state: String,
     /// For the browser to keep until the callback; letters and digits.
     pub secret: Zeroizing<String>,
 }
@@ -73,10 +75,10 @@ pub(super) async fn start(authenticator: &dyn Authenticator, request: &Inbound, 
     let settings = authenticator.settings();
     let to = own_page(request.address.text("to").filter(|to| to.len() <= RETURN_BYTES_MAX));
     match authenticator.start_sign_on().await {
-        Ok(Authorization { url, secret }) => {
+        Ok(Authorization { url, state, secret }) => {
             let redirect = (StatusCode::SEE_OTHER, [(header::LOCATION, url)]).into_response();
             let value = format!("{}.{}", *secret, URL_SAFE_NO_PAD.encode(to));
-            login::set_cookie(redirect, &cookie(settings, &value, LOGIN_SECONDS_MAX), request.peer.encrypted)
+            login::set_cookie(redirect, &cookie(settings, &state, &value, LOGIN_SECONDS_MAX), request.peer.encrypted)
         }
         Err(error) => failure(settings, bearer, to, &error),
     }
@@ -85,7 +87,10 @@ pub(super) async fn start(authenticator: &dyn Authenticator, request: &Inbound, 
 /// Turns the callback into a session.
 pub(super) async fn finish(authenticator: &dyn Authenticator, request: &Inbound, bearer: bool) -> Response {
     let (settings, address, encrypted) = (authenticator.settings(), &request.address, request.peer.encrypted);
-    let value = login::session_of(&request.headers, &cookie_name(settings));
+    let state = address.text("state").unwrap_or_default();
+    // With another login's cookie, the error is about the state.
+    let any_login = || login::find_cookie(&request.headers, |name| name.starts_with(&cookie_name(settings, "")));
+    let value = login::session_of(&request.headers, &cookie_name(settings, state)).or_else(any_login);
     let (secret, to) = value.as_ref().and_then(|value| value.split_once('.')).unzip();
     let to = to.and_then(|to| String::from_utf8(URL_SAFE_NO_PAD.decode(to).ok()?).ok());
     let to = own_page(to.as_deref());
@@ -100,7 +105,7 @@ pub(super) async fn finish(authenticator: &dyn Authenticator, request: &Inbound,
     match authenticator.finish_sign_on(request.caller(None), callback).await {
         Ok(session) => {
             let response = login::with_cookie(continue_to(settings, to), settings, &session, encrypted);
-            login::set_cookie(response, &cookie(settings, "", 0), encrypted)
+            login::set_cookie(response, &cookie(settings, state, "", 0), encrypted)
         }
         // The cookie stays: a stray callback must not cancel the login in another tab.
         Err(error) => failure(settings, bearer, to, &error),
@@ -130,11 +135,11 @@ fn failure(settings: &Settings, bearer: bool, to: &str, error: &SignOnError) -> 
     html_answer(status, login::page(settings, bearer, to, "", Some(&format!("Single sign-on failed: {error}."))))
 }
 
-fn cookie_name(settings: &Settings) -> String {
-    format!("{}-login", settings.cookie_name)
+fn cookie_name(settings: &Settings, state: &str) -> String {
+    format!("{}-login{state:.8}", settings.cookie_name)
 }
 
-fn cookie(settings: &Settings, value: &str, seconds: u32) -> String {
-    let (name, prefix) = (cookie_name(settings), &settings.path_prefix);
+fn cookie(settings: &Settings, state: &str, value: &str, seconds: u32) -> String {
+    let (name, prefix) = (cookie_name(settings, state), &settings.path_prefix);
     format!("{name}={value}; Path={prefix}{CALLBACK_PATH}; HttpOnly; SameSite=Lax; Max-Age={seconds}")
 }

@@ -164,8 +164,12 @@ impl Site {
         }
         // Another site can send a form, but not with our CSRF token, and it cannot send JSON.
         if !is_json && fields.text("form_key") != Some(&visit.form_key) {
+            // Usually a login in another tab has replaced the session. Showing the form is as harmless as a link to it.
+            let kept = "Nothing was changed: this form belongs to an earlier session. Check it, and send it again.";
             let why = "This form belongs to an earlier session or to another site. Reload its page.";
-            let refuse = move |asked: &Asked| asked.told(StatusCode::FORBIDDEN, why);
+            let refuse = move |asked: &Asked| {
+                preview::again(asked, &fields, Some(kept)).unwrap_or_else(|| asked.told(StatusCode::FORBIDDEN, why))
+            };
             return render(self.asked(request, visit), &self.pages, refuse).await;
         }
         if request.address.path() == "/logout" {
@@ -188,7 +192,7 @@ impl Site {
         let Ok(visit) = self.authenticator.authenticate(visitor).await else { return response };
         let cookie = response.headers().get(header::SET_COOKIE).cloned();
         let asked = Asked { address: Address::parse(&path, ""), ..self.asked(request, visit) };
-        let restore = move |asked: &Asked| preview::again(asked, &fields).unwrap_or(response);
+        let restore = move |asked: &Asked| preview::again(asked, &Fields::of_form(&fields), None).unwrap_or(response);
         let mut form = render(asked, &self.pages, restore).await;
         if let Some(cookie) = cookie {
             form.headers_mut().insert(header::SET_COOKIE, cookie);

@@ -18,6 +18,9 @@ use super::topic_mirror::mirror_figure;
 use super::topics::{remote_size, state, total};
 use super::{Action, Asked};
 
+/// The page refreshes itself, so it shows the newest records only where that is cheap.
+const NEWEST_PARTITIONS_MAX: usize = 64;
+
 const PARTITIONS: &[Column<Partition>] = &[
     Column {
         key: "partition",
@@ -210,6 +213,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
         @for (label, subject) in [("Key schema: ", &topic.key_subject), ("Value schema: ", &topic.value_subject)] {
             @if let Some(subject) = subject { p { (label) a href=(path(&["schemas", subject])) { (foreign(subject)) } } }
         }
+        @if row.records > 0 && row.partitions <= NEWEST_PARTITIONS_MAX && topic.missing.is_empty() { (super::messages::newest(asked, name)) }
         h2 { "Consumer groups" }
         @if topic.readers.is_empty() {
             div.empty {

@@ -155,7 +155,9 @@ pub(super) fn answer(asked: &Asked) -> Response {
             h1 { "Topics" }
             p.actions { (asked.button(Action::CreateTopic, "Create a topic")) }
             (banner(missing))
-            @if rows.total == 0 {
+            (asked.actions().limited_view())
+            @if rows.total == 0 && !asked.may(Action::SeeEverything) { p.empty { "There are no topics that you may see." } }
+            @else if rows.total == 0 {
                 section.empty {
                     p { "There are no topics yet. To create one with the CLI:" }
                     (shown(&command(&console.address(), "topics create orders --partitions 4", None)))

@@ -21,7 +21,7 @@ const SESSIONS_PER_USER_MAX: usize = 100;
 /// A login to the console. Times are milliseconds since 1970.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConsoleSession {
-    /// The user, as `User:name`.
+    /// The user, as `User:name`, or with its groups in a form that release 0.4.0 refuses.
     pub principal: String,
     /// Covers the user's credentials at login; it is keyed by the cookie.
     pub credential_digest: String,

@@ -2,7 +2,7 @@
 //!
 //! - Super users may do everything, whatever is denied.
 //! - An ACL is about a resource when its literal name is the resource's, or `*`, or its prefix begins the resource's name.
-//! - A DENY for the principal (or `User:*`) and the host (or `*`) wins over every ALLOW. Allowing Read, Write, Delete or Alter
+//! - A DENY for the principal (or one of its groups, or `User:*`) and the host (or `*`) wins over every ALLOW. Allowing Read, Write, Delete or Alter
 //!   allows Describe, allowing AlterConfigs allows DescribeConfigs; denying them denies nothing else.
 //! - Where no ACL at all is about the resource, `allow.everyone.if.no.acl.found` decides; where one is, nobody else may.
 //!
@@ -97,7 +97,7 @@ impl Authorizer {
         resource_type: ResourceType,
         name: &str,
     ) -> bool {
-        if self.settings.super_users.contains(principal) {
+        if self.is_super(principal) {
             return true;
         }
         let asked = Asked { principal, host: host.to_canonical(), operation };
@@ -105,6 +105,35 @@ impl Authorizer {
         match found {
             Found::NoAcl => self.settings.allow_everyone_if_no_acl_found,
             Found::Allowed => true,
+            Found::Nothing | Found::Denied => false,
+        }
+    }
+
+    fn is_super(&self, principal: &Principal) -> bool {
+        match principal.groups() {
+            None => self.settings.super_users.contains(principal),
+            Some(_) => self.settings.super_users.iter().any(|named| principal.is_named_by(named)),
+        }
+    }
+
+    /// Whether the principal may do this to a resource of any name. The result does not depend on which resources exist.
+    pub fn authorize_every_resource(
+        &self,
+        principal: &Principal,
+        host: IpAddr,
+        operation: Operation,
+        resource_type: ResourceType,
+    ) -> bool {
+        if self.is_super(principal) {
+            return true;
+        }
+        let is_open = self.settings.allow_everyone_if_no_acl_found;
+        let Some(index) = self.types.get(&resource_type) else { return is_open };
+        let asked = Asked { principal, host: host.to_canonical(), operation };
+        let mut named = index.literal.iter().chain(index.prefixed.iter()).map(|(_, entries)| asked.find(entries));
+        match asked.find(&index.everything) {
+            Found::Allowed => named.all(|found| found != Found::Denied),
+            Found::NoAcl => is_open && named.all(|found| found == Found::Allowed),
             Found::Nothing | Found::Denied => false,
         }
     }
@@ -278,7 +307,7 @@ impl Asked<'_> {
             Host::Address(address) => address == self.host,
             Host::Nobody => false,
         };
-        is_host && entry.principal.as_ref().is_none_or(|principal| principal == self.principal)
+        is_host && entry.principal.as_ref().is_none_or(|named| self.principal.is_named_by(named))
     }
 
     fn is_named_by(&self, operation: Operation) -> bool {

@@ -13,6 +13,9 @@ use super::server::BearerLogin;
 
 /// Longest token.
 const TOKEN_BYTES_MAX: usize = 64 * 1024;
+/// Groups of one token, and the bytes of their names. They are stored with a console session.
+const GROUPS_MAX: usize = 500;
+const GROUP_BYTES_MAX: usize = 16 * 1024;
 
 /// What a token must say.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -29,6 +32,8 @@ pub struct BearerPolicy {
     pub clock_skew_seconds: i64,
     /// Whether a token without `email_verified` is refused, where the user claim is `email`.
     pub requires_verified_email: bool,
+    /// The claim that lists the user's groups; none if groups are not used.
+    pub groups_claim: Option<String>,
 }
 
 /// Why a token is refused. Nothing of the token itself is shown but names of keys, claims and algorithms.
@@ -54,6 +59,8 @@ pub enum BearerError {
     Audience,
     /// Anybody could have claimed the user's name.
     UnverifiedEmail,
+    /// The provider has left groups out, or there are too many. One of them could be denied something.
+    IncompleteGroups,
 }
 
 impl fmt::Display for BearerError {
@@ -70,6 +77,12 @@ impl fmt::Display for BearerError {
             BearerError::Issuer => f.write_str("it is from an unexpected issuer"),
             BearerError::Audience => f.write_str("it is for another audience"),
             BearerError::UnverifiedEmail => f.write_str("the identity provider has not verified the email address"),
+            BearerError::IncompleteGroups => {
+                write!(
+                    f,
+                    "its groups are truncated, or exceed {GROUPS_MAX} names or {GROUP_BYTES_MAX} bytes; filter them at the provider"
+                )
+            }
         }
     }
 }
@@ -153,7 +166,8 @@ impl BearerPolicy {
         if user.is_empty() {
             return Err(missing(&self.user_claim));
         }
-        Ok(BearerLogin { user: user.to_owned(), expires: WallMillis(expires.saturating_mul(1000)) })
+        let groups = self.groups_claim.as_deref().map(|claim| groups(claims, claim)).transpose()?;
+        Ok(BearerLogin { user: user.to_owned(), groups, expires: WallMillis(expires.saturating_mul(1000)) })
     }
 
     pub(crate) fn check_email(&self, claims: &Map<String, Value>) -> Result<(), BearerError> {
@@ -171,6 +185,33 @@ impl BearerPolicy {
         let are_good = scopes.iter().map(|scope| trim(scope)).all(|scope| !scope.is_empty() && seen.insert(scope));
         if are_good { Ok(()) } else { Err(missing(&self.scope_claim)) }
     }
+}
+
+/// A user without groups may have no claim. A name with dots that is no claim is a path, such as `realm_access.roles`.
+fn groups(claims: &Map<String, Value>, claim: &str) -> Result<Vec<String>, BearerError> {
+    // How providers say that the groups are elsewhere: OpenID's distributed claims, and Entra's flag.
+    let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(claim).is_some());
+    if is_elsewhere || claims.get("hasgroups").is_some_and(|flag| flag != false) {
+        return Err(BearerError::IncompleteGroups);
+    }
+    if let Some((outer, inner)) = claim.split_once('.').filter(|_| !claims.contains_key(claim)) {
+        return match claims.get(outer) {
+            None => Ok(Vec::new()),
+            Some(Value::Object(nested)) => groups(nested, inner),
+            Some(_) => Err(missing(claim)),
+        };
+    }
+    let names = match claims.get(claim) {
+        Some(Value::Null) => Vec::new(),
+        _ => texts(claims, claim)?.unwrap_or_default(),
+    };
+    if names.iter().any(|name| name.is_empty() || name.contains(char::is_control)) {
+        return Err(missing(claim));
+    }
+    if names.len() > GROUPS_MAX || names.iter().map(String::len).sum::<usize>() > GROUP_BYTES_MAX {
+        return Err(BearerError::IncompleteGroups);
+    }
+    Ok(names)
 }
 
 /// Without what Java's `trim` takes away. Other blanks, such as a no-break space, are part of a name: without them it would be another's.
@@ -272,6 +313,7 @@ mod tests {
             scope_claim: "scope".to_owned(),
             clock_skew_seconds: 30,
             requires_verified_email: false,
+            groups_claim: None,
         }
     }
 
@@ -280,11 +322,28 @@ mod tests {
     const HEADER: &str = r#"{"alg":"ES256","kid":"ec"}"#;
 
     #[test]
+    fn groups_are_complete_or_the_token_is_refused() {
+        let read = |claim, json: &str| groups(&serde_json::from_str(json).unwrap(), claim);
+        assert_eq!(read("groups", r#"{"groups": ["a", "b"]}"#), Ok(vec!["a".to_owned(), "b".to_owned()]));
+        assert_eq!(read("realm.roles", r#"{"realm": {"roles": "a"}}"#), Ok(vec!["a".to_owned()]));
+        assert_eq!(read("https://a.example/g", r#"{"https://a.example/g": ["a"]}"#), Ok(vec!["a".to_owned()]));
+        assert_eq!((read("groups", "{}"), read("groups", r#"{"groups": null}"#)), (Ok(Vec::new()), Ok(Vec::new())));
+        for malformed in [r#"{"groups": ["a", 1]}"#, r#"{"groups": {"a": 1}}"#, r#"{"groups": [""]}"#] {
+            assert_eq!(read("groups", malformed), Err(missing("groups")), "{malformed}");
+        }
+        let many = serde_json::json!({"groups": vec!["a"; GROUPS_MAX + 1]}).to_string();
+        for truncated in [r#"{"_claim_names": {"groups": "src1"}}"#, r#"{"hasgroups": true}"#, &many] {
+            assert_eq!(read("groups", truncated), Err(BearerError::IncompleteGroups));
+        }
+    }
+
+    #[test]
     fn a_good_token_names_its_user_and_its_end() {
         let provider = Provider::new();
         for header in [HEADER, r#"{"alg":"EdDSA","kid":"ed","typ":"JWT"}"#, r#"{"alg":"ES256"}"#] {
             let login = policy().check(&provider.token(header, CLAIMS), &provider.keys, NOW);
-            let expected = BearerLogin { user: "alice".to_owned(), expires: WallMillis(1_700_000_600_000) };
+            let expected =
+                BearerLogin { user: "alice".to_owned(), groups: None, expires: WallMillis(1_700_000_600_000) };
             assert_eq!(login, Ok(expected), "{header}");
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::net::IpAddr;
 
 use stream_client::{Acl, AclFilter, PatternFilter};
 use stream_http::console::{AclFields, Effect, Refused};
@@ -13,8 +14,10 @@ use super::{CHANGE_WAIT_MAX, Pages, authorize_on_cluster, run};
 
 /// Stands for the users that no ACL names.
 const OTHER_USER: &str = "User:*";
+/// Resources on which a change of permissions is named.
+const NAMED_MAX: usize = 10;
 
-pub(super) fn add(pages: &Pages, fields: &AclFields, executes: bool) -> Result<Effect, Refused> {
+pub(super) fn add(pages: &Pages, fields: &[AclFields], executes: bool) -> Result<Effect, Refused> {
     let before = authorizer(pages)?;
     let (mut acls, mut after, mut effect) = (parse(fields)?, before.clone(), Effect::default());
     for acl in &mut acls {
@@ -22,14 +25,14 @@ pub(super) fn add(pages: &Pages, fields: &AclFields, executes: bool) -> Result<E
         after.add(binding(acl));
         effect.says.push(format!("{}: {}.", if exists(pages, acl) { "Exists already" } else { "New ACL" }, text(acl)));
     }
-    compare(pages, &acls, [&before, &after], &mut effect);
+    compare_all(pages, &acls, [&before, &after], &mut effect);
     if executes {
         run(pages.client_within(CHANGE_WAIT_MAX).create_acls(&acls))?;
     }
     Ok(effect)
 }
 
-pub(super) fn remove(pages: &Pages, fields: &AclFields, executes: bool) -> Result<Effect, Refused> {
+pub(super) fn remove(pages: &Pages, fields: &[AclFields], executes: bool) -> Result<Effect, Refused> {
     let before = authorizer(pages)?;
     let (acls, mut after, mut effect) = (parse(fields)?, before.clone(), Effect::default());
     for acl in &acls {
@@ -44,7 +47,7 @@ pub(super) fn remove(pages: &Pages, fields: &AclFields, executes: bool) -> Resul
                 .push(format!("hanzo.catalog.file declares this ACL, so a restart brings it back: {}.", text(acl)));
         }
     }
-    compare(pages, &acls, [&before, &after], &mut effect);
+    compare_all(pages, &acls, [&before, &after], &mut effect);
     if executes {
         let filters: Vec<AclFilter> = acls.into_iter().map(exactly).collect();
         run(pages.client_within(CHANGE_WAIT_MAX).delete_acls(&filters))?;
@@ -58,26 +61,82 @@ fn authorizer(pages: &Pages) -> Result<Authorizer, Refused> {
     pages.broker.authorization.authorizer().as_deref().cloned().ok_or_else(disabled)
 }
 
-/// Says what the principal loses, and warns if the caller or users that the ACLs do not name are affected.
+fn compare_all(pages: &Pages, acls: &[Acl], authorizers: [&Authorizer; 2], effect: &mut Effect) {
+    for acls in acls.chunk_by(|one, next| (one.resource_type, &one.name) == (next.resource_type, &next.name)) {
+        compare(pages, acls, authorizers, effect);
+    }
+    let mut seen = BTreeSet::new();
+    effect.warnings.retain(|warning| seen.insert(warning.clone()));
+    let listeners = pages.broker.config.sasl.listeners.values();
+    let reads_groups =
+        listeners.filter_map(|listener| listener.bearer.as_ref()).any(|it| it.policy.groups_claim.is_some());
+    if let Some(acl) = acls.first().filter(|acl| acl.principal.starts_with("Group:")) {
+        let note = match (reads_groups, acl.permission) {
+            (false, _) => "It applies to nobody until hanzo.oauth.groups.claim.name is set.",
+            (true, Permission::Deny) => {
+                "A DENY for a group overrides its members' other ACLs, when they log in with a token."
+            }
+            (true, Permission::Allow) => "It applies to the group's members when they log in with a token.",
+        };
+        effect.says.push(note.to_owned());
+    }
+}
+
+/// The ACL's resource, and the narrower ones that have ACLs of their own: permissions differ only between those.
+fn covered(pages: &Pages, acl: &Acl) -> Vec<Acl> {
+    let prefix = match (acl.pattern_type, acl.name.as_str()) {
+        (PatternType::Prefixed, prefix) => prefix,
+        (PatternType::Literal, "*") => "",
+        (PatternType::Literal, _) => return vec![acl.clone()],
+    };
+    let image = pages.broker.image();
+    let others = image.security().acls.values().map(AclBinding::from).filter(|other| {
+        other.resource_type == acl.resource_type.code()
+            && other.resource_name != acl.name
+            && other.resource_name.starts_with(prefix)
+    });
+    let others: BTreeSet<(&str, i8)> = others.map(|other| (other.resource_name, other.pattern_type)).collect();
+    let narrower = |(name, code): (&str, i8)| {
+        Some(Acl { name: name.to_owned(), pattern_type: PatternType::from_code(code)?, ..acl.clone() })
+    };
+    [acl.clone()].into_iter().chain(others.into_iter().filter_map(narrower)).collect()
+}
+
+/// `READ on topic a; READ, DESCRIBE on topic b`: what only the first authorizer allows.
+fn only_in([one, other]: [&Authorizer; 2], principal: &Principal, host: IpAddr, resources: &[Acl]) -> Option<String> {
+    let operations = |acl: &Acl| {
+        let may = |by: &Authorizer, operation| by.authorize(principal, host, operation, acl.resource_type, &acl.name);
+        let operations = acl.resource_type.operations().iter().filter(|it| may(one, **it) && !may(other, **it));
+        operations.map(|it| it.name()).collect::<Vec<_>>().join(", ")
+    };
+    let widest = operations(resources.first()?);
+    let differing = resources.iter().enumerate().map(|(index, acl)| (index, operations(acl), acl));
+    let differing = differing.filter(|(index, names, _)| !names.is_empty() && (*index == 0 || *names != widest));
+    let mut parts: Vec<String> = differing.map(|(_, names, acl)| format!("{names} on {}", resource(acl))).collect();
+    if parts.len() > NAMED_MAX {
+        let more = parts.split_off(NAMED_MAX).len();
+        parts.push(format!("permissions on {more} more"));
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+/// Says what the principal loses, and warns if the caller or users that the ACLs do not name are affected. The ACLs have one resource.
 fn compare(pages: &Pages, acls: &[Acl], [before, after]: [&Authorizer; 2], effect: &mut Effect) {
     let Some(acl) = acls.first() else { return };
     let (own, own_host, on) = (&pages.session.principal, pages.session.peer.ip(), resource(acl));
-    let only_in = |[one, other]: [&Authorizer; 2], principal: &Principal, host| {
-        let may = |by: &Authorizer, operation| by.authorize(principal, host, operation, acl.resource_type, &acl.name);
-        let operations = acl.resource_type.operations().iter().filter(|it| may(one, **it) && !may(other, **it));
-        Some(operations.map(|it| it.name()).collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
-    };
+    let resources = covered(pages, acl);
+    let only_in = |authorizers, principal: &Principal, host| only_in(authorizers, principal, host, &resources);
     if !after.authorize(own, own_host, Operation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME) {
         effect
             .warnings
             .push(format!("This locks you out: {own} loses ALTER on the cluster, and cannot undo the change."));
     } else if let Some(lost) = only_in([before, after], own, own_host) {
-        effect.warnings.push(format!("You ({own}) lose {lost} on {on}."));
+        effect.warnings.push(format!("You ({own}) lose {lost}."));
     }
     let host = acl.host.parse().unwrap_or(own_host);
     let of = |name: &str, authorizers| only_in(authorizers, &Principal::parse(name)?, host);
     if let Some(lost) = of(OTHER_USER, [before, after]) {
-        effect.warnings.push(format!("Users without an ACL of their own lose {lost} on {on}."));
+        effect.warnings.push(format!("Users without an ACL of their own lose {lost}."));
     }
     let mut losses = [acl.principal.as_str(), OTHER_USER].into_iter().filter_map(|name| of(name, [before, after]));
     if losses.any(|lost| lost.contains(Operation::ClusterAction.name())) {
@@ -90,20 +149,22 @@ fn compare(pages: &Pages, acls: &[Acl], [before, after]: [&Authorizer; 2], effec
         return;
     }
     if let Some(gained) = of(OTHER_USER, [after, before]) {
-        effect
-            .warnings
-            .push(format!("No ACL is left, so allow.everyone.if.no.acl.found gives every user {gained} on {on}."));
+        effect.warnings.push(format!("No ACL is left, so allow.everyone.if.no.acl.found gives every user {gained}."));
     }
     let changes = [("loses", of(&acl.principal, [before, after])), ("gains", of(&acl.principal, [after, before]))];
     if changes.iter().all(|(_, operations)| operations.is_none()) {
         effect.says.push(format!("The permissions of {} on {on} stay the same.", acl.principal));
     }
     for (verb, operations) in changes {
-        effect.says.extend(operations.map(|operations| format!("{} {verb} {operations} on {on}.", acl.principal)));
+        effect.says.extend(operations.map(|operations| format!("{} {verb} {operations}.", acl.principal)));
     }
 }
 
-fn parse(fields: &AclFields) -> Result<Vec<Acl>, String> {
+fn parse(grants: &[AclFields]) -> Result<Vec<Acl>, String> {
+    Ok(grants.iter().map(parse_one).collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+fn parse_one(fields: &AclFields) -> Result<Vec<Acl>, String> {
     let resource_type = choice("resource type", ResourceType::ALL, &fields.resource_type)?;
     let pattern_type = choice("pattern type", PatternType::ALL, &fields.pattern)?;
     let permission = choice("permission", Permission::ALL, &fields.permission)?;
@@ -132,8 +193,12 @@ fn choice<T: Copy + Display>(what: &str, all: &[T], text: &str) -> Result<T, Str
 
 /// Refuses a new ACL that could never match, and writes its host as the authorizer compares it.
 fn normalize(acl: &mut Acl) -> Result<(), String> {
-    if Principal::parse(&acl.principal).is_none() {
-        return Err(format!("{} is not a principal; write it as User:alice.", acl.principal));
+    let is_known = |it: Principal| it.kind() == Principal::USER || (it.kind() == Principal::GROUP && it.name() != "*");
+    if !Principal::parse(&acl.principal).is_some_and(is_known) {
+        return Err(format!(
+            "{} is not a principal; write it as User:alice or Group:sre, with a capital.",
+            acl.principal
+        ));
     }
     if acl.operation != Operation::All && !acl.resource_type.operations().contains(&acl.operation) {
         return Err(format!("{} does not apply to the resource type {}.", acl.operation, acl.resource_type));

@@ -3,6 +3,7 @@
 use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::{named, release_warning_of};
 use stream_admin::loss::LossCounter;
+use stream_admin::purge::state_loss_warning;
 use stream_admin::retention::{ConfigLevel, Retention, effective_value};
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 use stream_http::console::{Effect, Refused};
@@ -38,6 +39,7 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
         let note = "min.insync.replicas is above the replication factor: acks=all fails as soon as one replica is out of sync.";
         effect.says.push(note.to_owned());
     }
+    effect.warnings.extend(state_loss_warning(topic, &changes).map(|warning| format!("With this change {warning}.")));
     if sees_values {
         add_loss(pages, &pages.client(), topic, (&entries, &changes), &mut effect)?;
     } else if changes.iter().any(|change| Retention::depends_on(&change.name)) {

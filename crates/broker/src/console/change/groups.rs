@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_admin::holds::group_deletion_warning;
+use stream_admin::holds::{group_deletion_warning, reset_warning};
 use stream_admin::offset_deletion::OffsetDeletion;
 use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan};
 use stream_client::Client;
-use stream_http::console::{Effect, Missing, Moved, Refused, ResetTarget};
+use stream_http::console::{Effect, Missing, Moved, Pinned, Refused, ResetTarget};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
@@ -55,6 +55,11 @@ pub(super) fn reset_offsets(
         return Err(format!("Group {group} has no committed offsets to reset there.").into());
     }
     let mut effect = effect(&plan);
+    effect.says.insert(0, format!("Resets the offsets of group {group}."));
+    let image = pages.broker.image();
+    for (topic, _) in HoldScope::Group(group.to_owned()).select(&pages.broker, &pages.session, &image) {
+        effect.warnings.extend(reset_warning(&topic.name, group, &plan).map(|warning| sentence(&warning)));
+    }
     if is_share {
         effect
             .warnings
@@ -147,10 +152,19 @@ fn effect(plan: &ResetPlan) -> Effect {
         let warning = "The reset fails while a partition is offline. Wait for it, or reset single partitions.";
         effect.warnings.push(warning.to_owned());
     }
+    // A partial plan is never executed, so it pins nothing.
+    for planned in plan.planned.iter().filter(|_| plan.offline.is_empty()) {
+        effect.pinned.entry(planned.topic.clone()).or_default().insert(planned.partition, planned.offset);
+    }
     if plan.unshifted > 0 {
         effect.says.push(format!("Partitions without a committed offset are not shifted: {}.", plan.unshifted));
     }
     effect
+}
+
+pub(super) fn by_partition(pinned: &Pinned) -> BTreeMap<(String, i32), i64> {
+    let all = pinned.iter().flat_map(|(topic, offsets)| offsets.iter().map(move |offset| (topic, offset)));
+    all.map(|(topic, (partition, offset))| ((topic.clone(), *partition), *offset)).collect()
 }
 
 pub(super) fn delete(pages: &Pages, group: &str, executes: bool) -> Result<Effect, Refused> {
@@ -184,6 +198,7 @@ pub(super) fn copy_offsets(
     pages: &Pages,
     (source, target): (&str, &str),
     topic: Option<&str>,
+    pinned: Option<&Pinned>,
     executes: bool,
 ) -> Result<Effect, Refused> {
     authorize(pages, Operation::Describe, ResourceType::Group, source)?;
@@ -200,6 +215,10 @@ pub(super) fn copy_offsets(
             wanted.insert((name, index), position.offset);
         }
     }
+    let wanted = match pinned.map(by_partition) {
+        Some(pinned) => pinned.into_iter().filter(|(partition, _)| wanted.contains_key(partition)).collect(),
+        None => wanted,
+    };
     if wanted.is_empty() {
         return Err(format!("Group {source} has no committed offsets to copy there.").into());
     }

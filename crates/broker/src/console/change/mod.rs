@@ -8,6 +8,7 @@ mod acls;
 mod configure;
 mod encode;
 mod groups;
+mod plan;
 mod produce;
 mod quotas;
 mod replicas;
@@ -21,13 +22,16 @@ use stream_admin::AdminError;
 use stream_admin::dead_letters::LettersToReplay;
 use stream_client::{ClientError, QuotaEntity, Target};
 use stream_codec::Str;
-use stream_http::console::{AccessChange, Change, Effect, Failure, OffsetsChange, Refused, SubjectChange};
+use stream_http::console::{
+    AccessChange, Change, Effect, Failure, OffsetsChange, Pinned, Refused, ResetTarget, SubjectChange,
+};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 use stream_wire::api::Request;
 
 use super::{Pages, dead_letters, remote, schemas};
 
+pub(super) use plan::change;
 pub(super) use produce::stored_record;
 
 /// How long one request that changes something may take, with its retries.
@@ -36,19 +40,21 @@ const TIMEOUT_MS: i32 = CHANGE_WAIT_MAX.as_millis() as i32;
 /// How long a sequence of requests may take.
 const TOTAL_WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Makes the change, or previews it.
-pub(super) fn change(pages: &Pages, change: &Change, executes: bool) -> Result<Effect, Refused> {
+/// Makes the change, or previews it. `pinned` has the offsets of an earlier preview, which replace those of now.
+fn apply(pages: &Pages, change: &Change, pinned: Option<&Pinned>, executes: bool) -> Result<Effect, Refused> {
+    let ends = |topic: &str| pinned.and_then(|pinned| pinned.get(topic));
     let mut effect = match change {
         Change::CreateTopic { topic, partitions, replicas, configuration } => {
             topics::create(pages, topic, (*partitions, *replicas), configuration, executes)
         }
         Change::Configure { topic, configuration } => configure::configure(pages, topic, configuration, executes),
         Change::AddPartitions { topic, partitions } => topics::add_partitions(pages, topic, *partitions, executes),
-        Change::Purge { topic, partition } => topics::purge(pages, topic, *partition, executes),
+        Change::Purge { topic, partition } => topics::purge(pages, topic, *partition, ends(topic), executes),
         Change::DeleteTopic { topic } => topics::delete(pages, topic, executes),
         Change::Produce { topic, record } => produce::produce(pages, topic, record, executes),
         Change::ResetOffsets { group, topic, partition, to } => {
-            groups::reset_offsets(pages, group, (topic.as_deref(), *partition), to, executes)
+            let pinned = pinned.map(|pinned| ResetTarget::Each(groups::by_partition(pinned)));
+            groups::reset_offsets(pages, group, (topic.as_deref(), *partition), pinned.as_ref().unwrap_or(to), executes)
         }
         Change::DeleteGroup { group } => groups::delete(pages, group, executes),
         Change::RegisterSchema { subject, kind, schema, uses } => {
@@ -56,12 +62,16 @@ pub(super) fn change(pages: &Pages, change: &Change, executes: bool) -> Result<E
         }
         Change::Replay { letters, topic, reason, again } => {
             let (topic, reason) = (topic.as_deref(), reason.as_deref());
-            dead_letters::replay(pages, LettersToReplay { letters, topic, reason, again: *again }, executes)
+            dead_letters::replay(
+                pages,
+                LettersToReplay { letters, topic, reason, again: *again, ends: ends(letters) },
+                executes,
+            )
         }
         Change::Access(change) => change_access(pages, change, executes),
         Change::Replicas(change) => replicas::change(pages, change, executes),
         Change::Offsets(OffsetsChange::Copy { group, target, topic }) => {
-            groups::copy_offsets(pages, (group, target), topic.as_deref(), executes)
+            groups::copy_offsets(pages, (group, target), topic.as_deref(), pinned, executes)
         }
         Change::Offsets(OffsetsChange::Delete { group, topic }) => {
             groups::delete_offsets(pages, group, topic, executes)

@@ -17,6 +17,10 @@ pub(super) fn change(
     executes: bool,
 ) -> Result<Effect, Refused> {
     authorize_on_cluster(pages, Operation::AlterConfigs)?;
+    let mut users = entity.parts.iter().filter(|(kind, _)| kind == "user").filter_map(|(_, name)| name.as_deref());
+    if limit.is_some() && users.any(|name| name.to_lowercase().starts_with("user:")) {
+        return Err("Enter the name without User:, or the quota applies to nobody.".to_owned().into());
+    }
     let after = limit.map(|limit| parse(key, limit)).transpose()?;
     let (client, who) = (pages.client_within(CHANGE_WAIT_MAX), entity.what());
     let mut values = run(client.client_quotas(Some(entity)))?.into_iter().flat_map(|quotas| quotas.values);

@@ -1,5 +1,7 @@
 //! Creating, growing, purging and deleting topics.
 
+use std::collections::BTreeMap;
+
 use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::{purge_warning, topic_deletion_warning};
 use stream_admin::loss::{LossCounter, LossEstimate};
@@ -74,7 +76,13 @@ pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, execut
     Ok(Effect { says, warnings: vec![warning.to_owned()], ..Effect::default() })
 }
 
-pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes: bool) -> Result<Effect, Refused> {
+pub(super) fn purge(
+    pages: &Pages,
+    name: &str,
+    partition: Option<i32>,
+    ends: Option<&BTreeMap<i32, i64>>,
+    executes: bool,
+) -> Result<Effect, Refused> {
     authorize(pages, Operation::Delete, ResourceType::Topic, name)?;
     check_deletable(pages, name)?;
     let client = pages.client();
@@ -89,11 +97,17 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
     }
     let is_offline = topic.partitions.iter().any(|partition| partition.leader < 0);
     if executes {
-        let purged =
-            try_run(stream_admin::purge::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic))?.map_err(admin_refusal);
+        let purged = try_run(stream_admin::purge::purge(&pages.client_within(CHANGE_WAIT_MAX), &topic, ends))?
+            .map_err(admin_refusal);
         purged.map_err(|refused| if is_offline { Refused::unavailable(refused.why) } else { refused })?;
         return Ok(Effect { says: vec![format!("Purged {what}.")], ..Effect::default() });
     }
+    // Before the estimate, so that this is an upper bound.
+    let ends = match ends {
+        Some(ends) => Some(ends.clone()),
+        None if is_offline => None,
+        None => run(stream_admin::purge::plan_purge(&client, &topic))?,
+    };
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
     let mut warnings =
         vec![format!("Purging {what} deletes {}. {}", lost(&estimate), undo_sentence(pages, name, true))];
@@ -104,7 +118,8 @@ pub(super) fn purge(pages: &Pages, name: &str, partition: Option<i32>, executes:
         warnings.push("The purge fails while a partition is offline. Wait for it, or purge single partitions.".into());
     }
     Ok(Effect {
-        says: vec!["The topic, its configuration and the committed offsets of groups stay.".to_owned()],
+        says: vec!["The topic, its configuration and the committed offsets of groups stay, and so do records that arrive after this preview.".to_owned()],
+        pinned: ends.map(|ends| (name.to_owned(), ends)).into_iter().collect(),
         warnings,
         missing: missing(name, &estimate),
         ..Effect::default()
@@ -160,14 +175,18 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
     let image = pages.broker.image();
     let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
     warnings.extend(topic_deletion_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
+    let mut says = vec![format!("Partitions: {}", topic.partitions.len())];
     if has_recent_records(pages, &client, &topic, &estimate)? {
-        warnings.push("Records were produced in the last five minutes; a producer may re-create the topic.".to_owned());
+        let warning = "Records were produced in the last five minutes. Those that follow are deleted too, and a producer may re-create the topic.";
+        warnings.push(warning.to_owned());
+    } else if estimate.uncounted.is_empty() {
+        // Part of the plan: if records arrive, the deletion is previewed again.
+        says.push(format!("Records: {}", estimate.loss.records));
     }
     if !estimate.groups.is_empty() {
         let groups: Vec<&str> = estimate.groups.iter().map(String::as_str).collect();
         warnings.push(format!("These groups lose their committed offsets in it: {}.", groups.join(", ")));
     }
-    let says = vec![format!("Partitions: {}", topic.partitions.len())];
     Ok(Effect { says, warnings, missing: missing(name, &estimate), ..Effect::default() })
 }
 

@@ -39,7 +39,8 @@ pub(super) fn set_password(
             run(client.set_scram_password(user, &[mechanism], &secret, iterations))?;
         }
     }
-    let mut warnings = Vec::from_iter(declared_warning(pages, user));
+    let overrides = "A stored password overrides it at once: its SCRAM logins fail until you delete this user here.";
+    let mut warnings = Vec::from_iter(declared_warning(pages, user, overrides));
     if !is_new {
         warnings
             .extend(is_caller(pages, user).then(|| "This is your own user: you will have to log in again.".to_owned()));
@@ -57,10 +58,13 @@ pub(super) fn delete(pages: &Pages, user: &str, executes: bool) -> Result<Effect
             run(client.delete_scram_credential(user, mechanism))?;
         }
     }
-    let warning = declared_warning(pages, user).unwrap_or_else(|| match is_caller(pages, user) {
-        true => format!("This locks you out: you are logged in as {user}."),
-        false => format!("Clients can no longer log in with the password of {user}."),
-    });
+    let warning =
+        declared_warning(pages, user, "That password becomes valid again.").unwrap_or_else(|| {
+            match is_caller(pages, user) {
+                true => format!("This locks you out: you are logged in as {user}."),
+                false => format!("Clients can no longer log in with the password of {user}."),
+            }
+        });
     let kept = format!("{} ACLs and quotas stay, and apply to a later user of this name.", permissions(pages, user));
     let says = vec![format!("Deletes the SCRAM credentials of {user}."), SESSIONS_END.to_owned(), kept];
     Ok(Effect {
@@ -89,7 +93,8 @@ fn existing(pages: &Pages, user: &str) -> Result<Vec<(ScramMechanism, NonZeroU32
     };
     let credentials: Vec<_> = ScramMechanism::ALL.iter().filter_map(stored).collect();
     if credentials.is_empty() {
-        return Err(declared_warning(pages, user).unwrap_or_else(|| format!("User {user} has no stored credentials.")));
+        return Err(declared_warning(pages, user, "Change it there.")
+            .unwrap_or_else(|| format!("User {user} has no stored credentials.")));
     }
     Ok(credentials)
 }
@@ -113,9 +118,7 @@ fn broker_warning(pages: &Pages, user: &str) -> Option<String> {
     may_be_broker.then(|| format!("If the brokers log in as {user}, their new connections to each other fail."))
 }
 
-fn declared_warning(pages: &Pages, user: &str) -> Option<String> {
+fn declared_warning(pages: &Pages, user: &str, consequence: &str) -> Option<String> {
     let is_declared = pages.broker.config.declared.users.iter().any(|declared| declared.name == user);
-    is_declared.then(|| {
-        format!("The brokers' configuration declares a password for {user}, which works until you change it there.")
-    })
+    is_declared.then(|| format!("The brokers' configuration declares a password for {user}. {consequence}"))
 }

@@ -136,8 +136,8 @@ impl Filter {
             && (self.wheres.is_empty() || self.matches_json(location, record, decoder))
     }
 
-    /// The chosen columns of a record: strings as they are, other fields as JSON.
-    pub(super) fn cells(&self, record: &RecordView, decoder: &mut Decoder<'_>) -> Vec<Option<String>> {
+    /// The chosen columns of a record: strings as they are, other fields as JSON. A page `cuts` long ones.
+    pub(super) fn cells(&self, record: &RecordView, decoder: &mut Decoder<'_>, cuts: bool) -> Vec<Option<String>> {
         if self.columns.is_empty() {
             return Vec::new();
         }
@@ -149,7 +149,7 @@ impl Filter {
             let mut cell = String::new();
             for (index, text) in texts.enumerate() {
                 cell.extend([if index > 0 { ", " } else { "" }, &text]);
-                if let Some((cut, _)) = cell.char_indices().nth(CELL_CHARS_MAX) {
+                if cuts && let Some((cut, _)) = cell.char_indices().nth(CELL_CHARS_MAX) {
                     return Some(format!("{}…", &cell[..cut]));
                 }
             }

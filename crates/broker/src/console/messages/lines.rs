@@ -11,24 +11,25 @@ use super::select::Location;
 
 /// What a table begins with. The first character says to spreadsheets that this is UTF-8. What is no text stands in base64, in a column of
 /// its own.
-const HEADINGS: &str = "\u{feff}topic,partition,offset,timestamp,key,key_base64,value,value_base64,headers\r\n";
+const HEADINGS: &str = "\u{feff}topic,partition,offset,timestamp,key,key_base64,value,value_base64,headers";
 const COLUMNS: [&str; 5] = ["key", "key_base64", "value", "value_base64", "headers"];
 
-/// What stands before the first record.
-pub(super) fn beginning(format: FileFormat) -> &'static str {
+/// What stands before the first record. The `chosen` columns follow the usual ones.
+pub(super) fn beginning(format: FileFormat, chosen: &[String]) -> String {
     match format {
-        FileFormat::JsonLines => "",
-        FileFormat::Csv => HEADINGS,
+        FileFormat::JsonLines => String::new(),
+        FileFormat::Csv => chosen.iter().fold(HEADINGS.to_owned(), |row, path| row + "," + &cell(path)) + "\r\n",
     }
 }
 
-/// One record. `json` is what its value comes to by its schema.
+/// One record. `json` is what its value comes to by its schema, and `fields` has the chosen columns.
 pub(super) fn line(
     format: FileFormat,
     topic: &str,
     location: Location,
     record: &RecordView,
     json: Option<String>,
+    fields: &[Option<String>],
 ) -> Vec<u8> {
     let Location { partition, offset, timestamp } = location;
     let object = match json {
@@ -49,6 +50,11 @@ pub(super) fn line(
                     Some(Value::String(text)) => cell(text),
                     Some(other) => cell(&other.to_string()),
                 };
+            }
+            for field in fields.iter().map(|field| field.as_deref().unwrap_or_default()) {
+                // A negative number is no formula.
+                let is_plain = field.is_empty() || field.parse::<serde_json::Number>().is_ok();
+                row = row + "," + &if is_plain { field.to_owned() } else { cell(field) };
             }
             (row + "\r\n").into()
         }
@@ -83,9 +89,9 @@ mod tests {
             headers: Vec::new(),
         };
         let location = Location { partition: 3, offset: 7, timestamp: 1000 };
-        let row = line(FileFormat::Csv, "t", location, &record, None);
+        let row = line(FileFormat::Csv, "t", location, &record, None, &[]);
         assert_eq!(String::from_utf8_lossy(&row), "\"t\",3,7,1970-01-01T00:00:01.000Z,,,,\"/wA=\",\"[]\"\r\n");
-        let row = line(FileFormat::JsonLines, "t", location, &record, Some("{}".to_owned()));
+        let row = line(FileFormat::JsonLines, "t", location, &record, Some("{}".to_owned()), &[]);
         assert!(String::from_utf8_lossy(&row).ends_with("\"topic\":\"t\",\"value\":\"{}\"}\n"));
     }
 }

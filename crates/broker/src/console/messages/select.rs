@@ -50,7 +50,9 @@ impl Selector<'_> {
         if let Some(format) = self.query.file {
             let decoded =
                 if self.query.rendering.view == View::Decoded { self.decoder.value(record) } else { Ok(None) };
-            let line = line(format, self.topic, location, record, decoded.ok().flatten().map(|decoded| decoded.json));
+            let json = decoded.ok().flatten().map(|decoded| decoded.json);
+            let line =
+                line(format, self.topic, location, record, json, &self.filter.cells(record, &mut self.decoder, false));
             let bytes = line.len();
             return Some((Selected::Line(line), bytes));
         }
@@ -87,7 +89,7 @@ impl Selector<'_> {
             value,
             headers: headers.collect(),
             headers_left_out: record.headers.len().saturating_sub(headers_max),
-            fields: self.filter.cells(record, &mut self.decoder),
+            fields: self.filter.cells(record, &mut self.decoder, true),
             transaction: None,
         }
     }

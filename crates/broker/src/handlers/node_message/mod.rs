@@ -29,7 +29,7 @@ use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResp
 use super::in_process;
 use super::request::Request;
 use crate::broker::Broker;
-use crate::context::PermitPool;
+use crate::context::{PermitPool, TakePlanRequest};
 use crate::coordinators::internal_topics::{self, AppendRequest};
 use crate::coordinators::transactions::RejectedBatch;
 use crate::features::mirror::PeerRequest;
@@ -145,7 +145,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups, their positions, mirrors and restored topics.
+/// The kinds about groups, their positions, mirrors, restored topics and previews.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -183,6 +183,9 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::MirrorPeer => {
             serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })
         }
+        MessageKind::TakePlan => serve(request, content, |take: TakePlanRequest| async move {
+            Ok(broker.plans.take(&take, broker.clock.monotonic()))
+        }),
         _ => request.ready(&response(Err(ErrorCode::InvalidRequest))),
     }
 }

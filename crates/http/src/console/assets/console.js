@@ -28,7 +28,7 @@ function localized(part) {
     time.title = time.dateTime;
     time.textContent = zoned[time.className || "moment"].format(new Date(time.dateTime));
   }
-  for (const said of part.querySelectorAll(".problems p")) {
+  for (const said of part.querySelectorAll(".problems :is(p, td)")) {
     for (const text of [...said.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE)) {
       text.data = text.data.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/g, (_, day, time) => zoned.minute.format(new Date(`${day}T${time}Z`)));
     }
@@ -115,12 +115,43 @@ document.addEventListener("input", (event) => {
   }, 150);
 });
 
+// The clipboard API exists only on https and localhost.
+async function copy(text) {
+  if (navigator.clipboard) return navigator.clipboard.writeText(text);
+  const write = (event) => {
+    event.clipboardData.setData("text/plain", text);
+    event.preventDefault();
+  };
+  document.addEventListener("copy", write);
+  const isCopied = document.execCommand("copy");
+  document.removeEventListener("copy", write);
+  if (!isCopied) throw new Error("the browser refused");
+}
+
+// A form that was sent after its session had expired waits in this tab, while the user is at the identity provider.
+const PENDING = "pending form";
+document.getElementById("sign-on")?.addEventListener("click", () => {
+  const { to, typed } = document.querySelector("form.fields").elements;
+  if (typed.value) sessionStorage.setItem(PENDING, JSON.stringify([prefix + to.value, typed.value]));
+});
+const formKey = document.querySelector("form.who")?.elements.form_key.value;
+if (formKey && sessionStorage.getItem(PENDING)) {
+  const [action, typed] = JSON.parse(sessionStorage.getItem(PENDING));
+  sessionStorage.removeItem(PENDING);
+  // Without its token and with `edit`, this shows the form and changes nothing.
+  const fields = [...new URLSearchParams(typed)].filter(([name]) => !["form_key", "plan", "execute"].includes(name));
+  const form = Object.assign(document.createElement("form"), { method: "post", action, hidden: true });
+  for (const [name, value] of [...fields, ["form_key", formKey], ["edit", "yes"]]) {
+    form.append(Object.assign(document.createElement("input"), { type: "hidden", name, value }));
+  }
+  if (location.pathname === new URL(action, location).pathname) document.body.appendChild(form).submit();
+}
+
 document.addEventListener("click", async (event) => {
   if (event.target.id === "keys-open") keys.showModal();
   const button = event.target.closest(".copy");
   if (!button) return;
-  await navigator.clipboard.writeText(button.parentElement.querySelector("code").textContent);
-  button.textContent = "Copied";
+  button.textContent = await copy(button.parentElement.querySelector("code").textContent).then(() => "Copied", () => "Not copied");
   setTimeout(() => (button.textContent = "Copy"), 1500);
 });
 

@@ -115,7 +115,7 @@
     const button = event.target.closest(".copy-value");
     if (!button) return;
     try {
-      await navigator.clipboard.writeText(await valueOf(button.closest(".record")));
+      await copy(await valueOf(button.closest(".record")));
       button.textContent = "Copied";
     } catch {
       button.textContent = "Not copied";

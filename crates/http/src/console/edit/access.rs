@@ -7,7 +7,8 @@ use std::fmt;
 use maud::{Markup, html};
 use zeroize::Zeroizing;
 
-use super::{Form, Inputs, optional, required};
+use super::{Form, Inputs, acls, optional, required};
+use crate::console::Asked;
 use crate::console::address::path;
 use crate::console::api::{CONFIRM, EXECUTE, Parameter, Route};
 use crate::console::fields::Fields;
@@ -18,10 +19,10 @@ pub const DEFAULT_ENTITY: &str = "<default>";
 /// A change of ACLs, users or quotas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AccessChange {
-    /// Adds ACLs.
-    AddAcls(AclFields),
+    /// Adds ACLs for one principal, on at least one resource.
+    AddAcls(Vec<AclFields>),
     /// Removes exactly these ACLs.
-    RemoveAcls(AclFields),
+    RemoveAcls(Vec<AclFields>),
     /// Stores SCRAM credentials.
     SetPassword {
         /// The user's name.
@@ -74,7 +75,13 @@ impl fmt::Debug for Password {
 }
 
 const ACL: &[Parameter] = &[
-    ("principal", "string", "Such as `User:alice`, or `User:*`."),
+    ("principal", "string", "Such as `User:alice`, `Group:sre`, or `User:*`."),
+    (
+        "preset",
+        "string",
+        "Instead of `operations` and `type`: `producer`, `consumer`, `viewer` or `operator`, on the topics in `name`.",
+    ),
+    ("group", "string", "With a preset: the consumer group, or with `prefixed` its prefix."),
     ("permission", "string", "`allow` (the default) or `deny`."),
     ("operations", "array", "Such as `read`, `write` or `all`; each is one ACL."),
     ("type", "string", "The resource type, such as `topic` (the default), `group` or `cluster`."),
@@ -102,7 +109,6 @@ pub(super) const ROUTES: &[Route] = &[
     Route::change("/access/quotas/remove", "Removes a quota.", &[QUOTA_USER, CLIENT_ID, IP, KEY, EXECUTE]),
 ];
 
-const RESOURCE_TYPES: &[&str] = &["topic", "group", "cluster", "transactional_id", "delegation_token", "user"];
 const QUOTA_KEYS: &[&str] = &[
     "producer_byte_rate",
     "consumer_byte_rate",
@@ -126,14 +132,14 @@ impl AccessChange {
 
     pub(crate) fn home(&self) -> String {
         match self {
-            AccessChange::AddAcls(acls) | AccessChange::RemoveAcls(acls) => path(&["access", &acls.principal]),
+            AccessChange::AddAcls(acls) | AccessChange::RemoveAcls(acls) => path(&["access", &acls[0].principal]),
             _ => path(&["access"]),
         }
     }
 
     pub(crate) fn confirmation(&self, warns: bool) -> Option<&str> {
         match self {
-            AccessChange::AddAcls(acls) | AccessChange::RemoveAcls(acls) if warns => Some(&acls.principal),
+            AccessChange::AddAcls(acls) | AccessChange::RemoveAcls(acls) if warns => Some(&acls[0].principal),
             AccessChange::DeleteUser(user) => Some(user),
             _ => None,
         }
@@ -142,8 +148,8 @@ impl AccessChange {
 
 pub(super) fn parse(kind: &str, verb: &str, fields: &Fields) -> Result<Option<AccessChange>, String> {
     Ok(Some(match (kind, verb) {
-        ("acls", "add") => AccessChange::AddAcls(acls(fields)?),
-        ("acls", "remove") => AccessChange::RemoveAcls(acls(fields)?),
+        ("acls", "add") => AccessChange::AddAcls(acls::parse(fields)?),
+        ("acls", "remove") => AccessChange::RemoveAcls(acls::parse(fields)?),
         ("users", "create" | "password") => {
             let password = Password(Zeroizing::new(fields.whole("password").unwrap_or_default()));
             if fields.whole("password_again").is_some_and(|again| again != *password.0) {
@@ -158,24 +164,6 @@ pub(super) fn parse(kind: &str, verb: &str, fields: &Fields) -> Result<Option<Ac
     }))
 }
 
-fn acls(fields: &Fields) -> Result<AclFields, String> {
-    let or = |name, default: &str| optional(fields, name).unwrap_or_else(|| default.to_owned());
-    let operations = fields.text("operations").unwrap_or_default().split([',', ' ', '\n']);
-    let operations: Vec<String> = operations.filter(|word| !word.is_empty()).map(str::to_owned).collect();
-    if operations.is_empty() {
-        return Err("Enter the operations, such as read.".to_owned());
-    }
-    Ok(AclFields {
-        principal: required(fields, "principal")?,
-        permission: or("permission", "allow"),
-        operations,
-        resource_type: or("type", "topic"),
-        name: or("name", ""),
-        pattern: or("pattern", "literal"),
-        host: or("host", "*"),
-    })
-}
-
 fn quota(fields: &Fields, limit: Option<String>) -> Result<AccessChange, String> {
     let part = |field: &str| {
         let name = optional(fields, field)?;
@@ -188,12 +176,12 @@ fn quota(fields: &Fields, limit: Option<String>) -> Result<AccessChange, String>
     Ok(AccessChange::Quota { entity, key: required(fields, "key")?, limit })
 }
 
-pub(super) fn form(kind: &str, verb: &str, inputs: Inputs<'_>) -> Option<Form> {
+pub(super) fn form(asked: &Asked, kind: &str, verb: &str, inputs: Inputs<'_>) -> Option<Form> {
     let user = |note| inputs.required("user", "User name", note);
     let limit = || inputs.required("limit", "Limit", "per second and broker; a byte rate may be a size, such as 10MB");
     let (title, inputs) = match (kind, verb) {
-        ("acls", "add") => ("Add ACLs", acl_inputs(inputs)),
-        ("acls", "remove") => ("Remove ACLs", acl_inputs(inputs)),
+        ("acls", "add") => ("Add ACLs", acls::inputs(asked, inputs)),
+        ("acls", "remove") => ("Remove ACLs", acls::inputs(asked, inputs)),
         ("users", "create") => ("Create a user", user("the next page asks for the password")),
         ("users", "password") => ("Change a password", user("the next page asks for the new password")),
         ("users", "delete") => ("Delete a user", user("")),
@@ -202,19 +190,6 @@ pub(super) fn form(kind: &str, verb: &str, inputs: Inputs<'_>) -> Option<Form> {
         _ => return None,
     };
     Some(Form { title, trail: Some((path(&["access"]), "Access".to_owned())), inputs })
-}
-
-fn acl_inputs(inputs: Inputs<'_>) -> Markup {
-    html! {
-        (inputs.required("principal", "Principal", "such as User:billing, or User:* for all users"))
-        (inputs.select("permission", "Permission", &["allow", "deny"]))
-        (inputs.required("operations", "Operations", "one or more, such as read, write, create, delete, alter, describe, describe_configs, alter_configs, all"))
-        (inputs.select("type", "Resource type", RESOURCE_TYPES))
-        (inputs.optional("name", "Resource name", "* for all", "none for the cluster"))
-        (inputs.select("pattern", "Pattern type", &["literal", "prefixed"]))
-        (inputs.optional("host", "Client IP address", "", "any"))
-        p.note { "A producer needs write on its topic. A consumer needs read on its topic and on its group." }
-    }
 }
 
 fn quota_inputs(inputs: Inputs<'_>) -> Markup {

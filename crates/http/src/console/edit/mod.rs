@@ -2,6 +2,7 @@
 //! `preview` takes them through the same steps as every other change.
 
 pub(super) mod access;
+mod acls;
 pub(super) mod offsets;
 pub(super) mod replicas;
 pub(super) mod subjects;
@@ -14,6 +15,8 @@ use super::change::Change;
 use super::fields::Fields;
 
 pub(super) const ROUTES: [&[Route]; 4] = [access::ROUTES, replicas::ROUTES, offsets::ROUTES, subjects::ROUTES];
+
+const SUGGESTIONS_MAX: usize = 1_000;
 
 /// What differs between the forms of two changes.
 pub(super) struct Form {
@@ -36,7 +39,7 @@ pub(super) fn parse(parts: &[&str], fields: &Fields) -> Result<Option<Change>, S
 pub(super) fn form(asked: &Asked, parts: &[&str], fields: &Fields) -> Option<Form> {
     let inputs = Inputs(fields);
     match parts {
-        ["access", kind, verb] => access::form(kind, verb, inputs),
+        ["access", kind, verb] => access::form(asked, kind, verb, inputs),
         ["groups", group, verb] => offsets::form(group, verb, inputs),
         ["schemas", subject, verb] => subjects::form(asked, subject, verb, inputs),
         _ => replicas::form(parts, inputs),
@@ -70,6 +73,26 @@ impl Inputs<'_> {
             label for=(name) { (label) @if !note.is_empty() { " " span.note { (note) } } }
             input id=(name) name=(name) value=[self.0.text(name)] placeholder=[default] required[default.is_none()]
                 autocomplete="off" autocapitalize="none" spellcheck="false";
+        }
+    }
+
+    /// A text field that suggests these values.
+    fn suggesting(self, name: &str, label: &str, note: &str, values: &[String]) -> Markup {
+        html! {
+            label for=(name) { (label) " " span.note { (note) } }
+            input id=(name) name=(name) value=[self.0.text(name)] list={ (name) "-list" } autocomplete="off" autocapitalize="none" spellcheck="false";
+            datalist id={ (name) "-list" } { @for value in values.iter().take(SUGGESTIONS_MAX) { option value=(value) {} } }
+        }
+    }
+
+    fn checkboxes(self, name: &str, label: &str, options: &[&str]) -> Markup {
+        let chosen = self.0.words(name);
+        let is_chosen = |value: &str| chosen.iter().any(|word| word.eq_ignore_ascii_case(value));
+        html! {
+            fieldset.options {
+                legend { (label) }
+                @for value in options { label { input type="checkbox" name=(name) value=(value) checked[is_chosen(value)]; " " (value) } }
+            }
         }
     }
 

@@ -46,6 +46,24 @@ pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, m
     }
 }
 
+/// Rows that do not expand, but link to their records.
+pub(super) fn short(found: &Messages) -> Markup {
+    let cell = |payload: &Option<Payload>, chars_max| html! { td { @if let Some(it) = payload { (preview(it, chars_max)) } @else { span.note { "null" } } } };
+    html! {
+        div.scroll.newest tabindex="0" role="region" aria-label="Newest records" {
+            table {
+                thead { tr { @for title in ["Time", "Partition:offset", "Key", "Value"] { th scope="col" { (title) } } } }
+                tbody { @for Message { partition, offset, timestamp, key, value, .. } in &found.records { tr {
+                    td.time { (time(*timestamp)) }
+                    td { a href={ (path(&["topics", &found.topic, "messages"])) "?partition=" (partition) "&from=" (offset) "&limit=1" } { (partition) ":" (offset) } }
+                    (cell(key, KEY_CHARS_MAX))
+                    (cell(value, 2 * KEY_CHARS_MAX))
+                } } }
+            }
+        }
+    }
+}
+
 /// Links that add fields of the first records as columns.
 pub(super) fn suggested_columns(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
     let texts = found.records.iter().filter_map(|record| record.value.as_ref()?.text.as_deref());

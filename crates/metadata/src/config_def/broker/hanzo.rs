@@ -217,6 +217,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .range(100, 3_600_000)
         .honoured()
         .doc("How often topics, their configuration, group offsets, ACLs and quotas are compared with a mirror's source."),
+    unset("hanzo.oauth.groups.claim.name", ConfigType::String)
+        .honoured()
+        .doc("The token's claim that lists the user's groups. ACLs for Group:NAME then apply to their members.")
+        .note("A nested claim is written with dots, such as realm_access.roles."),
     unset("hanzo.oauth.proxy", ConfigType::String)
         .honoured()
         .doc("The HTTP proxy for requests to the identity provider, such as http://proxy:3128.")

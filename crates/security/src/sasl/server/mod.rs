@@ -85,6 +85,8 @@ pub struct TokenLogin {
 pub struct BearerLogin {
     /// The user.
     pub user: String,
+    /// Its groups, if the listener reads them.
+    pub groups: Option<Vec<String>>,
     /// When the token ends.
     pub expires: WallMillis,
 }
@@ -113,6 +115,8 @@ impl std::fmt::Debug for Context<'_> {
 pub struct Login {
     /// The user.
     pub user: String,
+    /// As [`BearerLogin::groups`].
+    pub groups: Option<Vec<String>>,
     /// When what was shown stops to be valid.
     pub expires: Option<WallMillis>,
     /// Whether a delegation token was shown.

@@ -38,7 +38,8 @@ impl OAuthBearer {
             );
             return Err(Refusal::told(Some(&login.user), answer));
         }
-        let login = Login { user: login.user, expires: Some(login.expires), by_delegation_token: false };
+        let login =
+            Login { user: login.user, groups: login.groups, expires: Some(login.expires), by_delegation_token: false };
         Ok(Step::Done(login, Vec::new()))
     }
 }

@@ -34,7 +34,7 @@ impl VerifiedPasswords {
     pub fn find(&self, user: &str, password: &[u8], users: &dyn Users, salt_key: &Secret) -> Option<Login> {
         let known = *self.0.lock().ok()?.get(user)?;
         let is_same = same_secret(known.as_ref(), fingerprint(user, password, users, salt_key).as_ref());
-        is_same.then(|| Login { user: user.to_owned(), expires: None, by_delegation_token: false })
+        is_same.then(|| Login { user: user.to_owned(), groups: None, expires: None, by_delegation_token: false })
     }
 
     /// As [`check_password`].
@@ -78,7 +78,7 @@ pub(super) fn check_password_for(
     users: &dyn Users,
     salt_key: &Secret,
 ) -> Result<Login, Refusal> {
-    let login = Login { user: user.to_owned(), expires: None, by_delegation_token: false };
+    let login = Login { user: user.to_owned(), groups: None, expires: None, by_delegation_token: false };
     if is_password(users, user, password) {
         return Ok(login);
     }

@@ -53,6 +53,6 @@ pub(super) fn check(message: &[u8], scram: &[ScramMechanism], context: &Context<
     if !authorization_id.is_empty() && authorization_id != user.as_bytes() {
         return Err(Refusal::told(Some(user), OTHER_AUTHORIZATION_ID.to_owned()));
     }
-    let login = Login { user: user.to_owned(), expires: None, by_delegation_token: false };
+    let login = Login { user: user.to_owned(), groups: None, expires: None, by_delegation_token: false };
     Ok(Step::Done(login, Vec::new()))
 }

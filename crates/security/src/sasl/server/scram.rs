@@ -104,7 +104,7 @@ impl Scram {
             server_first: server_first.clone(),
             nonce,
             user: first.user,
-            login: Login { user: owner, expires, by_delegation_token: first.by_token },
+            login: Login { user: owner, groups: None, expires, by_delegation_token: first.by_token },
             credential,
             exists,
         };

@@ -40,8 +40,10 @@ impl Users for World {
 
     fn bearer(&self, token: &str, now: WallMillis) -> Result<BearerLogin, String> {
         match token {
-            "good" => Ok(BearerLogin { user: "user".to_owned(), expires: WallMillis(now.0 + 60_000) }),
-            "nobody" => Ok(BearerLogin { user: "ANONYMOUS".to_owned(), expires: WallMillis(now.0 + 60_000) }),
+            "good" => Ok(BearerLogin { user: "user".to_owned(), groups: None, expires: WallMillis(now.0 + 60_000) }),
+            "nobody" => {
+                Ok(BearerLogin { user: "ANONYMOUS".to_owned(), groups: None, expires: WallMillis(now.0 + 60_000) })
+            }
             _ => Err("not signed by anybody".to_owned()),
         }
     }
@@ -157,7 +159,12 @@ fn a_delegation_token_speaks_for_its_owner_while_it_lasts() {
         step(&mut exchange, &client_final(ScramMechanism::Sha256, &bare, &server_first, "n,,"))
     };
     let Step::Done(login, _) = log_in("token-1") else { panic!("a good token was refused") };
-    let expected = Login { user: "owner".to_owned(), expires: Some(WallMillis(NOW.0 + 5)), by_delegation_token: true };
+    let expected = Login {
+        user: "owner".to_owned(),
+        groups: None,
+        expires: Some(WallMillis(NOW.0 + 5)),
+        by_delegation_token: true,
+    };
     assert_eq!(login, expected);
     assert!(matches!(log_in("token-2"), Step::Refused(_)), "it is over");
     assert!(matches!(log_in("user"), Step::Refused(_)), "a user is no token");

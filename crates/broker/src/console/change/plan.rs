@@ -1,0 +1,100 @@
+//! A preview is a plan: confirming it makes exactly the change that it showed, once, or previews again.
+//!
+//! A confirmation spends the token, and computes the preview again with the plan's offsets. That authorizes the user again. The change
+//! is made only if the result is the same, and has no further warning.
+
+use std::collections::BTreeSet;
+
+use stream_http::console::{Change, Effect, OffsetsChange, Refused, ReplicasChange, Step};
+use stream_security::SessionToken;
+use stream_types::NodeId;
+
+use super::{Pages, apply, try_run};
+use crate::clock;
+use crate::console::remote::REQUEST_WAIT_MAX;
+use crate::context::{Plan, TakePlanRequest, TakenPlan};
+
+const SPENT: &str = "This preview was already confirmed, so nothing more was changed.";
+const UNKNOWN: &str = "Nothing was changed: the preview has expired, or its broker has restarted.";
+const UNREACHABLE: &str = "Nothing was changed: the broker that made the preview did not respond.";
+const CHANGED: &str = "Nothing was changed: the change would no longer do what its preview showed.";
+
+pub(in crate::console) fn change(pages: &Pages, change: &Change, step: Step<'_>) -> Result<Effect, Refused> {
+    let token = match step {
+        Step::Preview => return preview(pages, change),
+        Step::Execute => return apply(pages, change, None, true),
+        Step::Confirm(token) => token,
+    };
+    let why = match take(pages, token) {
+        Some(TakenPlan::Plan(shown)) => {
+            let offsets = Some(&shown.offsets).filter(|offsets| !offsets.is_empty());
+            let now = plan_of(pages, change, &apply(pages, change, offsets, false)?);
+            if now.digest == shown.digest && now.offsets == shown.offsets && now.warnings <= shown.warnings {
+                return apply(pages, change, offsets, true);
+            }
+            CHANGED
+        }
+        Some(TakenPlan::Spent) => SPENT,
+        Some(TakenPlan::Unknown) => UNKNOWN,
+        None => UNREACHABLE,
+    };
+    match preview(pages, change) {
+        Ok(effect) => Ok(Effect { error: Some(why.to_owned()), ..effect }),
+        Err(refused) => Err(Refused { why: format!("{why} {}", refused.why), ..refused }),
+    }
+}
+
+fn preview(pages: &Pages, change: &Change) -> Result<Effect, Refused> {
+    let (broker, effect) = (&pages.broker, apply(pages, change, None, false)?);
+    let mut random = [0; 16];
+    clock::fill_random(&mut random);
+    let warned = if effect.warnings.is_empty() { "" } else { Step::WARNED };
+    let token = format!("{}.{:032x}{warned}", broker.node_id(), u128::from_be_bytes(random));
+    let plan = plan_of(pages, change, &effect);
+    broker.plans.insert(token.clone(), pages.session.principal.to_string(), plan, broker.clock.monotonic());
+    Ok(Effect { plan: Some(token), ..effect })
+}
+
+/// `None` if the token's broker did not respond.
+fn take(pages: &Pages, token: &str) -> Option<TakenPlan> {
+    let broker = &pages.broker;
+    let request = TakePlanRequest { token: token.to_owned(), user: pages.session.principal.to_string() };
+    match token.split_once('.').and_then(|(node, _)| node.parse().ok()).map(NodeId) {
+        Some(node) if node != broker.node_id() => {
+            try_run(broker.router.call_leased(node, REQUEST_WAIT_MAX, &request)).ok()?.ok()
+        }
+        _ => Some(broker.plans.take(&request, broker.clock.monotonic())),
+    }
+}
+
+fn plan_of(pages: &Pages, change: &Change, effect: &Effect) -> Plan {
+    let image = pages.broker.image();
+    let topics = effect.pinned.keys().map(String::as_str).chain(topic_of(change));
+    let ids: BTreeSet<_> = topics.map(|name| image.topic(name).map(|topic| topic.id)).collect();
+    let shown = match change {
+        // These apply to whichever reassignments are still in progress.
+        Change::Replicas(ReplicasChange::Cancel(_) | ReplicasChange::Throttle(_)) => String::new(),
+        // Without the sizes, which grow.
+        Change::Replicas(_) => {
+            format!("{:?}", Vec::from_iter(effect.moves.iter().map(|it| (&it.topic, it.partition, &it.from, &it.to))))
+        }
+        Change::ResetOffsets { .. } => format!("{:?}", effect.offsets),
+        _ => format!("{:?} {:?}", effect.says, effect.offsets),
+    };
+    // A password is not printed: it is typed after the preview.
+    let digest = SessionToken::new(&format!("{change:?} {ids:?} {shown}")).id();
+    Plan { digest, warnings: effect.warnings.len(), offsets: effect.pinned.clone() }
+}
+
+fn topic_of(change: &Change) -> Option<&str> {
+    match change {
+        Change::Configure { topic, .. }
+        | Change::AddPartitions { topic, .. }
+        | Change::Purge { topic, .. }
+        | Change::DeleteTopic { topic }
+        | Change::Produce { topic, .. }
+        | Change::Offsets(OffsetsChange::Delete { topic, .. })
+        | Change::Replicas(ReplicasChange::Factor { topic, .. }) => Some(topic),
+        _ => None,
+    }
+}
