@@ -31,7 +31,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the cluster has had the problem {{ $labels.kind }} for 5 minutes"
-            action: "`hanzo-stream cluster status` says what is wrong, and what to do."
+            action: "`hanzo-stream cluster status` says what is wrong, and docs/problems.md what to do for this kind."
 
         - alert: KafkaUnderReplicatedPartitions
           expr: kafka_under_replicated_partitions > 0
@@ -286,7 +286,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "share group {{ $labels.group }} has given up tasks of {{ $labels.topic }} without dead letters"
-            action: "Give the group a dead-letter topic: `hanzo-stream queues create` does that."
+            action: "Give the group a dead-letter topic: `queues create` does that."
 
         - alert: KafkaQueueDeadLetters
           # A series can begin above zero, which is no increase.
@@ -297,7 +297,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "tasks of {{ $labels.topic }} have failed in share group {{ $labels.group }}"
-            action: "`hanzo-stream queues describe` names the topic for `hanzo-stream dead-letters list`."
+            action: "`queues describe` names the topic for `hanzo-stream dead-letters list`."
 
         - alert: KafkaQueueLocksExpire
           expr: |
