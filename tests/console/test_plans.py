@@ -132,6 +132,7 @@ def test_a_plan_is_its_users_is_authorized_again_and_is_spent_once(production):
     production.allow(user, "--operation", "write", "--topic", topic)
     path, body = f"/topics/{topic}/send", {"value": "v"}
     plan = body | {"plan": post(production, path, body, user=user)["plan"]}
+    assert not post(production, path, plan | {"execute": False}, user=user)["is_done"]
     assert "has expired" in post(production, path, plan, 409)["error"]
     with ThreadPoolExecutor(4) as pool:
         statuses = pool.map(lambda broker: api(production, broker, user).ask("POST", path, plan)[0], [1, 2, 3, 4])
@@ -210,8 +211,9 @@ def test_a_summary_counts_what_it_leaves_out(production, browser):
         return sum(problem["kind"] == "group-lost-records" for problem in problems)
 
     wait_for(lambda: count(get(production, "/overview")["problems"]) == 9, SECONDS, "the console has all")
-    assert count(json.loads(production.command("cluster", "status", "--output", "json"))["notes"]) == 9
-    assert "and 4 more (group-lost-records)" in production.command("cluster", "status")
+    # The command leaves the warnings out if a broker collects them too slowly.
+    wait_for(lambda: count(json.loads(production.command("cluster", "status", "--output", "json"))["notes"]) == 9, SECONDS, "JSON has all")
+    wait_for(lambda: "and 4 more (group-lost-records)" in production.command("cluster", "status"), SECONDS, "the text counts the rest")
     assert "9 groups have lost records" in browser.open("/") and "And 4 more" in browser.text() and browser.audit() == []
     assert "view is limited" not in browser.text()
     assert api(production, 4, production.new_user()).get("/overview")["is_limited"]

@@ -65,6 +65,7 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
         Ok::<_, Refused>(effect)
     };
     let step = match fields.text("plan") {
+        Some(_) if fields.text("execute") == Some("false") => Step::Preview,
         Some(token) => Step::Confirm(token),
         None if fields.is_set("execute") => Step::Execute,
         None => Step::Preview,

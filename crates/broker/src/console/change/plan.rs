@@ -14,7 +14,7 @@ use crate::clock;
 use crate::console::remote::REQUEST_WAIT_MAX;
 use crate::context::{Plan, TakePlanRequest, TakenPlan};
 
-const SPENT: &str = "This preview was already confirmed, so nothing more was changed.";
+const SPENT: &str = "This preview was already confirmed or refused, so this request changed nothing.";
 const UNKNOWN: &str = "Nothing was changed: the preview has expired, or its broker has restarted.";
 const UNREACHABLE: &str = "Nothing was changed: the broker that made the preview did not respond.";
 const CHANGED: &str = "Nothing was changed: the change would no longer do what its preview showed.";
