@@ -160,7 +160,8 @@ fn a_backoff_survives_an_election_and_a_controlled_shutdown() {
 #[test]
 fn records_after_two_losses_are_delivered_although_the_share_coordinator_missed_the_first() {
     script_finds(&[("share-state-knows-only-the-last-loss", "every new record is delivered")], async |bugs| {
-        let settings = "share.coordinator.state.topic.num.partitions=1";
+        let settings =
+            "share.coordinator.state.topic.num.partitions=1 share.coordinator.state.topic.replication.factor=1";
         let cluster =
             with_orders(settings, &[1, 2], "unclean.leader.election.enable=true min.insync.replicas=1", bugs).await;
         let worker = Worker::join(&cluster, "").await;

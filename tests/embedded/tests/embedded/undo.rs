@@ -99,9 +99,12 @@ fn a_deletion_does_not_wait_for_the_store_and_its_records_survive_a_crash() {
         eventually("the log is gone", async || cluster.segments(1, "orders-0").is_empty()).await;
         cluster.lose_power(1).await;
         cluster.start(&[1]).await;
-        never("a restore begins without its records", cluster.begin_restore("orders", "orders")).await;
+        // One request throughout: the broker would also serve an abandoned one when the store returns.
+        let mut restore = Box::pin(cluster.begin_restore("orders", "orders"));
+        never("a restore begins without its records", &mut restore).await;
         set_store_down(&scratch, "store", false);
-        cluster.restore_topic("orders", "orders").await;
+        restore.await.expect("the topic can be restored");
+        cluster.wait_for_restore("orders").await;
         assert_eq!(cluster.read("orders", 0).await, all);
         assert_eq!(committed(&cluster, "orders").await, Some(9));
         assert_eq!(cluster.stored_anywhere(1, "hanzo-undo"), [], "the links stay");
