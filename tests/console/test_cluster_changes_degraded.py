@@ -35,6 +35,9 @@ def test_a_purge_of_some_partitions_is_refused(degraded):
     assert "offline: 2" in degraded.refusal("topics", "purge", STRANDED, broker=4)
     loss, offline = preview(degraded, 4, f"/topics/{STRANDED}/purge", {})["warnings"]
     assert "up to 30 records" in loss and "The purge fails while a partition is offline" in offline
+    body = {"confirm": STRANDED, "plan": preview(degraded, 4, f"/topics/{STRANDED}/purge", {})["plan"]}
+    status, refusal = api(degraded, 4).ask("POST", f"/topics/{STRANDED}/purge", body)
+    assert status == 503 and "offline or did not respond" in refusal["error"], refusal
 
 
 def test_a_reset_of_some_partitions_is_refused(degraded):

@@ -17,6 +17,7 @@ use crate::context::{Plan, TakePlanRequest, TakenPlan};
 const SPENT: &str = "This preview was already confirmed or refused, so this request changed nothing.";
 const UNKNOWN: &str = "Nothing was changed: the preview has expired, or its broker has restarted.";
 const UNREACHABLE: &str = "Nothing was changed: the broker that made the preview did not respond.";
+const NO_ENDS: &str = "Nothing was deleted, because some partitions are offline or did not respond.";
 const CHANGED: &str = "Nothing was changed: the change would no longer do what its preview showed.";
 
 pub(in crate::console) fn change(pages: &Pages, change: &Change, step: Step<'_>) -> Result<Effect, Refused> {
@@ -30,6 +31,10 @@ pub(in crate::console) fn change(pages: &Pages, change: &Change, step: Step<'_>)
             let offsets = Some(&shown.offsets).filter(|offsets| !offsets.is_empty());
             let now = plan_of(pages, change, &apply(pages, change, offsets, false)?);
             if now.digest == shown.digest && now.offsets == shown.offsets && now.warnings <= shown.warnings {
+                // Without its end offsets, a purge would also delete the records that have arrived since the preview.
+                if offsets.is_none() && matches!(change, Change::Purge { .. }) {
+                    return Err(Refused::unavailable(NO_ENDS));
+                }
                 return apply(pages, change, offsets, true);
             }
             CHANGED
