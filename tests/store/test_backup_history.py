@@ -36,7 +36,7 @@ def follow_manual(heading: str, node: OneNode, clone: OneNode, moment: str = "")
     settings = broker.listener_settings() | broker.settings | {"log.dirs": broker.data}
     (clone.directory / "clone.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     environment, output = {"PATH": f"{release_binary().parent}:{os.environ['PATH']}", "HOME": str(clone.directory)}, ""
-    for line in re.findall(r"^    \$ (.*)", section, re.MULTILINE):
+    for line in re.findall(r"^ {4,}\$ (.*)", section, re.MULTILINE):
         if line == "hanzo-stream server --config clone.properties":
             clone.start()
             continue

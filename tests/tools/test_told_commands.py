@@ -32,7 +32,8 @@ LEFT_OUT = {
     "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
     "hanzo-stream recover-metadata": "needs a stopped node: the suite faults",
     "/hanzo-set-aside": "needs records that were set aside: the suite cluster",
-    ".1.committed": "reads and removes them",
+    ".1.committed": "removes them",
+    ".1.damaged": "reads and removes them",
     "hanzo-stream server": "starts a broker: every suite",
     "--command-config": "needs a file with a login: the suite security",
     ":9093": "needs TLS: the suite security",
@@ -111,8 +112,9 @@ def documented() -> list[tuple[str, bool]]:
     found = []
     for document in DOCUMENTS:
         text = (REPOSITORY / document).read_text()
-        for command, below in re.findall(r"^    \$ (.+)\n(?=(.*))", text, re.MULTILINE):
-            is_error = below.startswith("    hanzo-stream: ") and not below.startswith("    hanzo-stream: warning: ")
+        # A block is indented further inside a numbered step.
+        for command, below in re.findall(r"^ {4,}\$ (.+)\n(?= *(.*))", text, re.MULTILINE):
+            is_error = below.startswith("hanzo-stream: ") and not below.startswith("hanzo-stream: warning: ")
             fails = is_error or "schemas check orders-value changed.json" in command
             found.append((re.sub(r" {2,}# .*", "", command), fails))
     return found
