@@ -600,6 +600,7 @@ tests:
           - exp_labels: {job: hanzo-stream, topic: orders, partition: "3", severity: warning}
             exp_annotations:
               summary: "a transaction has been open in orders-3 for 8m 0s, and read_committed consumers wait for it"
+              runbook: docs/transactions.md#operating-transactions
               action: >-
                 `hanzo-stream cluster transactions list` names its transactional id. If its producer is gone or stuck:
                 `hanzo-stream cluster transactions abort --topic orders --partition 3 --start-offset 15000000`.

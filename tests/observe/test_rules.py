@@ -3,6 +3,8 @@
 import json
 import re
 
+import yaml
+
 from lib.broker import REPOSITORY
 from lib.prometheus import promtool
 
@@ -46,6 +48,20 @@ def test_every_alert_fires_when_it_should_and_not_before():
     described = re.findall(r"^\| (Kafka\w+) \| (\w+) \|", (REPOSITORY / "docs/metrics.md").read_text(), re.M)
     severities = re.findall(r"- alert: (\w+)\n(?:.*\n)*?        labels: {severity: (\w+)}", (RULES / "rules.yaml").read_text())
     assert described == severities, "docs/metrics.md and the rules differ"
+
+
+def test_every_alert_links_to_a_section_of_the_manual():
+    def anchors(page: str) -> set[str]:
+        """The fragments that GitHub gives to the page's headings."""
+        headings = re.findall(r"^#+ (.*)", (REPOSITORY / page).read_text(), re.M)
+        return {re.sub(r"[^\w-]", "", heading.lower().replace(" ", "-")) for heading in headings}
+
+    groups = yaml.safe_load((RULES / "rules.yaml").read_text())["groups"]
+    links = {rule["alert"]: rule["annotations"].get("runbook", "") for group in groups for rule in group["rules"]}
+    assert list(links) == alerts()
+    for alert, link in links.items():
+        page, _, anchor = link.partition("#")
+        assert page.startswith("docs/") and anchor in anchors(page), f"{alert} has the runbook '{link}'"
 
 
 def test_the_thresholds_are_those_of_the_requirement_documents():

@@ -13,6 +13,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} is down"
+            runbook: docs/problems.md#brokers-and-the-quorum
             action: "Check that the process is running, and read its last log lines. Exit status 4: its storage failed; 2: its configuration is invalid, and `hanzo-stream server --check` says why."
 
         # When the only broker is gone, so are its metrics: a comparison with nothing fires nothing.
@@ -22,6 +23,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "Prometheus has no broker to scrape"
+            runbook: docs/problems.md#other-alerts
             action: "Check that a broker pod or process is running. If so, Prometheus does not discover it: the job that scrapes it must have hanzo-stream or insights-kafka in its name."
 
         # Every kind of problem, also those that have no alert of their own. Brokers report the same cluster-wide problem, hence max.
@@ -31,6 +33,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the cluster has had the problem {{ $labels.kind }} for 5 minutes"
+            runbook: docs/problems.md#problems-and-what-to-do
             action: "`hanzo-stream cluster status` says what is wrong, and docs/problems.md what to do for this kind."
 
         - alert: KafkaUnderReplicatedPartitions
@@ -39,6 +42,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated"
+            runbook: docs/problems.md#partitions-and-disks
             action: "`hanzo-stream topics describe` shows the ISR: the broker that is missing everywhere is down, slow or out of disk. Do not restart another one before it is back."
 
         - alert: KafkaUnderMinIsrPartitions
@@ -47,6 +51,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} partitions led by {{ $labels.instance }} are under min ISR and reject acks=all"
+            runbook: docs/problems.md#partitions-and-disks
             action: "`hanzo-stream cluster status` names the brokers that are not in sync. Bring them back, and stop no other broker."
 
         - alert: KafkaUncleanLeaderElection
@@ -54,6 +59,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "An unclean leader election may have lost committed records"
+            runbook: docs/recovery.md#a-partition-waits-for-a-replica
             action: "`hanzo-stream cluster status` names the partitions. A replica that returns sets the lost records aside; keep its disk."
 
         - alert: KafkaFencedBrokers
@@ -62,6 +68,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value }} brokers are fenced"
+            runbook: docs/problems.md#brokers-and-the-quorum
             action: "`hanzo-stream cluster status` names them. A fenced broker that is running cannot reach the active controller or its disk: read its log. Unregister a decommissioned one with `hanzo-stream cluster brokers --forget ID`."
 
         - alert: KafkaStuckCoordinator
@@ -70,6 +77,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} has not loaded {{ $value }} partitions of __consumer_offsets or __transaction_state"
+            runbook: docs/problems.md#brokers-and-the-quorum
             action: "`hanzo-stream cluster status` names the partitions. Loading waits while one is under min ISR: bring its replicas back. Otherwise the broker's log says what it cannot read."
 
         - alert: KafkaOfflinePartitions
@@ -78,6 +86,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} partitions are offline"
+            runbook: docs/problems.md#partitions-and-disks
             action: "`hanzo-stream topics describe` shows which have no leader. Bring back a broker that is in their ISR; look for KafkaOfflineLogDirectory."
 
         - alert: KafkaOfflineLogDirectory
@@ -85,6 +94,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} log directories of {{ $labels.instance }} failed or are missing"
+            runbook: docs/storage.md#disk-failure
             action: "A write or sync failed, or a disk was not mounted at the start: the directory stays offline until restart. The log names it and the reason; check the disk (dmesg, SMART, mounts) before the restart."
 
         - alert: KafkaLogDirectoryHung
@@ -92,6 +102,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "log directory {{ $labels.directory }} of {{ $labels.instance }} does not respond"
+            runbook: docs/storage.md#hung-disk
             action: "Check the disk (dmesg, the storage network, a frozen file system). Other in-sync replicas lead meanwhile; the broker rejoins when the disk responds."
 
         - alert: KafkaNoActiveController
@@ -100,6 +111,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "there are {{ $value }} active controllers"
+            runbook: docs/problems.md#brokers-and-the-quorum
             action: "Topics, ACLs and leaders cannot change. `hanzo-stream cluster quorum` shows the voters; a majority of them must reach each other on the controller port."
 
         - alert: KafkaQuorumReplicaBehind
@@ -108,6 +120,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "node {{ $labels.replica }} is {{ $value }} metadata records behind"
+            runbook: docs/problems.md#brokers-and-the-quorum
             action: "It is down or cannot reach the active controller. If it is a voter, the quorum tolerates one failure fewer."
 
         - alert: KafkaServerErrors
@@ -116,6 +129,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} responds to {{ $labels.api }} with UNKNOWN_SERVER_ERROR"
+            runbook: docs/problems.md#other-alerts
             action: "This is a broker bug: report it with the log lines from that time."
 
     - name: hanzo-stream-disk
@@ -128,6 +142,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.directory }} on {{ $labels.instance }} will be full within a day"
+            runbook: docs/storage.md#disk-full
             action: "`hanzo-stream cluster log-dirs` shows what is large. Lower retention.ms or retention.bytes of those topics, or enlarge the volume."
 
         - alert: KafkaDiskAlmostFull
@@ -136,6 +151,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.directory }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
+            runbook: docs/storage.md#disk-full
             action: "Act now, as for KafkaDiskFilling: when only hanzo.disk.reserve.bytes is left, produce requests are rejected."
 
         - alert: KafkaRecordsSetAside
@@ -144,6 +160,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} has set records aside in {{ $labels.directory }}/hanzo-set-aside"
+            runbook: docs/storage.md#records-that-were-set-aside
             action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records SEGMENT`, produce again what is missing, then delete them with `hanzo-stream cluster set-aside --delete-all`."
 
         - alert: KafkaDiskFull
@@ -152,6 +169,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.instance }} rejects records: {{ $labels.directory }} is full"
+            runbook: docs/storage.md#disk-full
             action: "Consumers, retention and DeleteRecords continue. Lower retention of large topics, delete records, or enlarge the volume; writes resume automatically. Do not remove files by hand."
 
         - alert: KafkaSlowFlush
@@ -160,6 +178,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "p99 fsync latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+            runbook: docs/problems.md#other-alerts
             action: "Producers with acks=all wait for it. Check what else uses the disk and whether the volume is throttled."
 
     - name: hanzo-stream-consumers
@@ -170,6 +189,7 @@ spec:
           labels: {severity: info}
           annotations:
             summary: "group {{ $labels.group }} is {{ $value }} records behind"
+            runbook: docs/operations.md#consumer-lag
             action: "Watch whether it grows; `hanzo-stream groups describe {{ $labels.group }}` shows the members."
 
         - alert: KafkaConsumerGroupLag
@@ -178,6 +198,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"
+            runbook: docs/operations.md#consumer-lag
             action: "If it grows, add members (up to one for each partition) or find out why they are slow. Check that the group has members: `hanzo-stream groups describe {{ $labels.group }}`."
 
         - alert: KafkaConsumerGroupLagCritical
@@ -186,6 +207,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"
+            runbook: docs/operations.md#consumer-lag
             action: "As for KafkaConsumerGroupLag. If the old records may be skipped, `hanzo-stream groups reset-offsets {{ $labels.group }} --topic {{ $labels.topic }} --to-latest` shows what would change, and changes it with --execute."
 
         - alert: KafkaConsumerGroupStale
@@ -194,6 +216,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "group {{ $labels.group }} has not read records of {{ $labels.topic }} that are {{ $value | humanizeDuration }} old"
+            runbook: docs/operations.md#consumer-lag
             action: "Its members are gone, stuck on one record, or too slow. To delete an unused group: `hanzo-stream groups delete {{ $labels.group }}`."
 
         - alert: KafkaConsumerGroupAboutToLoseRecords
@@ -204,6 +227,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "in {{ $value | humanizeDuration }} retention may delete records of {{ $labels.topic }} that group {{ $labels.group }} has not read"
+            runbook: docs/operations.md#consumer-lag
             action: "Three quarters of retention.ms have passed. Raise retention.ms of the topic, then let the group catch up."
 
         - alert: KafkaConsumerGroupOutrunBySize
@@ -212,6 +236,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "within two hours retention.bytes deletes records of {{ $labels.topic }} that group {{ $labels.group }} has not read"
+            runbook: docs/operations.md#consumer-lag
             action: "Raise retention.bytes of the topic if the disk allows, then let the group catch up."
 
         - alert: KafkaConsumerGroupLostRecords
@@ -219,13 +244,15 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} had read them"
-            action: "They cannot be recovered from this cluster: look for another copy. The group continues according to its auto.offset.reset. Raise the topic's retention."
+            runbook: docs/undo.md#purged-or-expired-records
+            action: "If the topic is backed up, `topics restore` can bring them back. The group continues according to its auto.offset.reset. Raise the topic's retention."
 
         - alert: KafkaRetentionHoldAtRisk
           expr: max by (job, namespace, group, topic) (hanzo_retention_hold_at_risk) > 0
           labels: {severity: critical}
           annotations:
             summary: "retention of {{ $labels.topic }} will soon stop waiting for group {{ $labels.group }}"
+            runbook: docs/retention-groups.md#what-can-go-wrong
             action: "Let the group catch up, raise hanzo.retention.groups.max.bytes, or add disk space. `hanzo-stream cluster status` says which limit is near."
 
         - alert: KafkaRetentionHoldDeletedRecords
@@ -233,6 +260,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "retention deleted records of {{ $labels.topic }} that were held for group {{ $labels.group }}"
+            runbook: docs/retention-groups.md#what-can-go-wrong
             action: "They exceeded hanzo.retention.groups.max.bytes, or a disk was nearly full. The leader's log has their number. Let the group catch up before more are deleted."
 
         - alert: KafkaMirrorBehind
@@ -241,6 +269,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the mirror of {{ $labels.topic }} is more than a minute behind its source"
+            runbook: docs/mirror.md#monitoring
             action: "A failover now would lose those records. `hanzo-stream mirror status` shows the cause and the time left."
 
         - alert: KafkaMirrorProblem
@@ -249,6 +278,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "a mirror has the problem {{ $labels.kind }}"
+            runbook: docs/mirror.md#monitoring
             action: "`hanzo-stream mirror status` names the topic and the cause."
 
         - alert: KafkaMirrorDiffers
@@ -257,6 +287,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "after a switch to this cluster, its {{ $labels.kind }} would differ from the source's"
+            runbook: docs/mirror.md#the-review
             action: "`hanzo-stream mirror status` says how. Fix it, or accept it with `hanzo-stream mirror skip`."
 
         - alert: KafkaMirrorMissedRecords
@@ -264,6 +295,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "the source deleted records of {{ $labels.topic }} before they were mirrored"
+            runbook: docs/mirror.md#monitoring
             action: "Raise the topic's retention in the source, or hanzo.mirror.bytes.per.second here."
 
         - alert: KafkaQueueLostTasks
@@ -275,6 +307,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "share group {{ $labels.group }} has lost tasks of {{ $labels.topic }}, which were deleted unfinished"
+            runbook: docs/queues.md#what-can-go-wrong
             action: "Produce them again, and add the group to the topic's hanzo.retention.groups."
 
         - alert: KafkaQueueDroppedTasks
@@ -286,6 +319,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "share group {{ $labels.group }} has given up tasks of {{ $labels.topic }} without dead letters"
+            runbook: docs/queues.md#settings
             action: "Give the group a dead-letter topic: `queues create` does that."
 
         - alert: KafkaQueueDeadLetters
@@ -297,6 +331,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "tasks of {{ $labels.topic }} have failed in share group {{ $labels.group }}"
+            runbook: docs/queues.md#dead-letters
             action: "`queues describe` names the topic for `hanzo-stream dead-letters list`."
 
         - alert: KafkaQueueLocksExpire
@@ -307,6 +342,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "locks of share group {{ $labels.group }} expire, so tasks of {{ $labels.topic }} run more than once"
+            runbook: docs/queues.md#what-can-go-wrong
             action: "Raise the group's share.record.lock.duration.ms, or lower its hanzo.share.delivery.max.records."
 
         - alert: KafkaDeduplicationWindowShortened
@@ -314,6 +350,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "brokers lack the memory for the event ids of {{ $labels.topic }}, so late repeats are stored"
+            runbook: docs/deduplication.md#memory
             action: "Raise hanzo.memory.bytes, or lower hanzo.dedup.window.ms."
 
         - alert: KafkaConsumerGroupLagUnknown
@@ -322,6 +359,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the lag of group {{ $labels.group }} is unknown in {{ $value }} partitions, so lag alerts do not cover them"
+            runbook: docs/problems.md#partitions-and-disks
             action: "They are offline, or the group's coordinator cannot reach their leaders. `hanzo-stream cluster status` shows both."
 
         - alert: KafkaOpenTransaction
@@ -330,6 +368,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "a transaction has been open in {{ $labels.topic }}-{{ $labels.partition }} for {{ $value | humanizeDuration }}, and read_committed consumers wait for it"
+            runbook: docs/transactions.md#operating-transactions
             action: >-
               `hanzo-stream cluster transactions list` names its transactional id. If its producer is gone or stuck:
               `hanzo-stream cluster transactions abort --topic {{ $labels.topic }} --partition {{ $labels.partition }} --start-offset
@@ -340,6 +379,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value | humanize }} records arrived in {{ $labels.topic }} in ten minutes"
+            runbook: docs/validation.md#replay-dead-letters
             action: "`hanzo-stream consume {{ $labels.topic }} --tail 20 --exit-at-end --show timestamp,headers` shows the last of them; their headers say where they come from and why."
 
     - name: hanzo-stream-limits
@@ -350,6 +390,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} handles {{ $value | humanize }} requests a second"
+            runbook: docs/problems.md#other-alerts
             action: "kafka_requests_total by api shows which. Many small Produces: raise linger.ms and batch.size; many empty Fetches: raise fetch.min.bytes and fetch.max.wait.ms."
 
         - alert: KafkaByteRateHigh
@@ -358,6 +399,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} moves {{ $value | humanize }}B a second, in and out"
+            runbook: docs/problems.md#other-alerts
             action: "kafka_topic_bytes_in_total and kafka_topic_bytes_out_total show which topic. Client quotas can limit a runaway client."
 
         - alert: KafkaTopicWithManyPartitions
@@ -366,6 +408,7 @@ spec:
           labels: {severity: info}
           annotations:
             summary: "topic {{ $labels.topic }} has {{ $value }} partitions"
+            runbook: docs/problems.md#other-alerts
             action: "Each costs every client memory and requests, and the count cannot be reduced. Check whether that many consumers will ever run."
 
         - alert: KafkaFileDescriptors
@@ -374,6 +417,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
+            runbook: docs/production.md#file-descriptors
             action: "Raise LimitNOFILE or the container's limit; look for a client that leaks connections (kafka_connections)."
 
         - alert: KafkaCertificateExpires
@@ -382,6 +426,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+            runbook: docs/security.md#tls
             action: "Replace the certificate file; the broker reloads it without a restart."
 
         - alert: KafkaMetricsLeftOut
@@ -390,6 +435,7 @@ spec:
           labels: {severity: info}
           annotations:
             summary: "{{ $labels.instance }} omits {{ $value }} samples of {{ $labels.family }}"
+            runbook: docs/metrics.md#cardinality
             action: "Raise hanzo.metrics.max.series, or set hanzo.metrics.partition.labels=false."
 
     - name: hanzo-stream-pipeline
@@ -400,6 +446,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.instance }} cannot use the object store for its task {{ $labels.task }}"
+            runbook: docs/object-storage.md#failures
             action: "`hanzo-stream cluster status` names the cause. Records that are not uploaded stay on the disk, and tiered records cannot be read."
 
         - alert: KafkaStoreLagging
@@ -408,6 +455,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "uploads of {{ $labels.task }} on {{ $labels.instance }} are {{ $value | humanizeDuration }} behind"
+            runbook: docs/object-storage.md#failures
             action: "`hanzo-stream cluster status` says whether the store fails. If not, it hangs or is too slow: check the network and the copy rate limit. Retention waits, so the disk fills."
 
         - alert: KafkaStoreLaggingCritical
@@ -416,6 +464,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "uploads of {{ $labels.task }} on {{ $labels.instance }} are {{ $value | humanizeDuration }} behind"
+            runbook: docs/object-storage.md#failures
             action: "As for KafkaStoreLagging. `hanzo-stream cluster log-dirs` shows how much disk is left; enlarge the volume if the store stays away."
 
         - alert: KafkaBackupOverdue
@@ -424,6 +473,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+            runbook: docs/backup.md#monitoring
             action: "A restore would lose everything since then. `hanzo-stream cluster status` says why backups do not complete."
 
         - alert: KafkaBackupBehind
@@ -432,6 +482,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "the continuous backup of {{ $labels.instance }} lacks the records of more than a minute"
+            runbook: docs/backup.md#monitoring
             action: "A lost volume would lose them. `hanzo-stream cluster status` says how far it is behind, and why."
 
         - alert: KafkaCaptureUnavailable
@@ -440,6 +491,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "capture on {{ $labels.instance }} responds with 503, and SDKs drop events once their retries end"
+            runbook: docs/capture.md#what-can-go-wrong
             action: "Its log has the reason: brokers that are down, a missing or denied topic, or too little hanzo.memory.bytes."
 
         - alert: KafkaCaptureRejecting
@@ -451,6 +503,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "capture on {{ $labels.instance }} rejects most requests, and SDKs drop their events"
+            runbook: docs/capture.md#what-can-go-wrong
             action: "The label reason of hanzo_capture_rejected_requests_total says why. Check hanzo.capture.tokens and hanzo.capture.static."
 
         - alert: KafkaCaptureConnections
@@ -459,4 +512,5 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "capture on {{ $labels.instance }} closes connections to admit new ones"
+            runbook: docs/capture.md#limits
             action: "Raise hanzo.memory.bytes or the limit of file descriptors, or run more capture processes."
