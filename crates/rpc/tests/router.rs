@@ -1,10 +1,12 @@
-//! The router, against brokers that are tasks on in-process connections. The clock is paused: it moves only when every task waits.
+//! The router and the quorum's links, against brokers that are tasks on in-process connections.
+//! The clock is paused: it moves only when every task waits.
 
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -14,7 +16,8 @@ use stream_codec::stored::metadata::{
     BrokerEndpoint, PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
 };
 use stream_codec::{Decoder, Message, Segment};
-use stream_metadata::{MetadataImage, MetadataRecord};
+use stream_metadata::{MetadataImage, MetadataRecord, SecurityProtocol};
+use stream_rpc::quorum::{PeerListener, PeerSettings, Peers};
 use stream_rpc::stopping::Stopping;
 use stream_rpc::{Backoff, CallError, Content, Lane, NodeRequest, Route, Router, RouterSettings};
 use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid};
@@ -313,4 +316,44 @@ async fn all_brokers_are_called_at_once() {
     let results: Vec<_> = results.into_iter().map(|(_, result)| result.map_err(|error| error.code())).collect();
     assert_eq!(results, [Ok("two".into()), Err(ErrorCode::NetworkException), Ok("three".into())]);
     assert_eq!(start.elapsed(), 10 * SECOND);
+}
+
+struct Gone(tokio::sync::mpsc::UnboundedSender<NodeId>);
+
+impl PeerListener for Gone {
+    fn peer_is_gone(&self, node: NodeId) {
+        self.0.send(node).unwrap();
+    }
+
+    fn receive(&self, _: NodeId, _: Bytes) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_killed_voter_is_reported_although_its_listener_accepts_one_more_connection() {
+    let (hosts, connections) = (Hosts::default(), AtomicUsize::new(0));
+    hosts.lock().entry("two".to_owned()).or_default().behaviour = Behaviour::Down;
+    let link = Link::new(move |_| {
+        let (near, far) = tokio::io::duplex(4096);
+        std::future::ready(match connections.fetch_add(1, Ordering::Relaxed) {
+            // It ends after the first message.
+            0 => {
+                tokio::spawn(serve(far, Arc::clone(&hosts), "two".to_owned()));
+                Ok(near)
+            }
+            1 => Ok(near),
+            _ => Err(io::ErrorKind::ConnectionRefused.into()),
+        })
+    });
+    let settings = PeerSettings {
+        node_id: NodeId(LOCAL),
+        cluster_id: "cluster".into(),
+        own_address: "one:9093".to_owned(),
+        addresses: BTreeMap::from([(NodeId(2), "two:9093".to_owned())]),
+        listener: ("CONTROLLER".to_owned(), SecurityProtocol::Plaintext),
+        security: Security::by(link),
+    };
+    let (sender, mut gone) = tokio::sync::mpsc::unbounded_channel();
+    let peers = Peers::new(settings, Arc::new(Gone(sender)));
+    peers.send(NodeId(2), Ping(0).encode());
+    assert_eq!(tokio::time::timeout(SECOND, gone.recv()).await, Ok(Some(NodeId(2))));
 }

@@ -1,6 +1,7 @@
 //! The connections to one other node.
 
 use std::collections::VecDeque;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -23,6 +24,10 @@ const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A node that was never reached is not reported for this long: those of a new cluster start one after the other.
 const START_MAX: Duration = Duration::from_secs(5);
+
+/// How often, and after which pause, a connection is attempted when one has ended.
+const RECONNECT_ATTEMPTS: usize = 10;
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Whether a node is reachable, so that each change is logged once.
 #[derive(Debug, Default)]
@@ -147,6 +152,18 @@ impl Link {
         connected
     }
 
+    /// A killed process closes its sockets one by one, so its listener may still accept a connection and then reset it. Only the next
+    /// attempt is refused. A follower has nothing to send to a dead leader, and would otherwise wait for its election timeout.
+    async fn replace_ended(&self, listener: &dyn PeerListener) -> Option<Connection> {
+        for _ in 0..RECONNECT_ATTEMPTS {
+            match self.reconnect(listener).await {
+                Err(error) if is_reset(&error) => tokio::time::sleep(RECONNECT_BACKOFF).await,
+                connected => return connected.ok(),
+            }
+        }
+        None
+    }
+
     /// Ends its task: the node has another address.
     pub(super) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
@@ -160,9 +177,7 @@ impl Link {
         while !self.is_closed.load(Ordering::Acquire) {
             tokio::select! {
                 () = self.arrived.notified() => {}
-                () = ended(connection.as_ref()) => {
-                    connection = self.reconnect(&*listener).await.ok();
-                }
+                () = ended(connection.as_ref()) => connection = self.replace_ended(&*listener).await,
             }
             while let Some(message) = self.next() {
                 if !connection.as_ref().is_some_and(Connection::is_usable) {
@@ -182,7 +197,7 @@ impl Link {
                 if let Some(open) = &connection
                     && open.tell(&request, VERSION).await.is_err()
                 {
-                    connection = None;
+                    connection = self.replace_ended(&*listener).await;
                 }
             }
         }
@@ -220,6 +235,16 @@ impl Link {
             None => Err(ErrorCode::UnknownServerError),
         }
     }
+}
+
+/// Whether the node accepted the connection and closed it during the handshake.
+fn is_reset(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::Disconnected { .. }
+            | ClientError::Tls { .. }
+            | ClientError::Connect { kind: ErrorKind::ConnectionReset, .. }
+    )
 }
 
 /// Waits for the end of a connection; for ever, if there is none.
