@@ -60,13 +60,17 @@ fn dir(index: usize) -> PathBuf {
 
 impl Node {
     fn new(seed: u64) -> Node {
+        Node::with_ring(seed, RING_BLOCKS)
+    }
+
+    fn with_ring(seed: u64, blocks: u64) -> Node {
         let memory = MemoryDisk::new(seed);
         let disk: Arc<dyn Disk> = Arc::new(memory.clone());
         disk.create_dir(DATA.as_ref()).and_then(|()| disk.sync_dir("".as_ref())).expect("creates");
         disk.replace(META.as_ref(), FORMATTED).expect("formats");
         let health = Arc::new(DirHealth::new(|| {}));
         let journal = Arc::new(Journal::new(&disk, DATA.as_ref(), &health));
-        journal.enable(JournalConfig { bytes_max: RING_BLOCKS * BLOCK, disk_reserve_bytes: 0, id: seed });
+        journal.enable(JournalConfig { bytes_max: blocks * BLOCK, disk_reserve_bytes: 0, id: seed });
         let (logs, appended, acknowledged, journaled) = Default::default();
         let mut node = Node { memory, disk, health, journal, logs, appended, acknowledged, journaled };
         node.logs = vec![node.create_log(0), node.create_log(1)];
@@ -295,4 +299,38 @@ fn a_missing_or_shortened_journal_is_reported() {
         assert_eq!(message.contains("is kept as"), length.is_some(), "{message}");
         assert_eq!(node.replay().expect("replays"), Replayed::default());
     }
+}
+
+/// Both logs have 300 KB in the journal.
+fn busy_node() -> Node {
+    let mut node = Node::with_ring(1, 1024);
+    for _ in 0..5 {
+        assert!(!node.journal.needs_write_back());
+        node.run(&[Maintain, Round(60_000)]).expect("no fault is injected");
+    }
+    assert_eq!(node.journaled, 10);
+    node
+}
+
+#[test]
+fn write_back_syncs_one_busy_segment_at_a_time() {
+    for count in 0..=2 {
+        let node = busy_node();
+        (0..count).for_each(|_| node.journal.write_back().unwrap());
+        assert_eq!(node.journal.needs_write_back(), count < 2);
+        node.memory.crash(Loss::Everything);
+        let has_records =
+            |index: &usize| node.disk.file_len(&dir(*index).join("00000000000000000000.log")).unwrap() > 0;
+        assert_eq!((0..2).filter(has_records).count(), count);
+        node.crash_and_check(Loss::Everything, "the journal has kept every entry");
+    }
+}
+
+#[test]
+fn a_failed_write_back_takes_the_directory_offline_and_frees_no_entry() {
+    let node = busy_node();
+    node.memory.inject(node.memory.operations(), Fault::Io);
+    assert!(node.journal.write_back().is_err() && node.health.failure().is_some());
+    assert!(node.journal.checkpoint().is_err());
+    node.crash_and_check(Loss::Everything, "a failed write-back");
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use stream_types::{Offset, PartitionIndex, Uuid, planted};
 
 use super::format::{HEADER_POSITIONS, Header, SegmentId};
-use super::{Journal, Ring};
+use super::{Journal, Journaled, Ring};
 use crate::disk::{Disk, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_out_of_descriptors};
 use crate::open_files::wait_for_descriptor;
@@ -22,7 +22,7 @@ impl Journal {
         let volume = self.volume.lock();
         let head = self.ring.lock().as_ref().filter(|ring| ring.head > ring.header.tail).map(|ring| ring.head);
         let (Some(volume), Some(tail)) = (&*volume, head) else { return Ok(()) };
-        let paths: Vec<PathBuf> = self.segments.lock().values().map(|segment| segment.path.clone()).collect();
+        let paths: Vec<PathBuf> = self.segments.lock().values_mut().map(Journaled::start_sync).collect();
         self.check_online()?;
         if !planted::is("journal-reused-before-segment-sync") {
             sync_segments(&*self.disk, &**volume, &self.dir, &paths).map_err(|error| self.sync_failed(&error))?;

@@ -95,8 +95,10 @@ impl Journal {
         if work.segment.is_retired() {
             return false;
         }
-        let new = || Journaled { path: work.segment.log_path(), last_round: round };
-        segments.entry(work.entry.segment).or_insert_with(new).last_round = round;
+        let new = || Journaled { path: work.segment.log_path(), last_round: round, unsynced_bytes: 0 };
+        let journaled = segments.entry(work.entry.segment).or_insert_with(new);
+        journaled.last_round = round;
+        journaled.unsynced_bytes += work.entry.length as u64;
         true
     }
 }

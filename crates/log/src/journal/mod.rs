@@ -15,6 +15,7 @@ mod format;
 mod guard;
 mod prepare;
 mod replay;
+mod write_back;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -84,6 +85,8 @@ struct Ring {
 struct Journaled {
     path: PathBuf,
     last_round: u64,
+    /// Journaled since the segment was last synced.
+    unsynced_bytes: u64,
 }
 
 impl Journal {

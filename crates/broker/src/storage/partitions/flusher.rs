@@ -16,7 +16,7 @@ use stream_log::SyncWork;
 use stream_log::journal::Journal;
 use stream_types::Monotonic;
 
-use super::journal_writer::JournalWriter;
+use super::journal_writer::{JournalWriter, Maintenance};
 use super::partition::Partition;
 use crate::clock::Clock;
 use crate::monitoring::telemetry::metrics::Latency;
@@ -29,7 +29,7 @@ pub(super) type Dirty = (Arc<Partition>, SyncWork);
 #[derive(Debug)]
 pub(super) enum Job {
     Sync(Arc<Partition>, Box<SyncWork>),
-    Maintain { writer: Arc<JournalWriter>, with_checkpoint: bool },
+    Maintain { writer: Arc<JournalWriter>, kind: Maintenance },
 }
 
 #[derive(Debug, Default)]
@@ -219,7 +219,7 @@ impl Flusher {
         while let Some(job) = self.next_job() {
             match job {
                 Job::Sync(partition, work) => self.sync_here(partition, *work),
-                Job::Maintain { writer, with_checkpoint } => writer.maintain(self, with_checkpoint),
+                Job::Maintain { writer, kind } => writer.maintain(self, kind),
             }
         }
     }

@@ -16,9 +16,19 @@ use super::worker::AppendRequest;
 
 /// An entry stays in the journal for about this long at most. Idle logs keep their files open for longer, so no write error is missed.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(10);
+/// At most one segment is synced ahead of its checkpoint in this time, which bounds the additional IOPS.
+const WRITE_BACK_INTERVAL: Duration = Duration::from_millis(50);
 /// With more batches than this in a round, the workers append the rest in parallel.
 const FEW_APPENDS: usize = 32;
 const RETRY_WITHOUT_SPACE: Duration = Duration::from_secs(1);
+
+/// What another thread does for the journal, before it creates, extends or frees what is needed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Maintenance {
+    Checkpoint,
+    WriteBack,
+    Space,
+}
 
 #[derive(Debug)]
 pub(super) struct JournalWriter {
@@ -98,7 +108,7 @@ impl JournalWriter {
     }
 
     pub(super) fn run(self: &Arc<Self>, flusher: &Flusher) {
-        let mut checkpoint_at = None;
+        let (mut checkpoint_at, mut write_back_at) = (None, Monotonic::default());
         while self.await_round(flusher, checkpoint_at) {
             let round = self.take_round(flusher);
             if !round.is_empty() {
@@ -107,9 +117,16 @@ impl JournalWriter {
             }
             let now = flusher.now();
             if checkpoint_at.is_some_and(|at| at <= now) {
-                checkpoint_at = (!self.start_maintenance(flusher, true)).then(|| now.plus(CHECKPOINT_WITHIN));
+                let is_started = self.start_maintenance(flusher, Maintenance::Checkpoint);
+                // Other maintenance may be running, and frees no old entries.
+                checkpoint_at = (!is_started).then(|| now.plus(WRITE_BACK_INTERVAL));
             } else if self.journal.needs_maintenance() {
-                self.start_maintenance(flusher, false);
+                self.start_maintenance(flusher, Maintenance::Space);
+            } else if write_back_at <= now {
+                write_back_at = now.plus(WRITE_BACK_INTERVAL);
+                if self.journal.needs_write_back() {
+                    self.start_maintenance(flusher, Maintenance::WriteBack);
+                }
             }
         }
     }
@@ -177,20 +194,24 @@ impl JournalWriter {
         flusher.submit(next);
     }
 
-    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, with_checkpoint: bool) -> bool {
+    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, kind: Maintenance) -> bool {
         let mut state = self.state.lock();
-        if state.is_maintaining || (!with_checkpoint && flusher.now() < state.maintenance_paused_until) {
+        if state.is_maintaining || (kind != Maintenance::Checkpoint && flusher.now() < state.maintenance_paused_until) {
             return false;
         }
         state.is_maintaining = true;
         drop(state);
-        flusher.queue(vec![Job::Maintain { writer: Arc::clone(self), with_checkpoint }]);
+        flusher.queue(vec![Job::Maintain { writer: Arc::clone(self), kind }]);
         true
     }
 
     /// Errors need no report here: a failed directory reports itself, and without space the logs sync their own files.
-    pub(super) fn maintain(&self, flusher: &Flusher, with_checkpoint: bool) {
-        let mut result = if with_checkpoint { self.journal.checkpoint() } else { Ok(()) };
+    pub(super) fn maintain(&self, flusher: &Flusher, kind: Maintenance) {
+        let mut result = match kind {
+            Maintenance::Checkpoint => self.journal.checkpoint(),
+            Maintenance::WriteBack => self.journal.write_back(),
+            Maintenance::Space => Ok(()),
+        };
         while result.is_ok() && self.journal.needs_maintenance() && !self.state.lock().stopping {
             result = self.journal.maintain();
         }
