@@ -8,15 +8,19 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from . import security
 from .clients import EVENT_BYTES, KAFKA, ROOT, Figures, Programs, compiled, output
+
+sys.path.insert(0, str(ROOT / "tests"))
+from lib.hosts import Hosts  # type: ignore[import-not-found]  # noqa: E402
 
 CPUS = frozenset(os.sched_getaffinity(0))
 JAVA = ["java", "-cp", f"{KAFKA}/lib/*"]
@@ -53,7 +57,10 @@ def touch_memory(size: int = 640 << 20) -> None:
 
 @dataclass(frozen=True)
 class Setup:
-    """`settings` and `has_registry` apply to hanzo-stream only. `has_tls` adds a listener, which requires SASL if there are `users`."""
+    """`settings` and `has_registry` apply to hanzo-stream only. `has_tls` adds a listener, which requires SASL if there are `users`.
+
+    `has_hosts` gives each node a network namespace, which needs root.
+    """
 
     nodes: int = 1
     settings: tuple[str, ...] = ()
@@ -61,6 +68,7 @@ class Setup:
     has_tls: bool = False
     users: tuple[str, ...] = ()
     has_registry: bool = False
+    has_hosts: bool = False
     parent: Path = ROOT / "benches"
 
 
@@ -71,6 +79,11 @@ class Brokers:
         self.programs, self.binary, self.setup = programs, binary, setup
         addresses = free_addresses()
         self.plaintext, self.tls, self.controllers = ([next(addresses) for _ in range(setup.nodes)] for _ in range(3))
+        self.cleanup = ExitStack()
+        self.hosts: Hosts = self.cleanup.enter_context(Hosts(setup.nodes)) if setup.has_hosts else None
+        if self.hosts:
+            hosts = [self.hosts.address(node + 1) for node in range(setup.nodes)]
+            self.plaintext, self.controllers = ([f"{host}:{port}" for host in hosts] for port in (9092, 9093))
         self.bootstrap, self.tls_bootstrap = ",".join(self.plaintext), ",".join(self.tls)
         self.registry = next(addresses) if setup.has_registry else ""
         self.directory = Path(tempfile.mkdtemp(prefix="compare-", dir=setup.parent))
@@ -93,7 +106,8 @@ class Brokers:
         with open(self.directory / "log", "a") as log:
             for node, command in enumerate(self.commands):
                 if node not in self.processes or self.processes[node].poll() is not None:
-                    self.processes[node] = subprocess.Popen(prefix + command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
+                    words = [*(["ip", "netns", "exec", self.hosts.host(node + 1)] if self.hosts else []), *prefix, *command]
+                    self.processes[node] = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
         return started
 
     def start(self, cpus: frozenset[int] = CPUS) -> float:
@@ -114,6 +128,7 @@ class Brokers:
 
     def close(self) -> None:
         self.stop(signal.SIGKILL)
+        self.cleanup.close()
         shutil.rmtree(self.directory)
 
     def pin(self, cpus: frozenset[int]) -> None:
@@ -171,30 +186,36 @@ class Brokers:
 
     def measure(self, run: Callable[[], Figures]) -> Figures:
         """The figures of one run. Dirty pages are written out afterwards, so that they do not slow the next broker's run."""
-        before, writes_before = self._counters(), self._disk_writes()
+        before, (writes_before, bytes_before) = self._counters(), self._disk_writes()
         figures = run()
         cpu, syncs = (after - earlier for after, earlier in zip(self._counters(), before, strict=True))
-        writes_after = self._disk_writes()
+        writes_after, _ = self._disk_writes()
         os.sync()
+        events = figures.pop("events", figures["bytes"] / EVENT_BYTES)
         if self.binary and self.sync_control[DELAY_US] and not syncs:
             raise RuntimeError(f"no sync of {self.binary} was delayed: it must be linked dynamically and call fdatasync")
         figures["mb_per_second"] = figures["bytes"] / 1e6 / figures["seconds"]
-        figures["cpu_us"] = cpu * 1e6 / (figures["bytes"] / EVENT_BYTES)
+        figures["cpu_us"] = cpu * 1e6 / events
         figures["cpu_s_per_gb"] = cpu * 1e9 / figures["bytes"]
         figures["syncs_per_second"] = syncs / figures["seconds"]
         if writes_before:
             figures["writes_per_second"] = (writes_after - writes_before) / figures["seconds"]
-            figures["deferred_writes"] = self._disk_writes() - writes_after
+            writes_synced, bytes_synced = self._disk_writes()
+            figures["deferred_writes"] = writes_synced - writes_after
+            figures["disk_kb"] = (bytes_synced - bytes_before) / 1e3 / events
         return figures
 
     def _counters(self) -> tuple[float, float]:
         return self.cpu(), self.sync_control[SYNCS]
 
-    def _disk_writes(self) -> int:
-        """Write requests that the data directory's block device has completed; 0 if it has no such device."""
+    def _disk_writes(self) -> tuple[int, int]:
+        """Write requests that the data directory's block device has completed, and their bytes; 0 if it has no such device."""
         device = self.directory.stat().st_dev
         path = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
-        return int(path.read_text().split()[4]) if path.exists() else 0
+        if not path.exists():
+            return 0, 0
+        fields = path.read_text().split()
+        return int(fields[4]), int(fields[6]) * 512
 
     def _command(self, node: int) -> list[str]:
         setup, is_cluster = self.setup, self.setup.nodes > 1

@@ -1,13 +1,14 @@
 """A bar chart of throughput and broker CPU as ratios to Apache Kafka."""
 
-import re
+import statistics
 from html import escape
 
-from .document import NOTE, Table
+from .report import SECTIONS, Row, rows_of
+from .results import Result
 
 WIDTH, TOP, ROW_HEIGHT, BAR_WIDTH, RATIO_MAX = 920, 48, 20, 195, 3
-# The column, its heading, and the left edge of its bars.
-PANELS = [("MB/s", "Throughput (higher is better)", 420), ("CPU µs/event", "Broker CPU (lower is better)", 670)]
+# The figure, its heading, and the left edge of its bars.
+PANELS = [("mb_per_second", "Throughput (higher is better)", 420), ("cpu_us", "Broker CPU (lower is better)", 670)]
 BETTER, WORSE = "#2f7ed8", "#d9822b"
 
 
@@ -15,13 +16,12 @@ def text(x: float, y: float, content: str, attributes: str = "") -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}" {attributes}>{escape(content.replace("`", ""))}</text>'
 
 
-def bars(cells: dict[str, str], y: int) -> list[str]:
+def bars(row: Row, y: int) -> list[str]:
     """A bar ends at RATIO_MAX; its label has the full ratio."""
     shapes = []
-    for column, _, left in PANELS:
-        if not (bold := re.search(r"\*\*([\d.]+)\*\*", cells.get(column, ""))):
-            continue
-        ratio, is_throughput = float(bold[1]), column == "MB/s"
+    for figure, _, left in PANELS:
+        ours, kafka = (statistics.median(row.values(name, figure)) for name in ("hanzo", "kafka"))
+        ratio, is_throughput = ours / kafka, figure == "mb_per_second"
         width = BAR_WIDTH * min(ratio, RATIO_MAX) / RATIO_MAX
         colour = BETTER if (ratio >= 1) == is_throughput else WORSE
         shapes.append(f'<rect x="{left}" y="{y - 11}" width="{width:.0f}" height="13" fill="{colour}"/>')
@@ -29,19 +29,13 @@ def bars(cells: dict[str, str], y: int) -> list[str]:
     return shapes
 
 
-def svg(tables: list[Table]) -> str:
-    """Drawn from the page's tables, which may come from several measurements."""
-    shapes, y, title = [], TOP, ""
-    for table in tables:
-        for row in table.rows:
-            cells = dict(zip(table.headings, row, strict=True))
-            if not bars(cells, y):
-                continue
-            if title != table.headings[0]:
-                title = table.headings[0]
-                shapes.append(text(12, y + 2, title, 'font-weight="bold"'))
-                y += ROW_HEIGHT
-            shapes += [text(24, y, row[0].partition(NOTE)[0]), *bars(cells, y)]
+def svg(results: list[Result]) -> str:
+    shapes, y = [], TOP
+    for section in ("produce", "consume"):
+        shapes.append(text(12, y + 2, SECTIONS[section][0], 'font-weight="bold"'))
+        y += ROW_HEIGHT
+        for row in rows_of(section, results):
+            shapes += [text(24, y, row.title), *bars(row, y)]
             y += ROW_HEIGHT
     for _, heading, left in PANELS:
         x = left + BAR_WIDTH // RATIO_MAX

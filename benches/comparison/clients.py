@@ -1,6 +1,7 @@
 """Builds and drives the load generators."""
 
 import json
+import os
 import random
 import subprocess
 from dataclasses import dataclass
@@ -8,9 +9,10 @@ from pathlib import Path
 
 SOURCES = Path(__file__).resolve().parent
 ROOT = SOURCES.parent.parent
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
 BUILD = ROOT / "target" / "compare"
 KAFKA = ROOT / ".tools" / "kafka"
-EVENT_BYTES, EVENTS = 1000, 4096
+EVENT_BYTES, TOKEN_BYTES, EVENTS = 1000, 60, 4096
 
 Figures = dict[str, float]
 
@@ -52,7 +54,7 @@ def rdkafka_program(is_old: bool) -> Path:
 
 def rdkafka_versions() -> str:
     old, new = (output(rdkafka_program(is_old), "--version").strip() for is_old in (True, False))
-    return f"librdkafka {new} (old: {old})"
+    return f"librdkafka {old} (new: {new})"
 
 
 def events_file() -> Path:
@@ -62,6 +64,16 @@ def events_file() -> Path:
         source = random.Random(0)
         events = ({f"event_property_{field:02}": source.randbytes(8).hex() for field in range(24)} for _ in range(EVENTS))
         path.write_text("".join(json.dumps(event).ljust(EVENT_BYTES) for event in events))
+    return path
+
+
+def tokens_file() -> Path:
+    """The small records in which an LLM's output is streamed."""
+    path = BUILD / "tokens"
+    if is_stale(path, Path(__file__)):
+        source = random.Random(0)
+        tokens = ({"stream": source.randbytes(4).hex(), "index": index, "token": source.randbytes(3).hex()} for index in range(EVENTS))
+        path.write_text("".join(json.dumps(token).ljust(TOKEN_BYTES) for token in tokens))
     return path
 
 
@@ -81,8 +93,8 @@ class Generator:
         self.is_ready = False
 
     @staticmethod
-    def rdkafka(bootstrap: str, *arguments: str, is_old: bool = False) -> "Generator":
-        return Generator(rdkafka_program(is_old), events_file(), bootstrap, *arguments)
+    def rdkafka(bootstrap: str, *arguments: str, is_old: bool = False, events: Path | None = None) -> "Generator":
+        return Generator(rdkafka_program(is_old), events or events_file(), bootstrap, *arguments)
 
     @staticmethod
     def java() -> "Generator":

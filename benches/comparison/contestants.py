@@ -1,15 +1,14 @@
 """Who is measured, in which order, and under which conditions."""
 
 import argparse
-import os
 import time
 from dataclasses import replace
-from pathlib import Path
 
+from . import dist
 from .brokers import CPUS, NEVER, Brokers, Setup
-from .clients import KAFKA, ROOT, Programs, output
+from .clients import KAFKA, ROOT, TARGET, Programs, output
 
-RELEASE = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
+RELEASE = TARGET / "release"
 
 
 def turns(names: list[str], rounds: int) -> list[str]:
@@ -20,7 +19,8 @@ def turns(names: list[str], rounds: int) -> list[str]:
 class Contestants:
     def __init__(self, options: argparse.Namespace) -> None:
         self.options = options
-        self.programs = Programs((options.binary or RELEASE / "hanzo-stream").resolve(), (options.light or RELEASE / "light").resolve())
+        binary = dist.STATIC if options.write else options.binary or RELEASE / "hanzo-stream"
+        self.programs = Programs(binary.resolve(), (options.light or RELEASE / "light").resolve())
         self.binaries = {"hanzo": self.programs.hanzo, "never": self.programs.hanzo, "kafka": None}
         if options.baseline:
             self.binaries["baseline"] = options.baseline.resolve()
@@ -29,9 +29,16 @@ class Contestants:
         if unknown := set(self.names) - set(self.binaries):
             raise SystemExit(f"compare: no contestant {', '.join(unknown)}: choose from hanzo, never, kafka and, with --baseline, baseline")
 
-    def brokers(self, name: str, setup: Setup) -> Brokers:
+    @property
+    def rivals(self) -> list[str]:
+        return [name for name in self.names if name != "hanzo"]
+
+    def brokers(self, name: str, setup: Setup, has_slow_syncs: bool = False) -> Brokers:
         settings = (*setup.settings, *(NEVER if name == "never" else ()), *(() if name == "baseline" else self.options.set))
-        return Brokers(self.programs, self.binaries[name], replace(setup, settings=settings))
+        binary = self.binaries[name]
+        if has_slow_syncs and binary == dist.STATIC.resolve():
+            binary = dist.DYNAMIC
+        return Brokers(self.programs, binary, replace(setup, settings=settings))
 
     def conditions(self, names: list[str], *clients: str) -> str:
         options = self.options
@@ -39,8 +46,8 @@ class Contestants:
         parts = [time.strftime("%Y-%m-%d"), f"{len(CPUS)} cores", f"commit {commit}", *options.set]
         if "kafka" in names:
             parts.append(f"Apache Kafka {next((KAFKA / 'lib').glob('kafka-clients-*.jar')).stem.removeprefix('kafka-clients-')}")
-        if "baseline" in names:
+        if "baseline" in names and not options.write:
             path = options.baseline.absolute()
             parts.append(f"baseline `{(path.parent if path.name == 'hanzo-stream' else path).name.removeprefix('released-')}`")
         runs = "one run" if options.rounds == 1 else f"medians of {options.rounds} runs"
-        return ", ".join([*parts, *clients, f"{runs} of {options.seconds:g} s", *(["reduced sizes"] if options.quick else [])])
+        return ", ".join([*parts, *clients, runs, *(["reduced sizes"] if options.quick else [])])

@@ -4,21 +4,19 @@ import argparse
 import asyncio
 import os
 import re
-import statistics
 import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import partial
 
-from . import document, report
+from . import report
 from .brokers import Brokers, Setup
 from .clients import Figures, Generator, compiled, output
 from .contestants import Contestants, turns
 from .coordinator_clients import Connection, Group, host_and_port
 from .runner import say, undisturbed
 
-TITLE = "Transactions and consumer groups"
 METHOD = """\
 Transactions: 16 producers without a client library write one 1 KB event to each of two of 16 partitions, and abort every tenth transaction.
 They retry CONCURRENT_TRANSACTIONS after 1 ms. Fetch: 1 MiB at a time from a cached backlog of such transactions with 16 KB batches.
@@ -133,14 +131,13 @@ class Comparison:
 
 
 def markdown(table: Table, contestants: list[str]) -> str:
-    lines = [f"| | {' | '.join(report.NAMES[name] for name in contestants)} |", "|---" * (len(contestants) + 1) + "|"]
+    rivals = [name for name in contestants if name != "hanzo"]
+    headings = ["", report.NAMES["hanzo"], *(text for rival in rivals for text in (report.NAMES[rival], "Ratio"))]
+    lines = []
     for row, runs in table.items():
-        medians = {name: statistics.median(values) for name, values in runs.items()}
-        cells = {name: report.number(medians.get(name)) for name in contestants}
-        if "%" not in row:
-            cells |= {name: report.with_ratios(cells[name], runs[name], runs) for name in ("hanzo", "never") if name in runs}
-        lines.append(f"| {row} | {' | '.join(cells.values())} |")
-    return "\n".join(lines)
+        ours, others = runs.get("hanzo", []), [runs.get(rival, []) for rival in rivals]
+        lines.append([row, report.median(ours), *(text for one in others for text in (report.median(one), report.ratio(ours, one)))])
+    return report.markdown(headings, lines)
 
 
 def main(contestants: Contestants) -> None:
@@ -158,8 +155,4 @@ def main(contestants: Contestants) -> None:
         comparison.transactions("version-2", "version 2")
         comparison.fetches()
         comparison.members()
-    caption = f"{contestants.conditions(names)} (memory: one run).\nCells: median{report.legend(names)}."
-    content = f"{caption}\n\n{markdown(comparison.table, names)}\n\n{METHOD}"
-    print(content)
-    if options.write:
-        document.replace_section("coordinators", TITLE, content)
+    print(f"{contestants.conditions(names)} (memory: one run).\n\n{markdown(comparison.table, names)}\n\n{METHOD}")

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 
-from . import security, standard
+from . import failover, security, standard
 from .brokers import CPUS, NEVER, Brokers, Setup, touch_memory
 from .clients import EVENT_BYTES, Figures
 from .replay import age, evict, replay
@@ -22,12 +22,14 @@ BACKLOG_EVENTS, LARGE_BYTES = 400_000, 600_000_000
 WAITING_EVENTS = 80_000
 # Every contestant has both listeners, so that one warm Kafka can serve all loads on equal terms.
 SINGLE = Setup(has_tls=True, users=(security.USER, *standard.USERS))
-CLUSTER = Setup(nodes=3)
+CLUSTER, HOSTS = Setup(nodes=3), Setup(nodes=3, has_hosts=True)
+# Enough to grow the journal of each broker to its full size, which happens once.
+FILL_EVENTS = 160_000
 
 
 @dataclass(frozen=True)
 class Load:
-    """A load without `connect` measures the start."""
+    """A load without `connect` measures the start. Its runs are `length` times as long as usual."""
 
     section: str
     title: str
@@ -37,6 +39,9 @@ class Load:
     sync_delay_us: int = 0
     cpus: frozenset[int] = CPUS
     has_kafka: bool = True
+    length: int = 1
+    is_measured_once: bool = False
+    is_published: bool = True
 
 
 def producing(target: Target, run: Callable[[float], Figures]) -> Run:
@@ -50,6 +55,14 @@ def producing(target: Target, run: Callable[[float], Figures]) -> Run:
 def produce(partitions: int, rate: int, target: Target, producers: int = 1) -> Run:
     client = target.rdkafka(*[f"produce,{target.brokers.topic(partitions)},{partitions},{rate}"] * producers)
     return producing(target, lambda seconds: client.run(seconds, UNLIMITED))
+
+
+def steady(rate: int, target: Target) -> Run:
+    """For the bytes that a broker writes once it has run for a while."""
+    with ExitStack() as cleanup:
+        filler = replace(target, cleanup=cleanup).rdkafka(f"produce,{target.brokers.topic(16)},16,20000")
+        filler.run(60, FILL_EVENTS // (20 if target.is_quick else 1))
+    return produce(16, rate, target)
 
 
 def java_produce(partitions: int, rate: int, target: Target) -> Run:
@@ -145,56 +158,78 @@ def waiting(target: Target) -> Run:
     return partial(repeated, one_pass)
 
 
-def by_client(name: str, section: str, connect: Callable[[Target], Run], *clients: Client) -> dict[str, Load]:
-    names = (f"{name}-{'old' if client.is_old else 'new'}{'-nagle' if client.has_nagle else ''}" for client in clients)
-    return {name: Load(section, client.title(), connect, client=client) for name, client in zip(names, clients, strict=True)}
+def unpublished(load: Load) -> Load:
+    return replace(load, is_published=False)
 
 
-OLD_NAGLE, NEW_NAGLE = Client(is_old=True, has_nagle=True), Client(has_nagle=True)
-TLS_OLD_NAGLE, TLS_NEW_NAGLE = replace(OLD_NAGLE, is_secure=True), replace(NEW_NAGLE, is_secure=True)
-TLS_OLD, TLS_NEW = Client(is_old=True, is_secure=True), Client(is_secure=True)
+def fault(title: str, cause: failover.Fault, settings: tuple[str, ...] = ()) -> Load:
+    client = Client(settings=("log_level=2", *settings))
+    return Load("failover", title, partial(failover.each_broker, cause), HOSTS, client, is_measured_once=True)
+
+
+FLAT, FOUR, PACED = partial(produce, 16, 0), partial(produce, 16, 0, producers=4), partial(produce, 16, RATE)
+NEW, TLS, TLS_NAGLE = Client(is_old=False), Client(is_secure=True), Client(is_secure=True, has_nagle=True)
+NEW_TLS_NAGLE = replace(TLS_NAGLE, is_old=False)
+ZSTD = Client(settings=("compression.type=zstd", "batch.size=1000000"))
 # In the order of a run. Kafka keeps its topics, so the loads with many partitions come late.
 LOADS = {
-    "flat-16": Load("flat", "16 partitions", partial(produce, 16, 0)),
-    "flat-160": Load("flat", "160 partitions", partial(produce, 160, 0)),
-    "paced-16": Load("paced", "16 partitions", partial(produce, 16, RATE)),
-    "paced-160": Load("paced", "160 partitions", partial(produce, 160, RATE)),
-    "java-flat": Load("flat", "16 partitions, Java", partial(java_produce, 16, 0)),
-    "java-paced": Load("paced", "160 partitions, Java", partial(java_produce, 160, RATE)),
-    "slow-1": Load("variants", "2 ms per sync, one producer", partial(produce, 16, 0), sync_delay_us=2000),
-    "slow-4": Load("variants", "2 ms per sync, four producers", partial(produce, 16, 0, producers=4), sync_delay_us=2000),
-    "never": Load("variants", "`hanzo.flush.policy=never`", partial(produce, 16, 0), replace(SINGLE, settings=NEVER)),
-    "large": Load("flat", "16 partitions, 1 MB batches", large_batches),
-    "read": Load("read", "librdkafka, first read", first_read),
-    "read-java": Load("read", "Java, first read", partial(first_read, is_java=True)),
-    "read-large": Load("read", "1 MB batches", partial(large_batches, is_read=True)),
-    "share-4": Load("share", "4 partitions", partial(share_consumers, 4)),
-    "share-16": Load("share", "16 partitions", partial(share_consumers, 16)),
-    **by_client("max", "clients-flat", partial(produce, 16, 0), OLD_NAGLE),
-    **by_client("max-tls", "clients-flat", partial(produce, 16, 0), TLS_OLD_NAGLE, TLS_NEW),
-    **by_client("tls", "clients-paced", partial(produce, 16, RATE), TLS_OLD_NAGLE, TLS_OLD, TLS_NEW_NAGLE, TLS_NEW),
-    **by_client("small", "clients-paced", partial(produce, 16, RATE), OLD_NAGLE, NEW_NAGLE),
-    **by_client("ping", "round-trip", round_trip, TLS_OLD_NAGLE, TLS_OLD, TLS_NEW_NAGLE, TLS_NEW),
-    **by_client("hello", "handshake", handshake, TLS_OLD_NAGLE, TLS_OLD, TLS_NEW_NAGLE, TLS_NEW),
-    "replay-disk": Load("replay", "Plaintext, from disk", partial(replay, evict)),
-    "replay-cache": Load("replay", "Plaintext, from the page cache, no longer recent", partial(replay, age)),
-    "replay-tls": Load("replay", "TLS, from the page cache", partial(replay, age), client=TLS_NEW),
-    "replay-tls-old": Load("replay", "TLS, from the page cache, old librdkafka, Nagle on", partial(replay, age), client=TLS_OLD_NAGLE),
-    "topology": Load("end-to-end", "Six topics, producers and groups; broker on one CPU", standard.topology, cpus=standard.ONE_CPU),
+    "flat-16": Load("produce", "One producer", FLAT),
+    "flat-eight": Load("produce", "Eight producers", partial(produce, 16, 0, producers=8)),
+    "flat-new": unpublished(Load("produce", "One producer, new librdkafka", FLAT, client=NEW)),
+    "flat-nagle": unpublished(Load("produce", "One producer, Nagle on", FLAT, client=Client(has_nagle=True))),
+    "java-flat": Load("produce", "One Java producer", partial(java_produce, 16, 0)),
+    "tokens": Load("produce", "60-byte records", FLAT, client=Client(sends_tokens=True)),
+    "zstd": Load("produce", "zstd, the client's default batch size", FLAT, client=ZSTD),
+    "large": Load("produce", "1 MB batches", large_batches),
+    "tls-1": Load("produce", "TLS, one producer", FLAT, client=TLS),
+    "tls-4": Load("produce", "TLS, four producers", FOUR, client=TLS),
+    "tls-nagle": unpublished(Load("produce", "TLS, one producer, Nagle on", FLAT, client=TLS_NAGLE)),
+    "slow-1": Load("produce", "Slow disk, one producer", FLAT, sync_delay_us=2000),
+    "slow-4": Load("produce", "Slow disk, four producers", FOUR, sync_delay_us=2000),
+    "never": Load("produce", "One producer, `hanzo.flush.policy=never`", FLAT, replace(SINGLE, settings=NEVER)),
+    "paced-16": Load("latency", "Produce, 5,000 events/s", PACED, length=5),
+    "paced-slow": Load("latency", "The same on the slow disk", PACED, sync_delay_us=2000),
+    "paced-tls": unpublished(Load("latency", "Produce over TLS, 5,000 events/s", PACED, client=TLS)),
+    "paced-tls-nagle": unpublished(Load("latency", "The same, Nagle on", PACED, client=TLS_NAGLE)),
+    "paced-tls-new-nagle": unpublished(Load("latency", "The same, new librdkafka", PACED, client=NEW_TLS_NAGLE)),
+    "ping": Load("latency", "One record to a consumer, TLS", round_trip, client=TLS),
+    "ping-nagle": Load("latency", "The same with Nagle's algorithm on", round_trip, client=TLS_NAGLE),
+    "hello": unpublished(Load("latency", "Connect to first Metadata response, TLS", handshake, client=TLS)),
+    "hello-nagle": unpublished(Load("latency", "The same, Nagle on", handshake, client=NEW_TLS_NAGLE)),
+    "topology": unpublished(Load("latency", "Six topics to their groups", standard.topology, cpus=standard.ONE_CPU)),
     "standard": Load(
-        "end-to-end",
-        "The standard as shipped: TLS, ACLs, validation (Kafka: none)",
+        "latency",
+        "Six topics to their groups: TLS, validation",
         standard.as_shipped,
         replace(SINGLE, has_registry=True),
-        TLS_NEW,
+        TLS,
         cpus=standard.ONE_CPU,
     ),
-    "paced-1000": Load("paced", "1,000 partitions", partial(produce, 1000, RATE)),
-    "waiting": Load("flat", "1,000 partitions", waiting),
-    "group-1000": Load("end-to-end", "1,000 partitions, a group of 20 with `fetch.min.bytes` of 1 MiB", batching_group),
+    "read": Load("consume", "A recent backlog", first_read, client=NEW),
+    "read-java": unpublished(Load("consume", "A recent backlog, Java", partial(first_read, is_java=True))),
+    "read-large": unpublished(Load("consume", "1 MB batches", partial(large_batches, is_read=True))),
+    "replay-cache": Load("consume", "Old data from the page cache", partial(replay, age), client=NEW),
+    "replay-tls": Load("consume", "Old data from the page cache, TLS", partial(replay, age), client=replace(NEW, is_secure=True)),
+    "replay-disk": Load("consume", "Old data from disk", partial(replay, evict), client=NEW),
+    "share-4": unpublished(Load("consume", "A queue of 4 partitions", partial(share_consumers, 4))),
+    "share-16": Load("consume", "A queue with 16 share consumers", partial(share_consumers, 16)),
+    "disk-200": Load("disk", "200 events/s", partial(steady, 200), length=3),
+    "flat-160": unpublished(Load("produce", "160 partitions", partial(produce, 160, 0))),
+    "paced-160": unpublished(Load("latency", "160 partitions", partial(produce, 160, RATE))),
+    "java-paced": unpublished(Load("latency", "160 partitions, Java", partial(java_produce, 160, RATE))),
+    "paced-1000": Load("latency", "Produce to 1,000 partitions, 5,000 events/s", partial(produce, 1000, RATE)),
+    "waiting": unpublished(Load("produce", "1,000 partitions", waiting)),
+    "group-1000": unpublished(Load("latency", "1,000 partitions, a group of 20 with `fetch.min.bytes` of 1 MiB", batching_group)),
     "start": Load("start", "One broker, empty data directory", None, Setup()),
-    "idle-200": Load("idle", "Beside 200 idle partitions", partial(beside_idle, 200), CLUSTER, has_kafka=False),
-    "idle-2000": Load("idle", "Beside 2,000 idle partitions", partial(beside_idle, 2000), CLUSTER, has_kafka=False),
-    "cluster": Load("variants", "Three brokers", partial(produce, 16, 0), CLUSTER),
-    "cluster-large": Load("variants", "Three brokers, 1 MB batches", large_batches, CLUSTER),
+    "idle-200": unpublished(Load("latency", "Beside 200 idle partitions", partial(beside_idle, 200), CLUSTER, has_kafka=False)),
+    "idle-2000": unpublished(Load("latency", "Beside 2,000 idle partitions", partial(beside_idle, 2000), CLUSTER, has_kafka=False)),
+    "cluster": Load("produce", "Three brokers, one producer", FLAT, CLUSTER),
+    "cluster-large": unpublished(Load("produce", "Three brokers, 1 MB batches", large_batches, CLUSTER)),
+    "disk-cluster": Load("disk", "Three brokers, 5,000 events/s", partial(steady, RATE), CLUSTER, length=3),
+    "failover-restart": fault("Rolling restart", failover.restart),
+    "failover-kill": fault("`kill -9`", failover.kill),
+    "failover-silent": fault("Silent host, short client timeouts", failover.unplug, failover.SHORT_TIMEOUTS),
+    "failover-frozen": fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS),
+    "frozen-defaults": unpublished(fault("Frozen broker, default client timeouts", failover.freeze)),
 }
+PUBLISHED = [name for name, load in LOADS.items() if load.is_published]

@@ -9,6 +9,7 @@
 //     @FILE                                         JSON envelopes (standard.py) for the clients after it, instead of EVENTS_FILE
 //   rdkafka_load --version
 //
+// EVENTS_FILE holds 4,096 events of one size.
 // Prints "ready". Each input line "SECONDS EVENTS" starts a run that ends at either limit and prints one JSON object.
 // A failed delivery ends the process with status 1.
 
@@ -25,7 +26,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { EVENT_BYTES = 1000, EVENTS = 4096, CLIENTS_MAX = 32, SAMPLES_MAX = 1 << 22, TIMEOUT_MS = 120000, POLL_EVENTS = 1000 };
+enum { EVENT_BYTES_MAX = 1000, EVENTS = 4096, CLIENTS_MAX = 32, SAMPLES_MAX = 1 << 22, TIMEOUT_MS = 120000, POLL_EVENTS = 1000 };
 // An envelope starts with {"id":"<time in hexadecimal>","team_id":"<key>".
 enum { ID_AT = 7, ID_BYTES = 16, KEY_AT = 36, KEY_BYTES = 8 };
 
@@ -47,6 +48,7 @@ typedef struct {
 static Client clients[CLIENTS_MAX], *clients_end = clients;
 static const char *events, *bootstrap;
 static char **arguments;
+static int event_bytes;
 static sem_t consumed;
 static bool is_end_to_end;
 static int64_t start_us, end_us, events_max;
@@ -72,9 +74,11 @@ static int64_t now_us(void) {
 }
 
 static const char *read_events(const char *path) {
-    char *content = malloc(EVENTS * EVENT_BYTES);
+    char *content = malloc(EVENTS * EVENT_BYTES_MAX);
     FILE *file = fopen(path, "r");
-    require(content && file && fread(content, EVENT_BYTES, EVENTS, file) == EVENTS, "cannot read the events");
+    require(content && file, "cannot read the events");
+    event_bytes = fread(content, 1, EVENTS * EVENT_BYTES_MAX, file) / EVENTS;
+    require(event_bytes >= (int)sizeof(int64_t), "the events are too short");
     fclose(file);
     return content;
 }
@@ -84,7 +88,7 @@ static void sample_since(int64_t since_us) { samples_us[sample_count++ % SAMPLES
 // The time at which an event was produced is in its first eight bytes, or is the id of an envelope.
 static void sample(const Client *client, const rd_kafka_message_t *message) {
     int64_t produced_us;
-    require(message->len == EVENT_BYTES, "consumed a record that was not produced, such as a dead letter");
+    require(message->len == event_bytes, "consumed a record that was not produced, such as a dead letter");
     if (client->envelopes) produced_us = strtoll((const char *)message->payload + ID_AT, NULL, 16);
     else memcpy(&produced_us, message->payload, sizeof produced_us);
     sample_since(produced_us);
@@ -128,9 +132,9 @@ static rd_kafka_t *create(Client *client, const char **settings) {
 }
 
 static void send_event(Client *client, int32_t partition) {
-    char event[EVENT_BYTES], key[32];
+    char event[EVENT_BYTES_MAX], key[32];
     int64_t produced_us = now_us();
-    memcpy(event, (client->envelopes ? client->envelopes : events) + client->sent % EVENTS * EVENT_BYTES, EVENT_BYTES);
+    memcpy(event, (client->envelopes ? client->envelopes : events) + client->sent % EVENTS * event_bytes, event_bytes);
     int key_bytes = KEY_BYTES;
     if (client->envelopes) {
         sprintf(event + ID_AT, "%0*" PRIx64, ID_BYTES, produced_us);
@@ -141,14 +145,15 @@ static void send_event(Client *client, int32_t partition) {
         key_bytes = sprintf(key, "team-%" PRId64, client->sent % 100003);
     }
     client->sent++;
-    if (rd_kafka_produce(client->topic_handle, partition, RD_KAFKA_MSG_F_COPY, event, EVENT_BYTES, key, key_bytes, NULL))
+    if (rd_kafka_produce(client->topic_handle, partition, RD_KAFKA_MSG_F_COPY, event, event_bytes, key, key_bytes, NULL))
         check(rd_kafka_last_error());
 }
 
 static void *produce(void *argument) {
     Client *client = argument;
     // Enough to fill two batches for each partition, yet little to drain at the end of a run.
-    int64_t rate = client->parameter, unacknowledged_max = rate ? 90000 : 2000 + 32 * client->count, sent = 0;
+    int64_t rate = client->parameter, sent = 0;
+    int64_t unacknowledged_max = rate ? 90000 : (2000 + 32 * client->count) * EVENT_BYTES_MAX / event_bytes;
     for (int64_t now; (now = now_us()) < end_us && sent < events_max;) {
         int64_t due = rate ? (now - start_us) * rate / 1000000 : events_max;
         for (; sent < due && client->sent - client->completed < unacknowledged_max; sent++) send_event(client, RD_KAFKA_PARTITION_UA);
@@ -286,8 +291,9 @@ static void run(double seconds) {
     await_groups();
     size_t count = sample_count < SAMPLES_MAX ? sample_count : SAMPLES_MAX;
     qsort(samples_us, count, sizeof *samples_us, ascending);
-    printf("{\"bytes\": %" PRId64 ", \"seconds\": %f, \"p50_ms\": %f, \"p99_ms\": %f}\n", run_events * EVENT_BYTES, elapsed,
-           samples_us[count / 2] / 1e3, samples_us[count * 99 / 100] / 1e3);
+    printf("{\"events\": %" PRId64 ", \"bytes\": %" PRId64 ", \"seconds\": %f, ", run_events, run_events * event_bytes, elapsed);
+    printf("\"p50_ms\": %f, \"p99_ms\": %f, \"p999_ms\": %f, \"max_ms\": %f}\n", samples_us[count / 2] / 1e3,
+           samples_us[count * 99 / 100] / 1e3, samples_us[count * 999 / 1000] / 1e3, samples_us[count ? count - 1 : 0] / 1e3);
 }
 
 int main(int argc, char **argv) {

@@ -1,7 +1,6 @@
 """The runs of one load, saved as one JSON file."""
 
 import json
-import statistics
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -14,9 +13,12 @@ Runs = dict[str, list[Rows]]
 
 @dataclass(frozen=True)
 class Result:
+    """`published_run` is the time at which a run with --write began, and empty for any other run."""
+
     name: str
     conditions: str
     runs: Runs
+    published_run: str = ""
 
     @staticmethod
     def saved(directory: Path) -> list["Result"]:
@@ -32,7 +34,3 @@ class Result:
 
     def values(self, contestant: str, row: str, figure: str) -> list[float]:
         return [run[row][figure] for run in self.runs.get(contestant, []) if figure in run.get(row, {})]
-
-    def median(self, contestant: str, row: str, figure: str) -> float | None:
-        values = self.values(contestant, row, figure)
-        return statistics.median(values) if values else None

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from . import document, report, security
+from . import page, report, security
 from .brokers import CPUS, DELAY_US, Brokers
 from .clients import Generator, rdkafka_versions
 from .contestants import Contestants, turns
@@ -73,21 +73,24 @@ class Runner:
             clients = {name: load.connect(Target(brokers[name], cleanup, self._java, load.client, self.options.quick)) for name in brokers}
             if self.java and not had_java:
                 clients[names[0]](self.options.warm_seconds / 5)
+            if load.is_measured_once:
+                return {name: [run(0)] for name, run in clients.items()}
+            seconds = self.options.seconds * (1 if self.options.quick else load.length)
             for name, run in clients.items():
                 run(max(0.2, self.options.warm_seconds / (10 if name == "kafka" else 40)))
                 # Only now: the JIT compiler and the creation of topics are not what is measured.
                 brokers[name].sync_control[DELAY_US] = load.sync_delay_us
                 brokers[name].pin(load.cpus)
             for name in turns(names, self.options.rounds):
-                runs[name].append(undisturbed(partial(clients[name], self.options.seconds)))
+                runs[name].append(undisturbed(partial(clients[name], seconds)))
         return runs
 
     def _running(self, name: str, load: Load, cleanup: ExitStack) -> Brokers:
         if name != "kafka":
-            brokers = cleanup.enter_context(closing(self.contestants.brokers(name, load.setup)))
+            brokers = cleanup.enter_context(closing(self.contestants.brokers(name, load.setup, load.sync_delay_us > 0)))
             self._start(brokers, load.cpus)
             return brokers
-        if not self.kafka or self.kafka.setup.nodes != load.setup.nodes:
+        if not self.kafka or (self.kafka.setup.nodes, self.kafka.setup.has_hosts) != (load.setup.nodes, load.setup.has_hosts):
             self.close()
             self.kafka = self.contestants.brokers(name, load.setup)
             self._start(self.kafka, CPUS)
@@ -138,24 +141,27 @@ class Runner:
 
 def main(contestants: Contestants) -> None:
     options, failed, results = contestants.options, [], []
+    published_run = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) if options.write else ""
     with closing(Runner(contestants)) as runner:
         for name in [] if options.report else options.loads:
             load, started = LOADS[name], time.monotonic()
             if not (names := [one for one in contestants.names if one != "kafka" or load.has_kafka]):
                 continue
             try:
-                result = Result(name, contestants.conditions(names, rdkafka_versions()), runner.run(load, names))
+                result = Result(name, contestants.conditions(names, rdkafka_versions()), runner.run(load, names), published_run)
             except (RuntimeError, OSError) as error:
                 say(f"{name} failed: {error}")
                 failed.append(name)
+                runner.close()
                 continue
             results.append(result)
             result.save(options.results)
             say(f"{name} took {time.monotonic() - started:.0f} s\n{report.details(result)}")
     if options.report:
         results = [result for result in Result.saved(options.results) if result.name in options.loads]
-    print(document.markdown(report.tables(results, [])))
+    rivals = [name for name in report.NAMES if name != "hanzo" and any(name in result.runs for result in results)]
+    print(report.tables(results, rivals), *dict.fromkeys(result.conditions for result in results), sep="\n\n")
     if failed:
         raise SystemExit(f"compare: no results for {', '.join(failed)}; the other loads are saved")
     if options.write:
-        report.write(results)
+        page.write(results)

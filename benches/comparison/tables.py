@@ -1,6 +1,5 @@
 """The tables of `--table`: equal durability, many partitions, and three brokers."""
 
-import json
 import os
 import signal
 import time
@@ -9,7 +8,7 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 
-from . import batch_loads, document, report
+from . import batch_loads, report
 from .batch_loads import BatchLoad
 from .brokers import NEVER, Brokers, Setup
 from .clients import Figures
@@ -43,17 +42,6 @@ def elapsed_ms(*steps: Callable[[], object]) -> float:
     for step in steps:
         step()
     return (time.monotonic() - started) * 1e3
-
-
-def failover_ms(cluster: Brokers, node: int) -> float:
-    """From the SIGKILL of a leader until its partition accepts a record. The node runs again afterwards."""
-    with cluster.temporary_topic(cluster.setup.nodes) as topic:
-        [described] = json.loads(cluster.admin("topics", "describe", topic, "--output", "json"))
-        partition = next(one["partition"] for one in described["partitions"] if one["leader"] == node + 1)
-        process = cluster.processes[node]
-        result = elapsed_ms(process.kill, process.wait, partial(cluster.await_writable, topic, 1, partition))
-        cluster.start()
-    return result
 
 
 class Comparison:
@@ -124,19 +112,14 @@ class Comparison:
         for name, brokers in running.items():
             self.record(name, {"Memory under load, MiB": brokers.resident_mib()})
 
-    def failovers(self, running: dict[str, Brokers]) -> None:
-        """Each node once, because one of them also leads the metadata quorum."""
-        for name, cluster in running.items():
-            times = sorted(failover_ms(cluster, node) for node in range(self.setup.nodes))
-            title = "Leader killed to first record accepted"
-            self.record(name, {f"{title}, median of three, ms": times[1], f"{title}, slowest of three, ms": times[-1]})
-
     def markdown(self) -> str:
         conditions = self.contestants.conditions(self.contestants.names)
         parts = [("Load", self.loads, LOAD_FIGURES), ("Measurement", self.values, ["value"])]
-        tables = [report.table(Result("", conditions, runs), title, figures) for title, runs, figures in parts]
+        results = [(title, Result("", conditions, runs), figures) for title, runs, figures in parts]
+        rows = [(title, figures, [report.Row(key, result, key) for key in result.rows()]) for title, result, figures in results]
+        tables = [report.table(title, figures, some, self.contestants.rivals) for title, figures, some in rows if some]
         note = f"\n\nNot steady after the warm-up: {'; '.join(self.unsteady)}." if self.unsteady else ""
-        return document.markdown([table for table in tables if table.rows]) + note
+        return "\n\n".join([*tables, f"{conditions}."]) + note
 
     def _warm_up(self, name: str, brokers: Brokers, load: BatchLoad) -> None:
         """Until two consecutive runs agree. A cluster gets half as many runs of half the length."""
@@ -163,11 +146,8 @@ def main(contestants: Contestants) -> None:
         comparison.on_new_brokers(comparison.cluster_restarts, 1)
         with comparison.running() as running:
             comparison.under_load(running, batch_loads.CLUSTER)
-            comparison.failovers(running)
     else:
         comparison.on_new_brokers(comparison.start, options.rounds)
         with comparison.running() as running:
             comparison.under_load(running, batch_loads.SINGLE if name == "tls" else [*batch_loads.SINGLE, batch_loads.perf_test])
     print(f"## {TITLES[name]}\n\n{comparison.markdown()}")
-    if options.write:
-        document.replace_section(name, TITLES[name], comparison.markdown())

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from . import security
 from .brokers import Brokers
-from .clients import Figures, Generator
+from .clients import Figures, Generator, tokens_file
 
 # Figures by the suffix of their row's title.
 Rows = dict[str, Figures]
@@ -19,13 +19,11 @@ UNLIMITED = 1 << 60
 class Client:
     """Which librdkafka connects, and how. `is_secure` means TLS, SASL and ACLs."""
 
-    is_old: bool = False
+    is_old: bool = True
     has_nagle: bool = False
     is_secure: bool = False
-
-    def title(self) -> str:
-        protocol, age = "TLS" if self.is_secure else "Plaintext", "old" if self.is_old else "new"
-        return f"{protocol}, {age} librdkafka, Nagle {'on' if self.has_nagle else 'off'}"
+    settings: tuple[str, ...] = ()
+    sends_tokens: bool = False
 
 
 @dataclass(frozen=True)
@@ -43,7 +41,9 @@ class Target:
         if self.client.is_secure:
             address = self.brokers.tls_bootstrap
             settings += security.client_settings(self.brokers.directory)
-        return self.cleanup.enter_context(closing(Generator.rdkafka(address, *settings, *arguments, is_old=self.client.is_old)))
+        events = tokens_file() if self.client.sends_tokens else None
+        generator = Generator.rdkafka(address, *settings, *self.client.settings, *arguments, is_old=self.client.is_old, events=events)
+        return self.cleanup.enter_context(closing(generator))
 
     def java(self) -> Generator:
         self.cleanup.callback(self.shared_java().run, "close")

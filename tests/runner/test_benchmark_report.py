@@ -1,35 +1,68 @@
-"""`benches/compare --write` replaces the rows that were measured, and keeps the others with their conditions."""
+"""`benches/compare --write` publishes one complete run, without its baseline, and nothing else."""
 
 import json
 import shutil
 import subprocess
 import sys
 
+import pytest
+
 from lib.broker import REPOSITORY
 
+PAGE = "# Benchmarks\n<!-- written by benches/compare -->\nearlier results\n<!-- end -->\nMethod\n"
+RATES = {"hanzo": [90, 100, 120], "kafka": [50, 50, 40], "baseline": [7777, 7777, 7777]}
 
-def test_write_replaces_only_the_measured_rows(tmp_path):
-    shutil.copytree(REPOSITORY / "benches", tmp_path / "benches", ignore=shutil.ignore_patterns("*-*", "__pycache__"))
-    page = tmp_path / "docs" / "benchmarks.md"
-    page.parent.mkdir()
-    page.write_text("# Benchmarks\n")
 
-    def write(load: str, conditions: str, **rates: list[int]) -> None:
-        runs = {name: [{"": {"mb_per_second": rate}} for rate in values] for name, values in rates.items()}
-        (tmp_path / f"{load}.json").write_text(json.dumps({"name": load, "conditions": conditions, "runs": runs}))
-        flags = ["--report", "--write", "--loads", load, "--results", tmp_path]
-        subprocess.run([sys.executable, tmp_path / "benches" / "compare", *flags], check=True)
+class Checkout:
+    def __init__(self, path):
+        self.path, self.page = path, path / "docs" / "benchmarks.md"
+        shutil.copytree(REPOSITORY / "benches", path / "benches", ignore=shutil.ignore_patterns("compare-*", "__pycache__"))
+        (path / "tests").symlink_to(REPOSITORY / "tests")
+        self.page.parent.mkdir()
+        self.page.write_text(PAGE)
+        listing = [sys.executable, "-c", "from comparison.loads import PUBLISHED; print(*PUBLISHED)"]
+        for load in subprocess.check_output(listing, cwd=path / "benches", text=True).split():
+            self.save(load, "2026-01-02")
 
-    write("flat-16", "Earlier", hanzo=[10], kafka=[40])
-    write("flat-160", "Earlier", hanzo=[30], kafka=[40])
-    assert page.read_text().count("Earlier") == 1
-    write("flat-16", "Later", hanzo=[90, 100, 120], kafka=[50, 50, 40], baseline=[100, 100, 100])
+    def save(self, load: str, published_run: str) -> None:
+        runs = {name: [{"": {"mb_per_second": rate, "cpu_us": 1000 / rate}} for rate in rates] for name, rates in RATES.items()}
+        result = {"name": load, "conditions": "some day", "runs": runs, "published_run": published_run}
+        (self.path / f"{load}.json").write_text(json.dumps(result))
 
-    assert [line for line in page.read_text().splitlines() if line.startswith(("| 16", "Earlier", "Later"))] == [
-        "| 16 partitions | 100 / 50 / 100: **2.00** (1.80–3.00), *1.00* (0.90–1.20) | – / – / – |",
-        "Later.",
-        "| 160 partitions | 30 / 40: **0.75** | – / – |",
-        "Earlier.",
-    ]
-    chart = page.with_suffix(".svg").read_text()
-    assert ">2.00<" in chart and ">0.75<" in chart and ">0.25<" not in chart
+    def write(self, *flags: str) -> subprocess.CompletedProcess:
+        command = [sys.executable, self.path / "benches" / "compare", "--report", "--write", "--results", self.path, *flags]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    return Checkout(tmp_path)
+
+
+def test_a_complete_run_replaces_the_results_and_its_baseline_is_only_printed(checkout):
+    done = checkout.write()
+    assert done.returncode == 0, done.stderr
+    page = checkout.page.read_text()
+    assert "| One producer | 100 | 50 | **2.00** (1.80–3.00) | 10 | 20 | **0.50** (0.33–0.56) |" in page.splitlines()
+    assert "earlier results" not in page and page.count("some day") == 1 and page.endswith("<!-- end -->\nMethod\n")
+    assert "7,777" in done.stdout and "7,777" not in page
+    chart = checkout.page.with_suffix(".svg").read_text()
+    assert ">2.00<" in chart and ">0.50<" in chart
+
+
+@pytest.mark.parametrize("published_run", [None, "", "2026-01-01"], ids=["missing", "without --write", "of an earlier run"])
+def test_a_partial_run_does_not_write_the_page(checkout, published_run):
+    if published_run is None:
+        (checkout.path / "slow-1.json").unlink()
+    else:
+        checkout.save("slow-1", published_run)
+    done = checkout.write()
+    assert done.returncode == 1 and "did not measure slow-1" in done.stderr
+    assert checkout.page.read_text() == PAGE
+
+
+@pytest.mark.parametrize("flags", [["--loads", "flat-16"], ["--quick"], ["--set", "hanzo.flush.policy=never"], ["--binary", "other"]])
+def test_write_refuses_options_that_change_the_run(checkout, flags):
+    done = checkout.write(*flags)
+    assert done.returncode == 2 and f"cannot be used with {flags[0]}" in done.stderr
+    assert checkout.page.read_text() == PAGE

@@ -1,0 +1,23 @@
+"""The results in docs/benchmarks.md, which are those of one complete run."""
+
+from . import chart, report
+from .clients import ROOT
+from .loads import PUBLISHED
+from .results import Result
+
+PATH = ROOT / "docs" / "benchmarks.md"
+BEGIN, END = "<!-- written by benches/compare -->\n", "<!-- end -->\n"
+
+
+def write(measured: list[Result]) -> None:
+    results = [result for result in measured if result.name in PUBLISHED]
+    latest = max((result.published_run for result in results), default="")
+    present = {result.name for result in results if latest and result.published_run == latest}
+    if missing := [name for name in PUBLISHED if name not in present]:
+        raise SystemExit(f"compare: {PATH.name} is unchanged, because the last run of --write did not measure {', '.join(missing)}")
+    before, rest = PATH.read_text().split(BEGIN)
+    image = PATH.with_suffix(".svg")
+    image.write_text(chart.svg(results))
+    parts = [f"![Throughput and broker CPU relative to Apache Kafka]({image.name})", report.tables(results, ["kafka"])]
+    content = "\n\n".join([*parts, f"Measured on {results[0].conditions}."])
+    PATH.write_text(f"{before}{BEGIN}{content}\n{END}{rest.split(END, 1)[1]}")
