@@ -228,7 +228,7 @@ pub struct QuotaSettings {
 /// Keys of logs that are not a topic's own.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogSettings {
-    /// `log.retention.check.interval.ms`
+    /// `log.retention.check.interval.ms`, or `producer.id.expiration.check.interval.ms` if that is set and shorter.
     pub retention_check_interval: Duration,
     /// `log.flush.offset.checkpoint.interval.ms`
     pub checkpoint_interval: Duration,

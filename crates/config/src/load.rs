@@ -536,8 +536,14 @@ fn quota_settings(reader: Reader<'_>) -> Result<QuotaSettings, ConfigError> {
 }
 
 fn log_settings(reader: Reader<'_>) -> Result<LogSettings, ConfigError> {
+    const PRODUCER_CHECK: &str = "producer.id.expiration.check.interval.ms";
+    // The retention check also removes idle producers. The default of their interval must not override a longer one for retention.
+    let mut retention_check_interval = millis(reader, "log.retention.check.interval.ms")?;
+    if reader.text(PRODUCER_CHECK).is_some() {
+        retention_check_interval = retention_check_interval.min(millis(reader, PRODUCER_CHECK)?);
+    }
     Ok(LogSettings {
-        retention_check_interval: millis(reader, "log.retention.check.interval.ms")?,
+        retention_check_interval,
         checkpoint_interval: millis(reader, "log.flush.offset.checkpoint.interval.ms")?,
         cleaner_enable: reader.bool("log.cleaner.enable")?,
         cleaner_backoff: millis(reader, "log.cleaner.backoff.ms")?,

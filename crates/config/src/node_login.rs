@@ -1,6 +1,6 @@
 //! The SASL mechanism and credentials with which this node authenticates at other nodes.
 
-use stream_security::sasl::jaas;
+use stream_security::sasl::jaas::{self, LoginModule};
 
 use super::declared::DeclaredUser;
 use super::listener::list;
@@ -39,6 +39,7 @@ impl<'a> NodeLogin<'a> {
             .or_else(|| enabled().find(|name| name.starts_with("SCRAM-")))
             .unwrap_or("PLAIN");
         let given = settings.text(&format!("{prefix}{}.{JAAS}", mechanism.to_ascii_lowercase())).or_else(|| find(JAAS));
+        let given = given.map(|text| own_module(text, mechanism));
         let of_variable =
             self.user.filter(|_| !given.is_some_and(names_user)).and_then(|user| jaas_of(user, mechanism));
         (mechanism, of_variable.or_else(|| given.map(str::to_owned)))
@@ -47,6 +48,17 @@ impl<'a> NodeLogin<'a> {
 
 fn user_of<'a>(variable: &str, users: &'a [DeclaredUser]) -> Option<&'a DeclaredUser> {
     users.iter().find(|user| matches!(&user.given, Source::Environment(name) if name == variable))
+}
+
+/// A server's configuration may have a module for each mechanism. Kafka logs in with the first password in it, whether that is in a
+/// module for PLAIN or for SCRAM. Without a suitable module the text is returned whole, and the client reports what is wrong with it.
+fn own_module<'t>(text: &'t str, mechanism: &str) -> &'t str {
+    let modules = jaas::parse_with_texts(text).unwrap_or_default();
+    let is_suitable = |module: &LoginModule| match mechanism {
+        "OAUTHBEARER" => module.class_name() == "OAuthBearerLoginModule",
+        _ => module.option("username").is_some(),
+    };
+    modules.into_iter().find(|(module, _)| is_suitable(module)).map_or(text, |(_, text)| text)
 }
 
 fn names_user(text: &str) -> bool {
@@ -63,4 +75,22 @@ fn jaas_of(user: &DeclaredUser, mechanism: &str) -> Option<String> {
     let escape = |text: &str| text.replace('\\', r"\\").replace('"', r#"\""#);
     let (name, password) = (escape(&user.name), escape(&String::from_utf8_lossy(user.password.as_bytes())));
     Some(format!(r#"org.apache.kafka.common.security.{module} required username="{name}" password="{password}";"#))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_logs_in_with_one_of_several_modules() {
+        let users = "PlainLoginModule required user_app=\"a;b\";";
+        let first = " ScramLoginModule required username=\"one\" password=\"1\";";
+        let second = " PlainLoginModule required username=\"two\" password=\"2\";";
+        let bearer = " OAuthBearerLoginModule required;";
+        let text = [users, first, second, bearer].concat();
+        assert_eq!(own_module(&text, "SCRAM-SHA-256"), first);
+        assert_eq!(own_module(&text, "PLAIN"), first);
+        assert_eq!(own_module(&text, "OAUTHBEARER"), bearer);
+        assert_eq!(own_module(users, "PLAIN"), users);
+    }
 }

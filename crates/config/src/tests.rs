@@ -352,6 +352,21 @@ fn the_description_is_a_properties_file_that_says_the_same() {
 }
 
 #[test]
+fn the_network_threads_of_a_listener_are_no_security_setting() {
+    let warnings = texts(&load("listener.name.plaintext.num.network.threads=3\n", &[], &[]).unwrap().warnings);
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert!(warnings[0].contains("is a Kafka key that has no effect"));
+}
+
+#[test]
+fn the_retention_check_runs_as_often_as_producers_are_to_expire() {
+    let seconds = |text: &str| load(text, &[], &[]).unwrap().config.log.retention_check_interval.as_secs();
+    assert_eq!(seconds("producer.id.expiration.check.interval.ms=2000\n"), 2);
+    assert_eq!(seconds("producer.id.expiration.check.interval.ms=900000\n"), 300);
+    assert_eq!(seconds("log.retention.check.interval.ms=3600000\n"), 3600);
+}
+
+#[test]
 fn keys_of_other_times_and_typing_errors_are_warnings() {
     let loaded = load("zookeeper.connect=zk:2181\nnum.partition=3\nnum.network.threads=3\n", &[], &[]).unwrap();
     let warnings = texts(&loaded.warnings);

@@ -27,7 +27,9 @@ const SECURITY_KEYS: &[&str] = &[
 
 /// Whether `key` is about security. One that is not honoured may say Kafka's default and nothing else.
 pub fn is_security_key(key: &str) -> bool {
-    SECURITY_KEYS.contains(&key) || SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+    // Kafka takes this key for one listener too, and it protects nothing.
+    let is_thread_count = key.starts_with("listener.name.") && key.ends_with(".num.network.threads");
+    SECURITY_KEYS.contains(&key) || (!is_thread_count && SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
 }
 
 /// Values of Kafka's security keys that ask for what this broker does anyway.

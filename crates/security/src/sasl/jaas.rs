@@ -91,8 +91,17 @@ impl LoginModule {
 /// # Errors
 /// When it is no login configuration.
 pub fn parse(text: &str) -> Result<Vec<LoginModule>, JaasError> {
+    Ok(parse_with_texts(text)?.into_iter().map(|(module, _)| module).collect())
+}
+
+/// Like [`parse`], and gives each module with its part of `text`.
+///
+/// # Errors
+/// When it is no login configuration.
+pub fn parse_with_texts(text: &str) -> Result<Vec<(LoginModule, &str)>, JaasError> {
     let mut reader = Reader { rest: text, after: "its beginning".to_owned() };
     let mut modules = Vec::new();
+    let mut start = 0;
     while let Some(token) = reader.next()? {
         let Token::Word(class) = token else { return Err(JaasError::NoOption { after: reader.after }) };
         reader.after.clone_from(&class);
@@ -100,7 +109,10 @@ pub fn parse(text: &str) -> Result<Vec<LoginModule>, JaasError> {
             Some(Token::Word(flag)) if FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
             _ => return Err(JaasError::NoFlag { class }),
         }
-        modules.push(LoginModule { class, options: options(&mut reader)? });
+        let module = LoginModule { class, options: options(&mut reader)? };
+        let end = text.len() - reader.rest.len();
+        modules.push((module, &text[start..end]));
+        start = end;
     }
     if modules.is_empty() { Err(JaasError::Empty) } else { Ok(modules) }
 }

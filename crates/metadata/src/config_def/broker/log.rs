@@ -299,13 +299,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .low()
         .internal()
-        .doc("How often expired producer ids are removed."),
+        .honoured()
+        .doc("If set, the longest time between two retention checks, which also remove expired producer ids."),
     int("producer.id.expiration.ms", "86400000")
         .from(1)
         .cluster_wide()
         .low()
         .live()
-        .doc("How long a partition keeps the state of an idle producer."),
+        .doc("How long a partition keeps the state of an idle producer. The next retention check removes it; a shorter `producer.id.expiration.check.interval.ms` makes those more frequent."),
     boolean("unclean.leader.election.enable", "false")
         .cluster_wide()
         .live()
