@@ -133,6 +133,11 @@ impl Cluster {
         self.wait_for(nodes, "the nodes serve", Process::is_ready).await;
     }
 
+    /// From its next start on, this node is only a controller.
+    pub fn remove_broker_role(&mut self, node: i32) {
+        self.brokers.retain(|broker| *broker != node);
+    }
+
     /// A controlled shutdown.
     pub async fn stop(&self, nodes: &[i32]) {
         self.note(format_args!("stop {nodes:?}"));

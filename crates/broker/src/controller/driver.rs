@@ -205,7 +205,9 @@ impl ControllerHandle {
 
     /// This broker works with the metadata log up to here.
     pub(crate) fn set_applied(&self, index: i64) {
-        self.applied.send_replace(index);
+        // The reply to a command without effect comes with the same index. If that woke its sender, such as the log reporter of a
+        // leaderless partition, it would repeat the command without a pause.
+        self.applied.send_if_modified(|applied| std::mem::replace(applied, index) != index);
     }
 
     /// The newest entry of the metadata log that this broker works with, now and later.

@@ -54,7 +54,10 @@ fn end_of(
     wanted: &OffsetForLeaderPartition,
 ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
     partition.online_reader()?;
-    partition.check_leader_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
+    let epoch = LeaderEpoch(wanted.current_leader_epoch);
+    // A follower compares the epoch first too: a client that is ahead of it learns that a retry can succeed (KIP-320).
+    partition.check_epoch(epoch)?;
+    partition.check_leader_epoch(epoch)?;
     Ok(partition.end_of_epoch(LeaderEpoch(wanted.leader_epoch)))
 }
 

@@ -94,6 +94,8 @@ pub(super) async fn join(
         broker.spawn("voter clocks", super::voter_clocks::watch(Arc::clone(broker)));
         broker.spawn("log reports", super::report_logs::run(Arc::clone(broker)));
         broker.spawn("internal topic growth", internal_topics::grow(Arc::clone(broker), data_dir.is_new));
+    } else {
+        broker.spawn("former broker", membership::fence_former_broker(Arc::clone(broker)));
     }
     broker.spawn("full log directories", full_dirs::watch(Arc::clone(broker)));
     broker.spawn("hung disk check", super::hung_disk::watch(Arc::clone(broker)));

@@ -42,6 +42,28 @@ pub(super) async fn stay_registered(broker: Arc<Broker>, registration: RegisterB
     }
 }
 
+/// Fences the broker that this node was before it became a controller only. Its session never expires, because the active controller
+/// hears this node as a voter, and so it would keep its partitions without serving them.
+pub(super) async fn fence_former_broker(broker: Arc<Broker>) {
+    let broker_id = broker.node_id();
+    loop {
+        let unfenced_epoch =
+            broker.image().broker(broker_id).filter(|former| !former.fenced).map(|former| former.epoch);
+        if let Some(broker_epoch) = unfenced_epoch {
+            // What fails is retried.
+            let response =
+                broker.controller.submit(Command::FenceBroker(FenceBroker { broker_id, broker_epoch })).await;
+            if response.is_ok() {
+                tracing::info!("fencing broker {broker_id}: its node is now only a controller (process.roles)");
+            }
+        }
+        // The image may still be catching up, so one look is not enough.
+        if !broker.stopping.sleep(CHECK_INTERVAL).await {
+            return;
+        }
+    }
+}
+
 /// An operator has unregistered this broker although it runs.
 async fn register_again(broker: &Broker, registration: RegisterBroker) {
     let response = broker.controller.submit(Command::RegisterBroker(registration)).await;

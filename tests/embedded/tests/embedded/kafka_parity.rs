@@ -1,7 +1,10 @@
 //! What Apache Kafka's own integration tests expect of a cluster.
 
+use std::time::Duration;
+
 use stream_client::{ConfigResource, ResourceType, Target};
 use stream_embedded::{Cluster, eventually, fetch_request, on_virtual_host};
+use stream_types::ErrorCode;
 use stream_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
@@ -52,6 +55,38 @@ fn a_broker_that_has_stopped_is_unlisted_before_its_session_expires() {
         cluster.stop(&[3]).await;
         cluster.isolate(3);
         cluster.wait_for_line("broker 3 fenced").await;
+    });
+}
+
+#[test]
+fn a_node_that_returns_as_a_controller_only_is_fenced_as_a_broker() {
+    on_virtual_host(async || {
+        let mut cluster = Cluster::of_three(NO_TIMEOUTS, "").await;
+        cluster.create_topic("orders", &[&[3, 1]], "").await;
+        // All at once, so that no controller sees the process end.
+        cluster.kill(&[1, 2, 3]).await;
+        cluster.remove_broker_role(3);
+        // This also waits until the cluster lists only two brokers.
+        cluster.start_all().await;
+        cluster.wait_for_line("fencing broker 3: its node is now only a controller").await;
+        // The partition now waits for broker 3, so broker 1 repeats its report. Virtual time passes only if it pauses in between.
+        tokio::time::sleep(Duration::from_secs(3)).await;
+    });
+}
+
+#[test]
+fn a_follower_compares_the_leader_epoch_before_it_refuses_a_lookup() {
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "", "").await;
+        for (current_leader_epoch, expected) in
+            [(-1, ErrorCode::NotLeaderOrFollower), (9, ErrorCode::UnknownLeaderEpoch)]
+        {
+            let partitions = vec![ListOffsetsPartition { timestamp: -1, current_leader_epoch, ..Default::default() }];
+            let topics = vec![ListOffsetsTopic { name: "orders".into(), partitions }];
+            let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+            let response = cluster.client.call(Target::Node(2), &request).await.expect("it responds");
+            assert_eq!(response.topics[0].partitions[0].error_code, expected.code());
+        }
     });
 }
 

@@ -214,7 +214,11 @@ fn locate(
 ) -> Result<(i64, i64, LeaderEpoch), ErrorCode> {
     let reader = partition.online_reader()?;
     let (epoch, is_debugging) = (LeaderEpoch(wanted.current_leader_epoch), matches!(bound, ReadBound::LogEnd));
-    if is_debugging { partition.check_epoch(epoch) } else { partition.check_leader_epoch(epoch) }?;
+    // A follower compares the epoch first too: a client that is ahead of it learns that a retry can succeed (KIP-320).
+    partition.check_epoch(epoch)?;
+    if !is_debugging {
+        partition.check_leader_epoch(epoch)?;
+    }
     let at = |offset: Offset| (offset.get(), -1, epoch_at(reader, offset));
     // Read before the high watermark is.
     let is_settled = is_debugging || (partition.is_settled() && !partition.is_copied_again(reader));
