@@ -4,13 +4,15 @@
 //!   DescribeLogDirs tells how far they are. Asked to go where it is, a partition stays.
 //! - Needs Alter on the cluster.
 //! - LOG_DIR_NOT_FOUND for a directory that is none of `log.dirs`, KAFKA_STORAGE_ERROR for one that has failed or lacks the room, and
-//!   REPLICA_NOT_AVAILABLE for a partition that is not here: it is then created in that directory when it arrives.
+//!   REPLICA_NOT_AVAILABLE for a partition that is not here: it is then created in that directory when it arrives. So is one that does
+//!   not exist yet, and gets UNKNOWN_TOPIC_OR_PARTITION.
 //! - INVALID_REPLICA_ASSIGNMENT for a cordoned directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_metadata::controller::check_topic_name;
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
 use stream_wire::alter_replica_log_dirs::{
@@ -77,15 +79,15 @@ fn log_dir<'a>(broker: &'a Broker, name: &str) -> Result<&'a Path, ErrorCode> {
 
 fn relocate(broker: &Broker, topic: &str, index: i32, to: &Path) -> Result<(), ErrorCode> {
     let image = broker.image();
-    let topic = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let not_here = |error| match error {
-        ErrorCode::NotLeaderOrFollower => {
-            broker.log_dirs.prefer(&TopicPartition::new(&*topic.name, PartitionIndex(index)), topic.id, to);
-            ErrorCode::ReplicaNotAvailable
+    let not_here = |error| {
+        let may_arrive = matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition);
+        if may_arrive && check_topic_name(topic).is_ok() {
+            broker.log_dirs.prefer(&TopicPartition::new(topic, PartitionIndex(index)), to);
         }
-        other => other,
+        if error == ErrorCode::NotLeaderOrFollower { ErrorCode::ReplicaNotAvailable } else { error }
     };
-    let partition = broker.partition(topic, index).map_err(not_here)?;
+    let known = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition);
+    let partition = known.and_then(|known| broker.partition(known, index)).map_err(not_here)?;
     let reader = partition.online_reader().map_err(not_here)?;
     if reader.dir().parent() != Some(to) && !has_room(broker, &partition, to, reader.size().bytes) {
         return Err(ErrorCode::KafkaStorageError);

@@ -3,6 +3,7 @@
 //! - Needs Delete on the cluster or on each topic; without Describe nobody learns whether there is one, or what it is called.
 //! - v6: by name or by id (KIP-516): an unknown id is UNKNOWN_TOPIC_ID.
 //! - v5: what is above `controller_mutation_rate` is THROTTLING_QUOTA_EXCEEDED (KIP-599).
+//! - v3: TOPIC_DELETION_DISABLED (KIP-322). Older clients do not know that code, and get INVALID_REQUEST.
 //! - The answer leaves when this broker no longer serves the topics.
 
 use std::collections::HashMap;
@@ -52,7 +53,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         let asked = topics.clone();
         let mut responses: Vec<_> = match broker.change(&session, Command::DeleteTopics(DeleteTopics { topics })).await
         {
-            Ok(Reply::DeleteTopics(reply)) => reply.topics.into_iter().map(result).collect(),
+            Ok(Reply::DeleteTopics(reply)) => {
+                reply.topics.into_iter().map(|topic| result(responder.version, topic)).collect()
+            }
             Ok(_) => asked.into_iter().map(|topic| refused(topic, ErrorCode::UnknownServerError)).collect(),
             Err(error) => asked.into_iter().map(|topic| refused(topic, error)).collect(),
         };
@@ -113,8 +116,11 @@ fn sort_out(
     (allowed, denied)
 }
 
-fn result(topic: DeletedTopic) -> DeletableTopicResult {
+fn result(version: i16, topic: DeletedTopic) -> DeletableTopicResult {
     let (error_code, error_message) = match topic.error {
+        Some(error) if error.code == ErrorCode::TopicDeletionDisabled && version < 3 => {
+            (ErrorCode::InvalidRequest, None)
+        }
         Some(error) => (error.code, Some(error.message.into())),
         None => (ErrorCode::None, None),
     };

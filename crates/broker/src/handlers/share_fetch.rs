@@ -33,6 +33,8 @@ use crate::net::{Pending, ResponseAction};
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
+/// How long SHARE_SESSION_LIMIT_REACHED is held back, unless the request waits less.
+const SESSION_LIMIT_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// A response in the making.
 #[derive(Default)]
@@ -54,10 +56,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         if rejection.code != ErrorCode::ShareSessionLimitReached {
             return Pending::Ready(answer);
         }
-        // Clients retry without a pause.
+        // Clients retry without a pause. The delay is limited, because a closing connection can free a session at any moment.
         let stopping = broker.stopping.clone();
         Pending::parked(async move {
-            stopping.sleep(wait).await;
+            stopping.sleep(wait.min(SESSION_LIMIT_DELAY_MAX)).await;
             answer
         })
     })

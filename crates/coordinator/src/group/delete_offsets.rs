@@ -9,6 +9,7 @@ use crate::{DeleteOffsets, Step};
 impl<Token> Groups<Token> {
     pub(super) fn delete_offsets(&mut self, delete: DeleteOffsets, token: Token, step: &mut Step<Token>) {
         let error = match self.groups.get(&delete.group_id) {
+            None if delete.group_id.is_empty() => ErrorCode::InvalidGroupId,
             None | Some(Group::Share(_)) => ErrorCode::GroupIdNotFound,
             Some(Group::Classic(group)) if group.state != GroupState::Empty && !group.uses_consumer_protocol() => {
                 ErrorCode::NonEmptyGroup

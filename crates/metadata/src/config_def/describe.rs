@@ -65,9 +65,9 @@ pub fn describe_topic_values(
     own: &BTreeMap<String, String>,
 ) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
-    for key in topic_keys().iter().filter(|key| !key.internal) {
-        // Kafka's tools show what Kafka has, and ours where somebody set it.
-        if key.name.starts_with("hanzo.") && !own.contains_key(key.name) {
+    for key in topic_keys() {
+        // Kafka's tools show Kafka's public keys, and the others where they are set.
+        if (key.internal || key.name.starts_with("hanzo.")) && !own.contains_key(key.name) {
             continue;
         }
         let mut synonyms = Vec::new();
@@ -142,7 +142,7 @@ fn unknown_row() -> ConfigKey {
     super::key::unset("", ConfigType::Password)
 }
 
-/// Every key of a group.
+/// Every key of a group. Kafka's internal keys are shown only if they are set.
 pub fn describe_group(image: &MetadataImage, config: &StaticConfig, group: &str) -> Vec<ConfigEntry> {
     let own = image.configs().get(&ConfigResource::group(group));
     let mut entries = Vec::new();
@@ -156,6 +156,9 @@ pub fn describe_group(image: &MetadataImage, config: &StaticConfig, group: &str)
         synonyms.extend(found_synonyms(key, found));
         if let (true, Some(default)) = (key.synonyms.is_empty(), key.default) {
             synonyms.push(synonym(key, key.name, default, ConfigSource::Default));
+        }
+        if key.internal && synonyms.iter().all(|synonym| synonym.source == ConfigSource::Default) {
+            continue;
         }
         let stored = own.and_then(|own| own.get(key.name)).cloned();
         let value = stored.or(inherited).or_else(|| key.default.map(str::to_owned));

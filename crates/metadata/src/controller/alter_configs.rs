@@ -195,6 +195,10 @@ impl Controller {
     fn check_resource(&self, resource: &ConfigResource) -> Result<(), ApiError> {
         let name = &resource.name;
         match resource.kind {
+            ConfigResourceType::Topic if name.is_empty() => Err(ApiError::new(
+                ErrorCode::InvalidRequest,
+                "the topic name is empty; defaults for topics are broker keys",
+            )),
             ConfigResourceType::Topic if self.image.topic(name).is_none() => {
                 Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")))
             }

@@ -70,11 +70,11 @@ impl Controller {
             };
             let error = match topic {
                 None if is_named_twice => Some(named_twice(selector)),
-                None => Some(unknown_topic(selector)),
-                Some(_) if !enabled => {
+                _ if !enabled => {
                     let message = "topics cannot be deleted here: delete.topic.enable is false";
                     Some(ApiError::new(ErrorCode::TopicDeletionDisabled, message))
                 }
+                None => Some(unknown_topic(selector)),
                 Some(topic) if &*topic.name == SCHEMAS_TOPIC && !self.image.is_only_read_only_topic(SCHEMAS_TOPIC) => {
                     let message = format!(
                         "{SCHEMAS_TOPIC} cannot be deleted: the schema registry would reuse ids that records still name; delete subjects instead"

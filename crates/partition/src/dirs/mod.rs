@@ -51,6 +51,9 @@ pub use recover::{recover, recover_with};
 pub use relocate::Relocation;
 pub use repair::plan_repair;
 
+/// How many replicas that have yet to arrive can have a preferred directory.
+const PREFERRED_MAX: usize = 20_000;
+
 /// Where a partition's log is, and what is known of it before it is opened.
 #[derive(Debug, Clone)]
 pub struct Place {
@@ -130,7 +133,7 @@ struct Places {
     /// Logs that were removed since the checkpoints were last written, with their topic ids.
     removed: HashSet<(TopicPartition, Uuid)>,
     /// Where replicas that have yet to arrive were asked to go.
-    preferred: HashMap<(TopicPartition, Uuid), usize>,
+    preferred: HashMap<TopicPartition, usize>,
     /// `cordoned.log.dirs`
     cordoned: HashSet<usize>,
     /// Partitions in each directory.
@@ -291,7 +294,7 @@ impl LogDirs {
             let is_offline = |index: usize| self.dirs[index].health.failure().is_some();
             // Another topic's directory of this name may not have been set aside yet.
             let is_taken = |index: usize| places.left_over.iter().any(|other| other.dir == index && other.id == *id);
-            let (counts, preferred) = (places.counts.iter().enumerate(), places.preferred.get(&(id.clone(), topic_id)));
+            let (counts, preferred) = (places.counts.iter().enumerate(), places.preferred.get(id));
             let fewest = counts.min_by_key(|(index, count)| {
                 (
                     is_taken(*index),
@@ -302,7 +305,7 @@ impl LogDirs {
                 )
             });
             let dir = fewest.map_or(0, |(index, _)| index);
-            places.preferred.remove(&(id.clone(), topic_id));
+            places.preferred.remove(id);
             places.counts[dir] += 1;
             let found = Found { dir, topic_id: Some(topic_id) };
             places.found.insert(id.clone(), found);
@@ -324,11 +327,15 @@ impl LogDirs {
         })
     }
 
-    /// Has a replica that is not here yet created in `dir`, unless this broker restarts first.
-    pub fn prefer(&self, id: &TopicPartition, topic_id: Uuid, dir: &Path) {
-        if let Some(index) = self.dirs.iter().position(|known| known.held.path == dir) {
-            self.places.lock().preferred.insert((id.clone(), topic_id), index);
+    /// Has a replica that is not here yet created in `dir`, unless this broker restarts first. Its topic need not exist yet.
+    pub fn prefer(&self, id: &TopicPartition, dir: &Path) {
+        let Some(index) = self.dirs.iter().position(|known| known.held.path == dir) else { return };
+        let preferred = &mut self.places.lock().preferred;
+        // Replicas that never arrive must neither fill the memory nor keep later requests out.
+        if preferred.len() >= PREFERRED_MAX {
+            preferred.clear();
         }
+        preferred.insert(id.clone(), index);
     }
 
     /// These directories get a new partition only if no other can take it.

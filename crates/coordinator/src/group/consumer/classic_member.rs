@@ -46,6 +46,7 @@ impl<Token> Groups<Token> {
         let generation_id = match joined {
             Ok(epoch) => epoch,
             Err(ErrorCode::MemberIdRequired) => return JoinReply::failed(ErrorCode::MemberIdRequired, member_id),
+            Err(error @ ErrorCode::InconsistentGroupProtocol) => return JoinReply::failed(error, Str::EMPTY),
             Err(error) => return JoinReply::failed(error, join.member_id.detached()),
         };
         // A static member may just have replaced the last member of the consumer protocol.

@@ -1,5 +1,7 @@
 //! ConsumerGroupDescribe 0 and 1, and what ListGroups and the metrics show of consumer groups.
 
+use std::collections::BTreeSet;
+
 use stream_codec::Str;
 
 use super::command::{AssignedTopic, DescribedConsumer, DescribedConsumerGroup, by_topic};
@@ -47,6 +49,12 @@ impl Durable {
         }
     }
 
+    /// A member consumes a partition until it has confirmed its revocation.
+    fn owned(&self, member_id: &str) -> BTreeSet<TopicPartition> {
+        let assignment = self.assignment(member_id);
+        assignment.assigned.keys().chain(assignment.revoking.keys()).copied().collect()
+    }
+
     fn describe(&self, group_id: &str, metadata: &dyn ClusterMetadata) -> DescribedConsumerGroup {
         let members = self.members.iter().map(|(member_id, member)| DescribedConsumer {
             member_id: member_id.clone(),
@@ -57,7 +65,7 @@ impl Durable {
             client_host: member.client_host.clone(),
             topics: member.topics.to_vec(),
             regex: member.regex.clone(),
-            assignment: named(metadata, self.assignment(member_id).assigned.keys().copied()),
+            assignment: named(metadata, self.owned(member_id).into_iter()),
             target: named(metadata, self.target(member_id).iter().copied()),
             is_classic: member.classic.is_some(),
         });

@@ -110,7 +110,9 @@ impl Transition<'_> {
             self.soft.endpoint_entries.insert((host, port), Arc::new(entry));
         }
         let endpoints = self.soft.endpoint_entries.values().cloned().collect();
-        let epoch = (self.random.next() as i32 & i32::MAX).max(1);
+        // Epoch 0 stands for no endpoints, so that a group without them never sends the list.
+        let epoch =
+            if self.soft.endpoint_entries.is_empty() { 0 } else { (self.random.next() as i32 & i32::MAX).max(1) };
         self.soft.endpoints.insert((epoch, endpoints)).clone()
     }
 }

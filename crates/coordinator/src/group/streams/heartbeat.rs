@@ -154,6 +154,7 @@ impl Transition<'_> {
         let (assignment, is_joining) = (self.group().assignment(member_id), request.member_epoch == JOIN_EPOCH);
         // A client reports its tasks after a timeout, when it may have missed an assignment.
         let is_outdated = request.owned.as_ref().is_some_and(|owned| !owned.iter().eq(assignment.assigned.keys()));
+        let lacks_endpoints = request.endpoint_epoch != endpoint_epoch || (is_joining && !endpoints.is_empty());
         Accepted {
             member_epoch: assignment.epoch,
             settings: Some(Arc::clone(&self.settings)),
@@ -161,7 +162,7 @@ impl Transition<'_> {
             tasks: (is_joining || has_missed_epoch || has_new_tasks || is_outdated)
                 .then(|| assignment.assigned.keys().cloned().collect()),
             endpoint_epoch,
-            endpoints: (is_joining || request.endpoint_epoch != endpoint_epoch).then_some(endpoints),
+            endpoints: lacks_endpoints.then_some(endpoints),
             topics_to_create,
         }
     }
