@@ -58,6 +58,10 @@ def test_wrong_credentials_and_missing_acls_are_named(own_production, target, tm
         done = source.run("mirror", *command, user=user)
         assert done.returncode == 1 and "authoriz" in done.stderr.lower(), done
 
+    mirror(target, "promote", "events", "--force")
+    source.command("acls", "add", "--deny", "--principal", "User:alice", "--topic", "events", "--operation", "All")
+    m.wait_for_finding(target, "mirror-waiting", "late records in the source would go unnoticed")
+
 
 def test_a_deleted_source_topic_fails_the_mirror(source, target):
     mirror_three_records(source, target)

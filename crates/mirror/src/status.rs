@@ -36,6 +36,8 @@ pub struct Round {
     pub synced_at: Option<WallMillis>,
     /// The offsets that the source has beyond the copied ends of promoted topics.
     pub late_records: BTreeMap<Uuid, i64>,
+    /// Why a promoted topic cannot be watched for late records, although the source responds.
+    pub watch_error: Option<String>,
 }
 
 /// The groups of a survey.
@@ -126,7 +128,9 @@ impl Round {
                 (!self.skipped.is_empty())
                     .then(|| Finding::new("mirror-skipped", "", format!("not copied: {}", self.skipped.join("; ")))),
             );
-        } else if let Some(error) = &self.source_error {
+        }
+        let source_error = self.source_error.as_ref().filter(|_| !image.is_mirroring());
+        if let Some(error) = source_error.or(self.watch_error.as_ref()) {
             status.notes.push(Finding::new(
                 "mirror-waiting",
                 "",

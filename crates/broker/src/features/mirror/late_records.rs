@@ -6,9 +6,9 @@ use stream_client::{OffsetSpec, Topic};
 use stream_metadata::image::MirrorTopic;
 use stream_mirror::{BatchSummary, SourceTopics};
 use stream_types::mirror::MirrorState;
-use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid, WallMillis};
 
-use super::source::Source;
+use super::source::{Source, unreadable};
 use super::{Mirrors, PartitionKey};
 
 const WATCH_MILLIS: i64 = 24 * 60 * 60 * 1000;
@@ -30,7 +30,8 @@ impl LateRecords {
         self.counts.clone()
     }
 
-    pub(super) async fn check(&mut self, mirrors: &Mirrors, source: &Source) -> Result<(), String> {
+    /// Returns the source's error for a topic that it denies to the mirror. That must not hold up the other topics.
+    pub(super) async fn check(&mut self, mirrors: &Mirrors, source: &Source) -> Result<Option<String>, String> {
         let (image, now) = (mirrors.context.image(), mirrors.context.clock.wall());
         let watched = image
             .mirrors()
@@ -61,7 +62,8 @@ impl LateRecords {
             }
         }
         self.counts = counts;
-        Ok(())
+        let denied = topics.into_iter().find(|topic| topic.error_code == ErrorCode::TopicAuthorizationFailed.code());
+        Ok(denied.and_then(|topic| topic.checked().err()).map(unreadable))
     }
 }
 

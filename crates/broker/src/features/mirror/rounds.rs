@@ -201,7 +201,7 @@ impl Coordinator {
         if context.image().is_mirroring() {
             self.compare(mirrors, &source, round).await?;
         }
-        self.late_records.check(mirrors, &source).await?;
+        round.watch_error = self.late_records.check(mirrors, &source).await?;
         self.source = Some(source);
         Ok(())
     }
