@@ -278,7 +278,7 @@ def test_a_directory_in_use_or_of_something_else_is_refused(kafka_data, tmp_path
         # As a JVM locks it.
         fcntl.lockf(lock, fcntl.LOCK_EX)
         done = adopt(data, "--dry-run")
-        assert (done.returncode, done.stderr) == (2, f"hanzo-stream: {data} is in use by another process; stop Kafka first\n")
+        assert (done.returncode, done.stderr) == (2, f"hanzo-stream: {data} is in use by another process; stop that broker first\n")
     for path, problem in (
         (tmp_path / "nothing", "it does not exist"),
         (tmp_path, "it has no meta.properties"),

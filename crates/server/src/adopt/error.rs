@@ -13,7 +13,7 @@ use stream_quorum::QuorumError;
 pub(crate) enum AdoptError {
     #[error("{} is not the data directory of an Apache Kafka node: {problem}; name its log.dirs", dir.display())]
     NotKafka { dir: PathBuf, problem: String },
-    #[error("{} is in use by another process; stop Kafka first", dir.display())]
+    #[error("{} is in use by another process; stop that broker first", dir.display())]
     InUse { dir: PathBuf },
     #[error("cannot adopt {}: {reason}", dir.display())]
     Refused { dir: PathBuf, reason: String },
