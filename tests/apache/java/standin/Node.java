@@ -18,13 +18,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import kafka.server.KafkaConfig;
 import org.apache.kafka.common.KafkaException;
-import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.common.message.MetadataRequestData;
 import org.apache.kafka.common.message.MetadataResponseData;
-import org.apache.kafka.common.message.UnregisterBrokerRequestData;
-import org.apache.kafka.common.message.UnregisterBrokerResponseData;
 import org.apache.kafka.common.protocol.ApiMessage;
-import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.server.ServerSocketFactory;
 
@@ -98,6 +94,10 @@ public final class Node {
 
     public void startController() {
         launch(hasRole("broker"));
+        awaitController();
+    }
+
+    private void awaitController() {
         awaitStart(() -> {
             try (Connection connection = new Connection(controllerPort(), null)) {
                 return true;
@@ -119,10 +119,7 @@ public final class Node {
         serves = true;
     }
 
-    /**
-     * Kafka can stop the broker of a combined node alone. Here the node starts again as a controller, and its broker is unregistered,
-     * because a controller does not fence the broker of its own id.
-     */
+    /** Kafka can stop the broker of a combined node alone. Here the node starts again as a controller, which fences its broker. */
     public synchronized void stopBroker() {
         if (!runsBroker) {
             return;
@@ -131,23 +128,8 @@ public final class Node {
         stop();
         if (wasAlive && hasRole("controller") && !isTornDown()) {
             launch(false);
-            await(this::unregister, "unregister its broker");
-        }
-    }
-
-    private boolean unregister() {
-        try {
-            UnregisterBrokerResponseData response = ask(new UnregisterBrokerRequestData().setBrokerId(id()), 0);
-            Errors error = Errors.forCode(response.errorCode());
-            if (error.exception() instanceof RetriableException) {
-                return false;
-            }
-            if (error != Errors.NONE && error != Errors.BROKER_ID_NOT_REGISTERED) {
-                throw error.exception(response.errorMessage());
-            }
-            return true;
-        } catch (UncheckedIOException notYet) {
-            return false;
+            awaitController();
+            await(() -> brokers().isEmpty() || metadata(List.of()).brokers().find(id()) == null, "fence its broker");
         }
     }
 

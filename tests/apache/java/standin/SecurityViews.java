@@ -1,5 +1,6 @@
 package standin;
 
+import java.util.Collection;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.common.acl.AclBinding;
@@ -10,6 +11,8 @@ import org.apache.kafka.common.message.CreateAclsResponseData;
 import org.apache.kafka.common.message.DeleteAclsRequestData;
 import org.apache.kafka.common.message.DeleteAclsResponseData;
 import org.apache.kafka.common.message.DescribeAclsResponseData;
+import org.apache.kafka.common.message.DescribeDelegationTokenRequestData;
+import org.apache.kafka.common.message.DescribeDelegationTokenResponseData;
 import org.apache.kafka.common.message.DescribeUserScramCredentialsRequestData;
 import org.apache.kafka.common.message.DescribeUserScramCredentialsResponseData;
 import org.apache.kafka.common.protocol.Errors;
@@ -18,8 +21,12 @@ import org.apache.kafka.common.requests.DeleteAclsRequest;
 import org.apache.kafka.common.requests.DeleteAclsResponse;
 import org.apache.kafka.common.requests.DescribeAclsRequest;
 import org.apache.kafka.common.requests.DescribeAclsResponse;
+import org.apache.kafka.common.requests.DescribeDelegationTokenResponse;
 import org.apache.kafka.common.security.scram.ScramCredential;
 import org.apache.kafka.common.security.scram.internals.ScramMechanism;
+import org.apache.kafka.common.security.token.delegation.DelegationToken;
+import org.apache.kafka.common.security.token.delegation.TokenInformation;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.security.CredentialProvider;
 import org.apache.kafka.server.authorizer.AclCreateResult;
 import org.apache.kafka.server.authorizer.AclDeleteResult;
@@ -27,7 +34,7 @@ import org.apache.kafka.server.authorizer.AuthorizableRequestContext;
 import org.apache.kafka.server.authorizer.Authorizer;
 import scala.Option;
 
-/** Reads and changes ACLs, and looks for SCRAM users, with requests to a node. */
+/** Reads and changes ACLs, and looks for SCRAM users and delegation tokens, with requests to a node. */
 public final class SecurityViews {
     private SecurityViews() {}
 
@@ -62,6 +69,20 @@ public final class SecurityViews {
             }
         });
         return Option.apply(Plugin.wrapInstance(authorizer, null, "authorizer.class.name"));
+    }
+
+    /** Only a super user is shown the tokens of other users, and there is none without an authorizer. */
+    public static DelegationTokenCache tokens(Node node) {
+        if (authorizer(node).isEmpty()) {
+            throw new NoSuchMethodError("KafkaBroker.tokenCache() without an authorizer");
+        }
+        return View.of(DelegationTokenCache.class, new Object() {
+            Collection<TokenInformation> tokens() {
+                DescribeDelegationTokenResponseData response = node.ask(new DescribeDelegationTokenRequestData().setOwners(null), 3);
+                Errors.forCode(response.errorCode()).maybeThrow();
+                return new DescribeDelegationTokenResponse(response).tokens().stream().map(DelegationToken::tokenInfo).toList();
+            }
+        });
     }
 
     /** The SCRAM users that the broker has at this moment, without their keys. A test only waits for a user to appear. */

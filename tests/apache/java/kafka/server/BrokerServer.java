@@ -4,6 +4,7 @@ import java.time.Duration;
 import kafka.network.SocketServer;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.KRaftMetadataCache;
@@ -103,6 +104,11 @@ public class BrokerServer implements KafkaBroker {
     @Override
     public CredentialProvider credentialProvider() {
         return SecurityViews.credentials(node);
+    }
+
+    @Override
+    public DelegationTokenCache tokenCache() {
+        return SecurityViews.tokens(node);
     }
 
     @Override

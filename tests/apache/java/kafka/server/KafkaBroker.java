@@ -4,6 +4,7 @@ import java.time.Duration;
 import kafka.network.SocketServer;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.MetadataCache;
@@ -43,6 +44,8 @@ public interface KafkaBroker {
     GroupCoordinator groupCoordinator();
 
     CredentialProvider credentialProvider();
+
+    DelegationTokenCache tokenCache();
 
     ReplicaManager replicaManager();
 
