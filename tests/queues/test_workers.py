@@ -146,6 +146,8 @@ def test_one_connection_cannot_take_all_sessions(tmp_path):
             greedy = queue.member().connection
             assert [error_of(Member(greedy, queue).fetch()) for _ in range(5)] == ["NONE"] * 4 + ["SHARE_SESSION_LIMIT_REACHED"]
             assert [error_of(queue.member().fetch()) for _ in range(4)] == ["NONE"] * 3 + ["SHARE_SESSION_LIMIT_REACHED"]
+            # The refusal does not wait this out: a session may be free long before.
+            assert error_of(queue.member().fetch(max_wait_ms=3_600_000)) == "SHARE_SESSION_LIMIT_REACHED"
 
 
 def test_a_frozen_leader_holds_up_no_other_and_unwritable_state_is_a_503(own_production):

@@ -252,6 +252,13 @@ def test_a_mislabelled_subscription_protects_only_the_offsets_of_its_topics(rout
     assert errors == {"events": "GROUP_SUBSCRIBED_TO_TOPIC", "unsubscribed": "NONE"}
 
 
+def test_a_classic_member_of_another_protocol_is_refused_without_its_member_id(router):
+    group = BareGroup(router, "inconsistent", "events")
+    assert group.join("new").error_code == 0
+    refused = group.classic_join("old", protocol_type="connect")
+    assert (error_name(refused.error_code), refused.member_id) == ("INCONSISTENT_GROUP_PROTOCOL", "")
+
+
 def test_librdkafka_joins_again_after_unsubscribing_during_a_revocation(request, own_broker):
     if request.config.getoption("--kafka"):
         pytest.skip("Apache Kafka returns INVALID_REQUEST, which is fatal to the client")
