@@ -172,6 +172,15 @@ class Brokers:
     def cpu(self) -> float:
         return sum(cpu_seconds(process.pid) for process in self.processes.values())
 
+    def compiler_seconds(self) -> float:
+        """The CPU time of the JVMs' JIT compilers."""
+        ticks = 0
+        for path in (path for process in self.processes.values() for path in Path(f"/proc/{process.pid}/task").glob("*/stat")):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                name, _, fields = path.read_text().rpartition(")")
+                ticks += sum(map(int, fields.split()[11:13])) if "Compiler" in name else 0
+        return ticks / os.sysconf("SC_CLK_TCK")
+
     def resident_mib(self) -> float:
         """Pages that the nodes of a cluster share count once."""
         return self._memory_mib("Rss" if self.setup.nodes == 1 else "Pss")

@@ -217,7 +217,7 @@ LOADS = {
     "flat-160": unpublished(Load("produce", "160 partitions", partial(produce, 160, 0))),
     "paced-160": unpublished(Load("latency", "160 partitions", partial(produce, 160, RATE))),
     "java-paced": unpublished(Load("latency", "160 partitions, Java", partial(java_produce, 160, RATE))),
-    "paced-1000": Load("latency", "Produce to 1,000 partitions, 5,000 events/s", partial(produce, 1000, RATE)),
+    "paced-1000": unpublished(Load("latency", "1,000 partitions", partial(produce, 1000, RATE))),
     "waiting": unpublished(Load("produce", "1,000 partitions", waiting)),
     "group-1000": unpublished(Load("latency", "1,000 partitions, a group of 20 with `fetch.min.bytes` of 1 MiB", batching_group)),
     "start": Load("start", "One broker, empty data directory", None, Setup()),
@@ -229,7 +229,7 @@ LOADS = {
     "failover-restart": fault("Rolling restart", failover.restart),
     "failover-kill": fault("`kill -9`", failover.kill),
     "failover-silent": fault("Silent host, short client timeouts", failover.unplug, failover.SHORT_TIMEOUTS),
-    "failover-frozen": fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS),
+    "failover-frozen": unpublished(fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS)),
     "frozen-defaults": unpublished(fault("Frozen broker, default client timeouts", failover.freeze)),
 }
 PUBLISHED = [name for name, load in LOADS.items() if load.is_published]

@@ -18,6 +18,8 @@ from .results import Result, Runs
 from .target import Client, Rows, Target
 
 STOLEN_SHARE_MAX, ATTEMPTS = 0.05, 3
+# Kafka is warm once its JIT compiler takes less than this share of a core.
+COMPILER_SHARE_MAX = 0.1
 T = TypeVar("T")
 
 
@@ -41,6 +43,17 @@ def undisturbed(run: Callable[[], T]) -> T:
     if share > STOLEN_SHARE_MAX:
         say(f"  the host took {share:.0%} of the CPUs during the best attempt of a run")
     return figures
+
+
+def until_compiled(brokers: Brokers, run: Callable[[], T], runs_max: int) -> list[T]:
+    """Repeats a run while the JIT compiler is busy. Throughput alone cannot tell: the compiler takes its core from the clients."""
+    results: list[T] = []
+    while len(results) < runs_max:
+        compiled, started = brokers.compiler_seconds(), time.monotonic()
+        results.append(run())
+        if brokers.compiler_seconds() - compiled < COMPILER_SHARE_MAX * (time.monotonic() - started):
+            break
+    return results
 
 
 class Runner:
@@ -77,7 +90,8 @@ class Runner:
                 return {name: [run(0)] for name, run in clients.items()}
             seconds = self.options.seconds * (1 if self.options.quick else load.length)
             for name, run in clients.items():
-                run(max(0.2, self.options.warm_seconds / (10 if name == "kafka" else 40)))
+                warm_seconds = max(0.2, self.options.warm_seconds / (10 if name == "kafka" else 40))
+                until_compiled(brokers[name], partial(run, warm_seconds), 1 if self.options.quick else 5)
                 # Only now: the JIT compiler and the creation of topics are not what is measured.
                 brokers[name].sync_control[DELAY_US] = load.sync_delay_us
                 brokers[name].pin(load.cpus)
@@ -109,16 +123,17 @@ class Runner:
             brokers.admin("acls", "add", "--principal", f"User:{security.USER}", "--producer", "--consumer", *resources)
 
     def _warm_up(self, kafka: Brokers, client: Client, seconds: float) -> None:
-        """Half of the time with consumers, then flat out: for the other half, and on while throughput still rises."""
+        """Half of the time with consumers, then flat out until the JIT compiler rests."""
         step = seconds / 10
         with ExitStack() as cleanup:
             topic = kafka.new_topic(16)
             Target(kafka, cleanup, self._java, client).rdkafka(f"produce,{topic},16,5000", f"group,{topic},4,1").run(5 * step, sys.maxsize)
         with ExitStack() as cleanup:
             run = produce(16, 0, Target(kafka, cleanup, self._java, client))
-            rates: list[float] = []
-            while len(rates) < 5 or (len(rates) < 15 and max(rates[-2:]) > 1.05 * max(rates[:-2])):
-                rates.append(run(step)[""]["mb_per_second"])
+            rates = [run(step)[""]["mb_per_second"] for _ in range(3)]
+            # A failover does not depend on the last of the compiler's work.
+            runs_max = 1 if self.options.quick or kafka.setup.has_hosts else 20
+            rates += [rows[""]["mb_per_second"] for rows in until_compiled(kafka, partial(run, step), runs_max)]
         say(f"Kafka's warm-up, MB/s: {' '.join(f'{rate:.0f}' for rate in rates)}")
 
     def _java(self) -> Generator:
