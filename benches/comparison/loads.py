@@ -228,7 +228,7 @@ LOADS = {
     "disk-cluster": Load("disk", "Three brokers, 5,000 events/s", partial(steady, RATE), CLUSTER, length=3),
     "failover-restart": fault("Rolling restart", failover.restart),
     "failover-kill": fault("`kill -9`", failover.kill),
-    "failover-silent": fault("Silent host, short client timeouts", failover.unplug, failover.SHORT_TIMEOUTS),
+    "failover-silent": unpublished(fault("Silent host, short client timeouts", failover.unplug, failover.SHORT_TIMEOUTS)),
     "failover-frozen": unpublished(fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS)),
     "frozen-defaults": unpublished(fault("Frozen broker, default client timeouts", failover.freeze)),
 }

@@ -101,6 +101,9 @@ static int on_connect(int socket, const struct sockaddr *address, int length, co
 }
 
 static void on_delivery(rd_kafka_t *handle, const rd_kafka_message_t *message, void *client) {
+    char reason[512];
+    // A fatal error purges the queue, and the purged events do not name it.
+    if (message->err && rd_kafka_fatal_error(handle, reason, sizeof reason)) require(false, reason);
     check(message->err);
     ((Client *)client)->completed++;
     if (!is_end_to_end) sample(client, message);
