@@ -131,7 +131,10 @@ impl Round {
                         return object;
                     }
                 }
-                Err(reason) => self.omit(&partition, &reason, self.frozen(earlier, previous)),
+                Err(reason) => {
+                    let kept = self.frozen(earlier, previous).or_else(|| self.only_in_tail(partition.id, previous));
+                    self.omit(&partition, &reason, kept);
+                }
             }
         }
         self.close_pack()
@@ -308,6 +311,13 @@ impl Round {
         };
         let tail = tail.filter(|_| !planted::is("a-checkpoint-drops-the-tail-of-a-partition"));
         Some(Entry { as_of: entry.as_of.or(previous.completed_at), tail, ..entry.clone() })
+    }
+
+    /// For an unreadable partition that is newer than the last checkpoint. The tail may have the only intact copy of its records,
+    /// and a manifest that did not name those objects would hide them from a repair and from a restore.
+    fn only_in_tail(&self, id: PartitionId, previous: Previous<'_>) -> Option<Entry> {
+        let entry = self.frozen(Some(&Entry::placeholder(id)), previous)?;
+        (entry.tail.is_some() && !planted::is("a-checkpoint-drops-a-new-partition")).then_some(entry)
     }
 }
 

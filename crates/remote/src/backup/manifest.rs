@@ -208,6 +208,16 @@ impl Entry {
         }
     }
 
+    /// An entry that every section of the tail supersedes.
+    pub(super) fn placeholder(id: PartitionId) -> Entry {
+        Entry::empty(id, LeaderEpoch::NONE, Offset::ZERO, Offset::ZERO)
+    }
+
+    /// Whether it only names objects of the tail, and none of them has been applied. It then says nothing about the partition.
+    pub fn is_placeholder(&self) -> bool {
+        self.leader_epoch == LeaderEpoch::NONE && self.end == Offset::ZERO && self.tail.is_some()
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         let fits = |piece: &Piece| Offset::ZERO <= piece.from && piece.from < piece.end && piece.end <= self.end;
         Offset::ZERO <= self.log_start

@@ -147,6 +147,7 @@ impl History {
                         Some(Tails { cache, until }) => Box::pin(cache.replay(store, &mut manifest, *until)).await?,
                         None => Replayed::default(),
                     };
+                    manifest.partitions.retain(|entry| !entry.is_placeholder());
                     let time = time.max(replayed.complete_at.unwrap_or(time));
                     self.current = Some(Found { manifest, time, tail_damage: replayed.damage });
                     break;

@@ -1,6 +1,7 @@
 //! A damaged log keeps its intact records, and gets the others from any copy. What no copy has is named, and never skipped unasked.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use stream_client::{ClientError, LostOffsets, OffsetSpec, Target};
@@ -13,7 +14,7 @@ use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use stream_wire::end_txn::EndTxnRequest;
 use stream_wire::init_producer_id::InitProducerIdRequest;
 
-use crate::backup::TIERING;
+use crate::backup::{CONTINUOUS, TIERING};
 
 const ALL: [i32; 3] = [1, 2, 3];
 const LOG: &str = "orders-0";
@@ -349,6 +350,46 @@ fn a_damaged_segment_is_restored_from_the_tier() {
         assert_eq!(cluster.read("orders", 0).await, values);
         cluster.wait_until_healthy().await;
     });
+}
+
+const DROPPED_TAIL: [(&str, &str); 1] = [("a-checkpoint-drops-a-new-partition", "the tail is lost")];
+
+#[test]
+fn a_restored_topic_is_repaired_from_the_tail_after_a_clean_stop() {
+    script_finds(&DROPPED_TAIL, async |bugs| damage_before_the_first_checkpoint(true, bugs).await);
+}
+
+#[test]
+fn a_new_topic_is_repaired_from_the_tail_of_a_process_that_was_killed() {
+    script_finds(&DROPPED_TAIL, async |bugs| damage_before_the_first_checkpoint(false, bugs).await);
+}
+
+/// The checkpoint cannot read the log, and no earlier one has the topic.
+async fn damage_before_the_first_checkpoint(is_clean_stop: bool, bugs: &'static str) {
+    let scratch = Scratch::create();
+    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+    cluster.back_up(&[1]).await;
+    let values = write_segments(&cluster, &[1], "").await;
+    cluster.wait_for_tail(&[1]).await;
+    if is_clean_stop {
+        // The last checkpoint would read produced batches from the cache, but it reads restored ones from the disk.
+        cluster.client.delete_topic("orders").await.expect("the topic exists");
+        cluster.back_up(&[1]).await;
+        cluster.restore_topic("orders", "orders").await;
+        cluster.wait_for_tail(&[1]).await;
+        assert!(cluster.flip_bit(1, LOG, 5));
+        cluster.stop(&[1]).await;
+    } else {
+        cluster.kill(&[1]).await;
+        assert!(cluster.flip_bit(1, LOG, 5));
+    }
+    cluster.start(&[1]).await;
+    // Virtual time, for the checkpoint that follows a start.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    tokio::select! {
+        read = cluster.read("orders", 0) => assert_eq!(read, values),
+        () = tokio::time::sleep(Duration::from_secs(20)) => panic!("the tail is lost"),
+    }
 }
 
 /// A transactional producer that writes one record at a time.

@@ -95,7 +95,13 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         let unreadable = store.block_on(segments::check(&store, &plan))?;
         plan.warnings.extend(unreadable);
         report::print(config, &plan, &[]);
-        let state = if plan.warnings.is_empty() { "is intact" } else { "is damaged (see the warnings)" };
+        let state = if !plan.warnings.is_empty() {
+            "is damaged (see the warnings)"
+        } else if plan.partitions.iter().any(|partition| !partition.has_backup) {
+            "lacks partitions (see the warnings)"
+        } else {
+            "is intact"
+        };
         print_line(&format!(
             "this was a dry run, and nothing was changed: the backup {state}; tiered segments were listed, not read"
         ));
