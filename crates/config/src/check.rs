@@ -43,6 +43,7 @@ fn derived_default(config: &ServerConfig, key: &str) -> Option<String> {
         }
         // Kerberos, which is Kafka's default, is never enabled.
         "sasl.enabled.mechanisms" => String::new(),
+        "ssl.enabled.protocols" => crate::ssl::default_protocol(&config.settings).to_owned(),
         "sasl.mechanism.inter.broker.protocol" => {
             mechanism(NodeLogin::at_brokers(&[]), Some(&config.inter_broker_listener_name))
         }

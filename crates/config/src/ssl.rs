@@ -113,9 +113,13 @@ fn of_listener(key: &str) -> Option<(&str, &str)> {
 /// Writes down what is meant where nobody says which versions are spoken.
 pub(crate) fn infer(settings: &mut Settings, is_unused: bool) {
     if !is_unused {
-        let version = if settings.text("ssl.protocol") == Some(TLS_1_2) { TLS_1_2 } else { TLS_1_3 };
-        settings.infer(PROTOCOLS, version, "this broker's default");
+        settings.infer(PROTOCOLS, default_protocol(settings), "this broker's default");
     }
+}
+
+/// The only version that is enabled without `ssl.enabled.protocols`.
+pub(crate) fn default_protocol(settings: &Settings) -> &'static str {
+    if settings.text("ssl.protocol") == Some(TLS_1_2) { TLS_1_2 } else { TLS_1_3 }
 }
 
 /// TLS of every listener that speaks it. Keys may also name the listener of the `controllers`, which a broker-only node connects to.

@@ -176,6 +176,7 @@ fn a_listeners_own_keys_go_before_those_of_all() {
     let described = config.describe();
     assert!(described.contains("listener.name.inner.ssl.keystore.password=[hidden]"), "{described}");
     assert!(described.contains("ssl.enabled.protocols=TLSv1.3") && !described.contains("hunter2"), "{described}");
+    assert!(set(&[]).describe().contains("\nssl.enabled.protocols=TLSv1.3\n"), "the default without a TLS listener");
 }
 
 /// `ssl.client.auth` of each listener, and what is said at the start.
