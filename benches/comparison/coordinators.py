@@ -130,8 +130,7 @@ class Comparison:
         self.alternate({name: partial(run, broker) for name, broker in self.durable.items()})
 
 
-def markdown(table: Table, contestants: list[str]) -> str:
-    rivals = [name for name in contestants if name != "hanzo"]
+def markdown(table: Table, rivals: list[str]) -> str:
     headings = ["", report.NAMES["hanzo"], *(text for rival in rivals for text in (report.NAMES[rival], "Ratio"))]
     lines = []
     for row, runs in table.items():
@@ -155,4 +154,4 @@ def main(contestants: Contestants) -> None:
         comparison.transactions("version-2", "version 2")
         comparison.fetches()
         comparison.members()
-    print(f"{contestants.conditions(names)} (memory: one run).\n\n{markdown(comparison.table, names)}\n\n{METHOD}")
+    print(f"{contestants.conditions(names)} (memory: one run).\n\n{markdown(comparison.table, contestants.rivals)}\n\n{METHOD}")

@@ -171,8 +171,16 @@ FLAT, FOUR, PACED = partial(produce, 16, 0), partial(produce, 16, 0, producers=4
 NEW, TLS, TLS_NAGLE = Client(is_old=False), Client(is_secure=True), Client(is_secure=True, has_nagle=True)
 NEW_TLS_NAGLE = replace(TLS_NAGLE, is_old=False)
 ZSTD = Client(settings=("compression.type=zstd", "batch.size=1000000"))
-# In the order of a run. Kafka keeps its topics, so the loads with many partitions come late.
+# In the order of a run. Failovers can end a client, so they come before an hour is spent. The tail latency is measured before the
+# loads that write gigabytes, which the disk may still be busy with. Kafka keeps its topics, so the loads with many partitions come late.
 LOADS = {
+    "failover-restart": fault("Rolling restart", failover.restart),
+    "failover-kill": fault("`kill -9`", failover.kill),
+    "failover-silent": fault("Silent host, short client timeouts", failover.unplug, failover.SHORT_TIMEOUTS),
+    "failover-frozen": unpublished(fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS)),
+    "frozen-defaults": unpublished(fault("Frozen broker, default client timeouts", failover.freeze)),
+    "paced-16": Load("latency", "Produce, 5,000 events/s", PACED, length=5),
+    "paced-slow": Load("latency", "The same on the slow disk", PACED, sync_delay_us=2000),
     "flat-16": Load("produce", "One producer", FLAT),
     "flat-eight": Load("produce", "Eight producers", partial(produce, 16, 0, producers=8)),
     "flat-new": unpublished(Load("produce", "One producer, new librdkafka", FLAT, client=NEW)),
@@ -187,8 +195,6 @@ LOADS = {
     "slow-1": Load("produce", "Slow disk, one producer", FLAT, sync_delay_us=2000),
     "slow-4": Load("produce", "Slow disk, four producers", FOUR, sync_delay_us=2000),
     "never": Load("produce", "One producer, `hanzo.flush.policy=never`", FLAT, replace(SINGLE, settings=NEVER)),
-    "paced-16": Load("latency", "Produce, 5,000 events/s", PACED, length=5),
-    "paced-slow": Load("latency", "The same on the slow disk", PACED, sync_delay_us=2000),
     "paced-tls": unpublished(Load("latency", "Produce over TLS, 5,000 events/s", PACED, client=TLS)),
     "paced-tls-nagle": unpublished(Load("latency", "The same, Nagle on", PACED, client=TLS_NAGLE)),
     "paced-tls-new-nagle": unpublished(Load("latency", "The same, new librdkafka", PACED, client=NEW_TLS_NAGLE)),
@@ -226,10 +232,5 @@ LOADS = {
     "cluster": Load("produce", "Three brokers, one producer", FLAT, CLUSTER),
     "cluster-large": unpublished(Load("produce", "Three brokers, 1 MB batches", large_batches, CLUSTER)),
     "disk-cluster": Load("disk", "Three brokers, 5,000 events/s", partial(steady, RATE), CLUSTER, length=3),
-    "failover-restart": fault("Rolling restart", failover.restart),
-    "failover-kill": fault("`kill -9`", failover.kill),
-    "failover-silent": unpublished(fault("Silent host, short client timeouts", failover.unplug, failover.SHORT_TIMEOUTS)),
-    "failover-frozen": unpublished(fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS)),
-    "frozen-defaults": unpublished(fault("Frozen broker, default client timeouts", failover.freeze)),
 }
 PUBLISHED = [name for name, load in LOADS.items() if load.is_published]
