@@ -125,10 +125,13 @@ impl Broker {
         }
     }
 
-    /// The active controller as clients should know it: where that one does not serve them, this broker, which passes changes on.
+    /// The active controller if it serves clients, and otherwise this broker, which forwards their changes. Metadata omits fenced
+    /// brokers, and an admin client waits for a controller that is not listed.
     pub(crate) fn controller_id(&self) -> NodeId {
         let Some(leader) = self.controller.status().leader else { return NodeId(-1) };
-        if self.image().broker(leader).is_some() { leader } else { self.node_id() }
+        let is_listed =
+            |is_fenced: bool| !is_fenced || stream_types::planted::is("a-fenced-broker-is-named-as-the-controller");
+        if self.image().broker(leader).is_some_and(|broker| is_listed(broker.fenced)) { leader } else { self.node_id() }
     }
 
     /// The epoch of this broker's registration; -1 before it.

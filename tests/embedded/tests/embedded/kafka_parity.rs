@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, ResourceType, Target};
-use stream_embedded::{Cluster, eventually, fetch_request, on_virtual_host};
+use stream_embedded::{Cluster, eventually, fetch_request, on_virtual_host, retry, script_finds};
 use stream_types::ErrorCode;
 use stream_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
@@ -55,6 +55,19 @@ fn a_broker_that_has_stopped_is_unlisted_before_its_session_expires() {
         cluster.stop(&[3]).await;
         cluster.isolate(3);
         cluster.wait_for_line("broker 3 fenced").await;
+    });
+}
+
+#[test]
+fn clients_are_not_sent_to_a_controller_that_is_no_longer_a_broker() {
+    script_finds(&[("a-fenced-broker-is-named-as-the-controller", "is not listed")], async |bugs| {
+        let mut cluster = Cluster::new(&[1, 2], &[2], "", bugs);
+        cluster.start_all().await;
+        cluster.stop(&[1, 2]).await;
+        cluster.remove_broker_role(2);
+        cluster.start_all().await;
+        let described = retry("the cluster is described", async || cluster.client.describe_cluster().await).await;
+        assert_eq!(described.controller_id, 1, "the controller is not listed");
     });
 }
 
