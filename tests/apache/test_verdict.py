@@ -15,7 +15,6 @@ jvm: reads a field
     a.Mixed.second[2]
 timing: races
     a.Mixed.racy
-unrun: nobody has looked
     a.Internal.new
 """
 
@@ -32,7 +31,7 @@ unrun: nobody has looked
         ("a.Internal.any[3]", "panicked", "unexpected", "panicked: why"),
         ("a.Mixed.racy[1]", "passed", "timing", None),
         ("a.Mixed.racy[1]", "failed", "timing", None),
-        ("a.Internal.new", "passed", "unrun", None),
+        ("a.Internal.new", "passed", "timing", None),
     ],
 )
 def test_a_result_is_compared_with_the_list(case, outcome, counted, problem):

@@ -8,8 +8,8 @@ from apache.workers import HERE, Result
 
 # A case of these kinds must not pass.
 CERTAIN = ("jvm", "wording", "difference", "fault", "disabled")
-# A case of these kinds may pass, and is never counted as passing.
-UNCERTAIN = ("timing", "unrun")
+# A case of this kind may pass, and is never counted as passing.
+UNCERTAIN = ("timing",)
 
 
 @dataclass(frozen=True)

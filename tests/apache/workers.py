@@ -23,6 +23,8 @@ JAVA = [
     "java", "-Xms256M", "-Xmx1G", "-XX:+ExitOnOutOfMemoryError", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
     "-XX:ReservedCodeCacheSize=128M", f"@{TOOLS}/apache/classpath",
 ]  # fmt: skip
+# These make an RSA key for each of their many producers, which takes minutes without the optimising compiler.
+OPTIMISED = "kafka.api.SslProducerSendTest.testCloseWithZeroTimeout"
 # The JVM has only loopback, and is the first process of its namespace: when it ends, the kernel kills every node that it started.
 UNSHARE = ["unshare", "--map-root-user", "--net", "--uts", "--pid", "--mount-proc", "--fork", "--kill-child"]
 
@@ -44,7 +46,8 @@ def discover() -> list[str]:
 
 
 class Jvm:
-    def __init__(self, directory: Path):
+    def __init__(self, directory: Path, is_optimised: bool):
+        self.is_optimised = is_optimised
         self.logs = directory / "logs"
         scratch = directory / "tmp"
         for path in (self.logs, scratch):
@@ -54,6 +57,7 @@ class Jvm:
             "log4j2.configurationFile": TOOLS / "kafka" / "log4j2.properties", "java.net.preferIPv4Stack": "true",
         }  # fmt: skip
         command = [*UNSHARE, sys.executable, HERE / "isolate.py", scratch, *JAVA, "-ea"]
+        command += ["-XX:TieredStopAtLevel=4"] if is_optimised else []
         # The verifier would load a Kerberos server, which is not installed, for every test of SASL.
         command += ["-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
         # Mockito cannot attach itself to the first process of a namespace.
@@ -111,8 +115,11 @@ class Lane:
 
     def run(self, method: str) -> list[Result]:
         results: dict[str, Result] = {}
+        is_optimised = method.startswith(OPTIMISED)
+        if self.jvm and self.jvm.is_optimised != is_optimised:
+            self.close()
         while True:
-            jvm = self.jvm = self.jvm or Jvm(self.directory)
+            jvm = self.jvm = self.jvm or Jvm(self.directory, is_optimised)
             jvm.order(" ".join([method, *(case.removeprefix(method) for case in results)]))
             ending = self._collect(jvm, method, results)
             if ending != "done":
