@@ -191,3 +191,28 @@ fn a_fenced_follower_gets_no_records() {
         wait_until_stored(&cluster, 2, "second").await;
     });
 }
+
+#[test]
+fn a_busy_segment_is_synced_before_the_checkpoint_and_delays_no_acknowledgement() {
+    on_virtual_host(async || {
+        let cluster = Cluster::new(&[1], &[1], "hanzo.journal.bytes=67108864", "");
+        cluster.start_all().await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        let produce = async |count, bytes| {
+            for _ in 0..count {
+                cluster.produce("orders", 0, &"x".repeat(bytes)).await;
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        // Until the journal has grown, records are synced in their segment. The next checkpoint is ten seconds away.
+        produce(10, 100).await;
+        let sync = cluster.pause_disk(1, |operation, path, _| {
+            operation == Operation::Sync && path.ends_with("orders-0/00000000000000000000.log")
+        });
+        produce(5, 100).await;
+        assert!(!sync.is_reached(), "a quiet segment waits for the checkpoint");
+        produce(8, 40_000).await;
+        assert!(sync.is_reached(), "the segment is not written back");
+        produce(1, 100).await;
+    });
+}
