@@ -51,6 +51,7 @@ mod scratch;
 mod scrub;
 mod segment;
 mod slice_batches;
+mod staged_files;
 mod sync;
 mod tail;
 mod take_out;

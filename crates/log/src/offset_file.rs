@@ -2,7 +2,6 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
@@ -11,6 +10,7 @@ use stream_types::Offset;
 use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
+use crate::staged_files::StagedFiles;
 
 const FILE_BYTES_MAX: usize = 64;
 
@@ -56,21 +56,35 @@ impl OffsetFile {
 
     pub(crate) fn raise_to(&self, dir: &HeldDir, offset: Offset) -> Result<(), DiskError> {
         let _writing = self.writing.lock();
-        if offset > self.get() { self.write(dir, offset) } else { Ok(()) }
+        if offset > self.get() {
+            dir.replace(self.name, &content(offset))?;
+            self.offset.store(offset.get(), Ordering::Release);
+        }
+        Ok(())
     }
 
     /// For the log's own thread. Costs one atomic load if nothing changes.
-    pub(crate) fn lower_to(&self, disk: &dyn Disk, dir: &Arc<Path>, offset: Offset) -> Result<(), DiskError> {
+    pub(crate) fn lower_to(&self, disk: &dyn Disk, dir: &Path, offset: Offset) -> Result<(), DiskError> {
+        self.lower_with(&mut StagedFiles::new(disk, dir), offset)
+    }
+
+    /// Prepares [`OffsetFile::lower_with`].
+    pub(crate) fn stage(&self, files: &mut StagedFiles<'_>, offset: Offset) -> Result<(), DiskError> {
+        if offset < self.get() { files.stage(self.name, &content(offset)) } else { Ok(()) }
+    }
+
+    pub(crate) fn lower_with(&self, files: &mut StagedFiles<'_>, offset: Offset) -> Result<(), DiskError> {
         if offset >= self.get() {
             return Ok(());
         }
         let _writing = self.writing.lock();
-        self.write(&HeldDir::open(disk, dir)?, offset)
-    }
-
-    fn write(&self, dir: &HeldDir, offset: Offset) -> Result<(), DiskError> {
-        dir.replace(self.name, format!("{offset}\n").as_bytes())?;
+        files.replace(self.name, &content(offset))?;
         self.offset.store(offset.get(), Ordering::Release);
         Ok(())
     }
+}
+
+/// What a file with this offset contains.
+pub(crate) fn content(offset: Offset) -> Vec<u8> {
+    format!("{offset}\n").into_bytes()
 }

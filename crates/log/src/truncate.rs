@@ -2,13 +2,15 @@
 //!
 //! Records that may be committed are set aside: those below the high watermark, and whole segments from before the log was opened, when
 //! only a checkpoint of the high watermark was known. Records below the log start, the leader's or this log's, are not.
+//!
+//! Everything that needs space comes before the first removal, so a full disk leaves the log as it was.
 
 use std::sync::Arc;
 
 use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
 use crate::delete::{Cause, Deletion, remove_auxiliary};
-use crate::error::{Context, LogError};
+use crate::error::{Context, DiskError, LogError};
 use crate::extent::Continuity;
 use crate::log::{Active, Log};
 use crate::name;
@@ -17,6 +19,7 @@ use crate::reader::{Mark, Place};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
+use crate::staged_files::StagedFiles;
 
 /// Where a truncation divides the log.
 struct Boundary {
@@ -63,14 +66,15 @@ impl Log {
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         self.check_online()?;
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        let mut files = StagedFiles::new(&*disk, &dir);
         if offset >= self.log_end() {
             // An epoch without records can differ from the leader's too.
-            let has_changed = self.reader.view.write().epochs.truncate_end(offset);
-            return if has_changed {
-                self.settle(self.log_end(), now).map_err(|error| self.fail(error))
-            } else {
-                Ok(())
-            };
+            if !self.reader.view.read().epochs.clone().truncate_end(offset) {
+                return Ok(());
+            }
+            self.stage_settle(&mut files, self.log_end()).map_err(|error| self.storage_failed(error))?;
+            return self.settle(self.log_end(), &mut files, now).map_err(|error| self.fail(error));
         }
         self.prepare_truncation()?;
         let boundary =
@@ -80,8 +84,8 @@ impl Log {
         if let Some(start) = self.restart_offset(&boundary, offset) {
             return self.restart_for(cause, start, reason, now, lower_checkpoints);
         }
-        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let deletion = cause.permit(boundary.first_removed..self.log_end(), &dir)?;
+        self.stage_settle(&mut files, boundary.end).map_err(|error| self.storage_failed(error))?;
         let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end)?.reserve();
         let mut writer = reason.map(begin).transpose()?;
         if let Some(writer) = &mut writer {
@@ -91,8 +95,10 @@ impl Log {
             copied.map_err(|error| self.storage_failed(error))?;
         }
         self.forget_synced(boundary.end);
-        let result = lower_checkpoints(boundary.end)
-            .and_then(|()| self.cut(deletion, &boundary, &mut writer, now).map_err(|error| self.fail(error)));
+        let result = lower_checkpoints(boundary.end).and_then(|()| {
+            let cut = self.cut(deletion, &boundary, &mut writer, now);
+            cut.and_then(|()| self.settle(boundary.end, &mut files, now)).map_err(|error| self.fail(error))
+        });
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
     }
@@ -114,8 +120,22 @@ impl Log {
         set_aside.map_or(Cause::Uncommitted { high_watermark, log_start }, |_| Cause::Copied)
     }
 
-    pub(crate) fn restart_for(
+    fn restart_for(
         &mut self,
+        cause: Cause,
+        offset: Offset,
+        reason: Option<SetAsideReason>,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        self.restart_with(&mut StagedFiles::new(&*disk, &dir), cause, offset, reason, now, lower_checkpoints)
+    }
+
+    /// `files` may have what the caller needs afterwards.
+    pub(crate) fn restart_with(
+        &mut self,
+        files: &mut StagedFiles<'_>,
         cause: Cause,
         offset: Offset,
         reason: Option<SetAsideReason>,
@@ -126,15 +146,18 @@ impl Log {
         self.prepare_truncation()?;
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let deletion = cause.permit(self.first_stored()..self.log_end(), &dir)?;
+        let staged = files.stage(&name::file(offset, name::LOG), &[]).and_then(|()| self.stage_settle(files, offset));
+        staged.map_err(|error| self.storage_failed(error))?;
         let begin = |reason| {
             SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.local_start())?.reserve()
         };
         let mut writer = reason.map(begin).transpose()?;
         // A crash may leave any prefix of the log.
         self.forget_synced(Offset::ZERO);
-        self.reader.view.write().continuity.expiring_end = offset;
-        lower_checkpoints(Offset::ZERO)?;
-        let result = self.restart(deletion, offset, &mut writer, now).map_err(|error| self.fail(error));
+        let expiring_end = std::mem::replace(&mut self.reader.view.write().continuity.expiring_end, offset);
+        lower_checkpoints(Offset::ZERO)
+            .inspect_err(|_| self.reader.view.write().continuity.expiring_end = expiring_end)?;
+        let result = self.restart(deletion, offset, &mut writer, files, now).map_err(|error| self.fail(error));
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
     }
@@ -220,6 +243,7 @@ impl Log {
         deletion: Deletion,
         offset: Offset,
         writer: &mut Option<SetAsideWriter<'_>>,
+        files: &mut StagedFiles<'_>,
         now: WallMillis,
     ) -> Result<(), LogError> {
         if let Some(dedup) = &mut self.dedup {
@@ -230,10 +254,8 @@ impl Log {
         self.remove_segments(deletion, 0, writer)?;
         self.remove_start_file()?;
         self.dirty.files.clear();
-        let path = name::path(self.dir(), offset, name::LOG);
-        let segment = Segment::create(self.disk(), self.dir(), offset).context("create", &path)?;
-        let segment = Arc::new(segment);
-        self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
+        files.replace(&name::file(offset, name::LOG), &[])?;
+        let segment = Arc::new(Segment::without_indexes(self.disk(), self.dir(), offset, 0));
         self.active = Active::new(Arc::clone(&segment), now);
         self.reader.view.write().segments.push(segment);
         let lost = self.reader.unacknowledged_losses();
@@ -241,7 +263,7 @@ impl Log {
         self.reader.view.write().log_start = offset;
         self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
         self.remove_snapshots()?;
-        self.settle(offset, now)
+        self.settle(offset, files, now)
     }
 
     /// The old log's snapshots would bring back transactions whose markers this log skips.
@@ -273,7 +295,7 @@ impl Log {
         view.segments.push(Arc::clone(&self.active.segment));
         drop(view);
         segment.retire();
-        self.settle(boundary.end, now)
+        Ok(())
     }
 
     /// Removes segments from the last down to the one at `index`.
@@ -332,15 +354,24 @@ impl Log {
         Ok(())
     }
 
+    /// Stages what [`Log::settle`] writes.
+    fn stage_settle(&self, files: &mut StagedFiles<'_>, end: Offset) -> Result<(), DiskError> {
+        self.reader.tombstone_horizon.stage(files, end)?;
+        self.compacted_end.stage(files, end)?;
+        let mut epochs = self.reader.view.read().epochs.clone();
+        epochs.truncate_end(end);
+        files.stage(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())
+    }
+
     /// Makes all else agree with the log's new end.
-    pub(crate) fn settle(&mut self, end: Offset, now: WallMillis) -> Result<(), LogError> {
+    pub(crate) fn settle(&mut self, end: Offset, files: &mut StagedFiles<'_>, now: WallMillis) -> Result<(), LogError> {
         if let Some(dedup) = &mut self.dedup {
             dedup.truncate(end);
         }
         let dir = Arc::clone(self.dir());
         self.remove_swaps()?;
-        self.reader.tombstone_horizon.lower_to(&**self.disk(), &dir, end)?;
-        self.compacted_end.lower_to(&**self.disk(), &dir, end)?;
+        self.reader.tombstone_horizon.lower_with(files, end)?;
+        self.compacted_end.lower_with(files, end)?;
         self.reader.empty_offsets.truncate(&**self.disk(), &dir, end)?;
         let mut snapshots = producer::list_snapshots(&**self.disk(), &dir)?;
         while let Some(snapshot) = snapshots.pop_if(|snapshot| *snapshot > end) {
@@ -383,8 +414,7 @@ impl Log {
             view.epochs.to_text()
         };
         self.reader.forget_hints();
-        let path = dir.join(name::EPOCH_CHECKPOINT);
-        self.disk().replace(&path, epochs.as_bytes()).context("replace", &path)?;
+        files.replace(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.is_changed = true;
         // Segments that were closed before the cut may still have to be synced.
         (self.dirty.active, self.dirty.first_unsynced) = (true, None);

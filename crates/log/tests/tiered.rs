@@ -287,6 +287,41 @@ fn power_loss_while_a_follower_restarts_leaves_a_prefix_or_the_whole_state() {
 }
 
 #[test]
+fn a_full_disk_refuses_a_truncation_or_a_reset_as_a_whole() {
+    type Change<'a> = &'a dyn Fn(&mut Log, &dyn Fn(Offset) -> Result<(), LogError>) -> Result<(), LogError>;
+    let leader = filled(&new_disk(1).1, tiered()).reader();
+    let state = leader.state_at(Offset(100), WallMillis(0)).expect("has the state");
+    let changes: [(Change<'_>, i64); 3] = [
+        (&|log, hook| log.truncate_diverged(Offset(20), Offset(0), WallMillis(0), hook), 20),
+        (&|log, hook| log.reset(Offset(70), None, WallMillis(0), hook), 70),
+        (&|log, hook| log.reset_tiered(Offset(0), &state, WallMillis(0), hook), 100),
+    ];
+    for (change, end) in changes {
+        let (memory, disk) = new_disk(1);
+        let mut log = create(&disk, Path::new(DIR), tiered());
+        replicate(&leader, &mut log, Offset(40));
+        log.follow_tombstone_horizon(Offset(60)).expect("stores a horizon that a truncation lowers");
+        log.sync_now().expect("syncs");
+        let names = || Vec::from_iter(disk.list(Path::new(DIR)).expect("lists").into_iter().map(|entry| entry.name));
+        let before = (values(&log.reader(), 0), log.reader().epochs(), names());
+
+        memory.set_capacity(Some(0));
+        assert!(change(&mut log, &|_| Ok(())).is_err_and(|error| error.is_no_space()), "to {end}");
+        assert_eq!((values(&log.reader(), 0), log.reader().epochs(), names()), before, "to {end}");
+
+        // The disk fills up just before the first removal.
+        memory.set_capacity(None);
+        let fill = |_| {
+            memory.set_capacity(Some(0));
+            Ok(())
+        };
+        change(&mut log, &fill).expect("needs no more space");
+        assert_eq!(log.reader().log_end(), Offset(end));
+        assert!(!names().iter().any(|name| name.ends_with(".tmp")), "{:?}", names());
+    }
+}
+
+#[test]
 fn a_log_that_begins_at_a_remote_segments_end_has_the_leaders_transactions() {
     for seed in 0..seeds() * 10 {
         let mut workload = Workload::new(seed);

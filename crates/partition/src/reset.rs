@@ -17,8 +17,15 @@ impl<Token> Replica<Token> {
         reset: impl FnOnce(&mut Log) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         // First, because the reset clears the damage that has kept the fetcher away, and then still waits for the disk.
-        self.state.lock().is_resetting = !planted::is("a-follower-fetches-during-a-reset");
-        reset(log)?;
+        let is_resetting = !planted::is("a-follower-fetches-during-a-reset");
+        let was_resetting = std::mem::replace(&mut self.state.lock().is_resetting, is_resetting);
+        if let Err(error) = reset(log) {
+            // A log that lacked space and is still online has not changed. The next response starts the reset again.
+            if error.is_no_space() && log.reader().offline().is_none() {
+                self.state.lock().is_resetting = was_resetting;
+            }
+            return Err(error);
+        }
         // One lock for both, so that the next Fetch has the new log end.
         let mut state = self.state.lock();
         let Role::Following(follower) = &mut state.role else { unreachable!("roles change under the log's lock") };

@@ -1,9 +1,12 @@
 //! What tiered storage changes about retention: which segments may go, and where the log starts afterwards.
 
+use std::sync::Arc;
+
 use stream_types::{Offset, WallMillis, planted};
 
 use crate::error::LogError;
 use crate::log::Log;
+use crate::staged_files::StagedFiles;
 
 /// How much of a tiered log stays on the disk after it is uploaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,7 +64,12 @@ impl Log {
             let covering = view.remote_records().filter(|range| end <= range.end);
             view.log_start.max(covering.map_or(end, |range| range.start.min(end)))
         };
-        let saved = if start < end { self.write_start_file(start) } else { self.remove_start_file() };
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        let saved = if start < end {
+            self.write_start_file(&mut StagedFiles::new(&*disk, &dir), start)
+        } else {
+            self.remove_start_file()
+        };
         saved.map_err(|error| self.storage_failed(error))?;
         Ok(start)
     }

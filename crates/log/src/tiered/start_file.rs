@@ -9,15 +9,16 @@ use stream_types::Offset;
 use crate::error::DiskError;
 use crate::held_dir::HeldDir;
 use crate::log::Log;
-use crate::name;
+use crate::staged_files::StagedFiles;
+use crate::{name, offset_file};
 
 impl Log {
     /// Costs nothing if the file is there.
-    pub(super) fn write_start_file(&mut self, log_start: Offset) -> Result<(), DiskError> {
+    pub(super) fn write_start_file(&mut self, files: &mut StagedFiles<'_>, log_start: Offset) -> Result<(), DiskError> {
         if self.reader.view.read().remote.has_start_file {
             return Ok(());
         }
-        HeldDir::open(&**self.disk(), self.dir())?.replace(name::REMOTE_START, format!("{log_start}\n").as_bytes())?;
+        files.replace(name::REMOTE_START, &offset_file::content(log_start))?;
         self.reader.view.write().remote.has_start_file = true;
         Ok(())
     }

@@ -10,12 +10,13 @@ use crate::config::LogConfig;
 use crate::delete::Cause;
 use crate::disk::Disk;
 use crate::epoch::{EpochStart, Epochs};
-use crate::error::{Context, LogError, ReadError};
+use crate::error::{Context, DiskError, LogError, ReadError};
 use crate::log::{Active, Log};
-use crate::name;
 use crate::producer::{Snapshots, check_snapshot, list_snapshots};
 use crate::reader::{LogReader, Mark, Place};
 use crate::segment::Segment;
+use crate::staged_files::StagedFiles;
+use crate::{name, offset_file};
 
 /// What the batches before an offset leave behind.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -117,9 +118,9 @@ impl Log {
         now: WallMillis,
     ) -> Result<Log, LogError> {
         let epochs = state.check(dir, log_start)?;
-        let mut log = Log::create_at(disk, dir, topic_id, config, log_start, now)?;
+        let mut log = Log::create_at(Arc::clone(&disk), dir, topic_id, config, log_start, now)?;
         log.sync_now()?;
-        log.skip_to(state, epochs, now)?;
+        log.skip_to(state, epochs, &mut StagedFiles::new(&*disk, dir), now)?;
         log.sync_now()?;
         Ok(log)
     }
@@ -133,8 +134,12 @@ impl Log {
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
         let epochs = state.check(self.dir(), log_start)?;
-        self.restart_for(Cause::Uploaded { end: state.offset }, log_start, None, now, lower_checkpoints)?;
-        self.skip_to(state, epochs, now).map_err(|error| self.fail(error))
+        self.check_online()?;
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        let mut files = StagedFiles::new(&*disk, &dir);
+        stage_skip(&mut files, log_start, state, epochs.clone()).map_err(|error| self.storage_failed(error))?;
+        self.restart_with(&mut files, Cause::Uploaded { end: state.offset }, log_start, None, now, lower_checkpoints)?;
+        self.skip_to(state, epochs, &mut files, now).map_err(|error| self.fail(error))
     }
 
     /// Lets an empty log that is about to lead continue after the remote records, which it would otherwise contradict. Of their epochs
@@ -150,27 +155,32 @@ impl Log {
         let last = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
         let epochs = [last].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
         let state = LogState { offset: range.end, epochs, producers: Bytes::new() };
-        let skipped = state.check(self.dir(), log_start).and_then(|epochs| {
+        let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
+        let skipped = state.check(&dir, log_start).and_then(|epochs| {
             self.remove_snapshots()?;
-            self.skip_to(&state, epochs, self.active.created)
+            self.skip_to(&state, epochs, &mut StagedFiles::new(&*disk, &dir), self.active.created)
         });
         skipped.map_err(|error| self.fail(error))
     }
 
     /// Moves the end of an empty log. Renaming its segment is the one step that counts: after a crash before it, recovery drops the
     /// snapshot and the epochs, which are beyond the log's end.
-    fn skip_to(&mut self, state: &LogState, epochs: Epochs, now: WallMillis) -> Result<(), LogError> {
+    fn skip_to(
+        &mut self,
+        state: &LogState,
+        epochs: Epochs,
+        files: &mut StagedFiles<'_>,
+        now: WallMillis,
+    ) -> Result<(), LogError> {
         let (disk, dir, empty) = (Arc::clone(self.disk()), Arc::clone(self.dir()), Arc::clone(&self.active.segment));
         assert_eq!(self.reader.size().bytes, 0, "only an empty log skips offsets");
         let offset = state.offset;
         if !state.producers.is_empty() {
-            let path = name::path(&dir, offset, name::SNAPSHOT);
-            disk.replace(&path, &state.producers).context("replace", &path)?;
+            files.replace(&name::file(offset, name::SNAPSHOT), &state.producers)?;
         }
-        let path = dir.join(name::EPOCH_CHECKPOINT);
-        disk.replace(&path, epochs.to_text().as_bytes()).context("replace", &path)?;
+        files.replace(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
         if offset > empty.base_offset {
-            self.write_start_file(self.reader.log_start())?;
+            self.write_start_file(files, self.reader.log_start())?;
             let segment = Arc::new(Segment::without_indexes(&disk, &dir, offset, 0));
             // First, so that a sync under way does not take the missing name for a failure.
             empty.retire();
@@ -187,6 +197,22 @@ impl Log {
             view.epochs = epochs;
             view.follow_remote_start();
         }
-        self.settle(offset, now)
+        self.settle(offset, files, now)
     }
+}
+
+/// Stages what [`Log::skip_to`] writes.
+fn stage_skip(
+    files: &mut StagedFiles<'_>,
+    log_start: Offset,
+    state: &LogState,
+    mut epochs: Epochs,
+) -> Result<(), DiskError> {
+    if !state.producers.is_empty() {
+        files.stage(&name::file(state.offset, name::SNAPSHOT), &state.producers)?;
+    }
+    files.stage(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
+    files.stage(name::REMOTE_START, &offset_file::content(log_start))?;
+    epochs.truncate_end(state.offset);
+    files.stage(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())
 }

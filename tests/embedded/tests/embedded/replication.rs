@@ -49,10 +49,10 @@ async fn reset_during_fetches(bugs: &'static str) {
     let produced = cluster.read("orders", 0).await;
     cluster.stop(&[3]).await;
     assert!(cluster.remove_oldest_segment(3, "orders-0"));
-    // A reset creates the new first segment, forgets the damage, and then lists the directory for old snapshots.
+    // A reset renames the new first segment into place, forgets the damage, and then lists the directory for old snapshots.
     let mut is_emptied = false;
     let pause = cluster.pause_disk(3, move |operation, path, _| {
-        is_emptied |= operation == Operation::Create && path.ends_with("orders-0/00000000000000000000.log");
+        is_emptied |= operation == Operation::Rename && path.ends_with("orders-0/hanzo-staged-0.tmp");
         is_emptied && operation == Operation::List && path.ends_with("orders-0")
     });
     cluster.start(&[3]).await;

@@ -7,6 +7,7 @@ use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
 
 use crate::acks::{NO_TIMEOUTS, commit_behind_the_followers_backs, with_orders};
+use crate::deletion::delete_records;
 use crate::elections::assert_every_replica_has;
 
 /// Broker 1 appends `orphan` alone, and then follows broker 2.
@@ -25,6 +26,53 @@ fn a_former_leader_truncates_what_was_never_committed() {
         orphan_a_record(&cluster).await;
         cluster.produce("orders", 0, "second").await;
         assert_every_replica_has(&cluster, &["first", "second"]).await;
+    });
+}
+
+const NEEDS_SPACE: [(&str, &str); 1] = [("a-truncation-needs-space-halfway", "a full disk ends the broker")];
+
+/// The broker's disk is full, and refuses a truncation. Then it has room until the retry is about to do `removal` to the segment.
+async fn refuse_and_fill_halfway(cluster: &Cluster, node: i32, removal: Operation) {
+    let refusal = cluster.wait_for_line("cannot truncate the log").await;
+    assert!(refusal.contains("no storage space"), "{refusal}");
+    let halfway = cluster.pause_disk(node, move |operation, path, _| {
+        operation == removal && path.ends_with("orders-0/00000000000000000000.log")
+    });
+    cluster.set_disk_full(node, false);
+    halfway.reached().await;
+    cluster.set_disk_full(node, true);
+    drop(halfway);
+    never("a full disk ends the broker", cluster.wait_for_line("exited")).await;
+    cluster.set_disk_full(node, false);
+}
+
+#[test]
+fn a_truncation_waits_for_space() {
+    script_finds(&NEEDS_SPACE, async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+        orphan_a_record(&cluster).await;
+        cluster.set_disk_full(1, true);
+        refuse_and_fill_halfway(&cluster, 1, Operation::Write).await;
+        cluster.produce("orders", 0, "second").await;
+        assert_every_replica_has(&cluster, &["first", "second"]).await;
+    });
+}
+
+#[test]
+fn a_new_replica_waits_for_space_to_begin_at_the_leaders_log_start() {
+    script_finds(&NEEDS_SPACE, async |bugs| {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+        delete_records(&cluster, 1, "orders", 1).await;
+        cluster.produce("orders", 0, "second").await;
+        cluster.cut(&[1], &[2]);
+        cluster.reassign("orders", 0, &[1, 2]).await;
+        eventually("broker 2 has an empty log", async || cluster.segments(2, "orders-0").len() == 1).await;
+        cluster.set_disk_full(2, true);
+        cluster.heal_network();
+        refuse_and_fill_halfway(&cluster, 2, Operation::Remove).await;
+        cluster.elect("orders", 0, 2).await;
+        assert_eq!(Vec::from_iter(cluster.stored(2, "orders-0")), [(1, "second".to_owned())]);
+        assert_eq!(cluster.logged("damaged"), [""; 0]);
     });
 }
 

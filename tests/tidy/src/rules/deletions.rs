@@ -20,12 +20,13 @@ const CALLS: [&str; 9] = [
 ];
 
 /// Where they may stand, and why no segment is at stake there.
-const EXEMPT: [(&str, &str); 10] = [
+const EXEMPT: [(&str, &str); 11] = [
     ("crates/log/src/delete/", "the module itself"),
     ("crates/log/src/disk/", "implements the calls"),
     ("crates/log/src/scratch.rs", "for tests"),
     ("crates/log/src/journal/", "the journal's own file"),
     ("crates/log/src/sync.rs", "renames the epoch checkpoint"),
+    ("crates/log/src/staged_files.rs", "temporary files; one becomes the empty segment of a log that has none left"),
     ("crates/log/src/copy.rs", "gives a complete copy the partition's name"),
     ("crates/partition/src/dirs/notes.rs", "renames a damaged checkpoint"),
     ("crates/server/src/adopt/", "metadata logs and checkpoints"),
