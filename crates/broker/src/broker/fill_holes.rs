@@ -106,6 +106,11 @@ impl Pass<'_> {
         let (partition, now) = (self.partition, self.broker.clock.now());
         let may_be_late = partition.was_repaired_within(now.monotonic, LATE_REPORTS_END);
         let mut plan = self.survey(LogReader::survey_suspects).await?;
+        // Retention or DeleteRecords came first. That explains the report as a repair would, also in the next pass.
+        let was_deleted = plan.has_deleted_suspect && !planted::is("deleted-damage-stays-reported");
+        if was_deleted {
+            partition.note_repair(now.monotonic);
+        }
         if plan.is_empty() && !may_be_late && !partition.has_surveyed_all() {
             plan = self.survey(LogReader::survey_all).await?;
             partition.set_surveyed_all();
@@ -130,7 +135,7 @@ impl Pass<'_> {
             if !unreadable.is_empty() {
                 self.note("the disk cannot read a segment, and no copy has all of it".to_owned());
             }
-        } else if is_repairable || (is_empty && may_be_late) {
+        } else if is_repairable || (is_empty && (may_be_late || was_deleted)) {
             partition.has_isolated_damage(now.monotonic);
         } else {
             // No batch explains the report, so there is no range to fetch.

@@ -168,7 +168,8 @@ impl LogReader {
         let view = self.view.read();
         let mut suspects = self.suspects.lock();
         if let Some(segment) = view.segments.get(view.segment_index(offset)).filter(|_| suspects.len() < SUSPECTS_MAX) {
-            suspects.insert(segment.base_offset);
+            // An offset below the first segment tells the survey that the damage may have been deleted.
+            suspects.extend([segment.base_offset, segment.base_offset.min(offset)]);
         }
     }
 }

@@ -70,6 +70,8 @@ pub struct RepairPlan {
     pub rebuilds_epochs: bool,
     /// Batches that are intact but for their leader epoch, which no checksum covers. They get the one of the checkpoint.
     pub wrong_epochs: Vec<WrongEpoch>,
+    /// A segment in which a read has met damage was deleted before this survey.
+    pub has_deleted_suspect: bool,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) dir: Arc<Path>,
     pub(super) recovery: Recovery,
@@ -166,6 +168,7 @@ impl RepairPlan {
             log_end: start,
             rebuilds_epochs: false,
             wrong_epochs: Vec::new(),
+            has_deleted_suspect: false,
             disk,
             dir,
             recovery: Recovery::default(),
@@ -370,7 +373,9 @@ impl LogReader {
     fn survey_where(&self, suspects: Option<&BTreeSet<Offset>>) -> Result<RepairPlan, LogError> {
         let view = self.view.read();
         let (segments, end, log_start) = (view.segments.clone(), view.end, view.log_start);
+        let first_kept = segments.get(view.segment_index(log_start)).map(|segment| segment.base_offset);
         let mut plan = RepairPlan {
+            has_deleted_suspect: suspects.and_then(BTreeSet::first).is_some_and(|first| Some(*first) < first_kept),
             stored_epochs: view.epochs.clone(),
             active_segment: Some(end.segment),
             ..RepairPlan::new(Arc::clone(&self.disk), Arc::clone(&view.dir), Offset::ZERO)

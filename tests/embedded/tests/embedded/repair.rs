@@ -15,6 +15,7 @@ use stream_wire::end_txn::EndTxnRequest;
 use stream_wire::init_producer_id::InitProducerIdRequest;
 
 use crate::backup::{CONTINUOUS, TIERING};
+use crate::deletion::delete_records;
 
 const ALL: [i32; 3] = [1, 2, 3];
 const LOG: &str = "orders-0";
@@ -161,6 +162,22 @@ fn one_node_serves_what_is_left_of_its_log() {
         wait_for_problem(&cluster, "records-lost").await;
         cluster.accept_loss("orders", 0, false).await;
         cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn damage_that_is_deleted_before_its_repair_is_no_longer_reported() {
+    script_finds(&[("deleted-damage-stays-reported", "damaged-log")], async |bugs| {
+        let cluster = one_node("", bugs).await;
+        let values = write_segments(&cluster, &[1], "").await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.flip_bit(1, LOG, 0));
+        cluster.start(&[1]).await;
+        // Both come before the first check for damaged logs, half a second after the start.
+        assert_eq!(cluster.fetch_from(1, &fetch_request("orders", 0, 0)).await.error_code, STORAGE_ERROR);
+        delete_records(&cluster, 1, "orders", 4).await;
+        cluster.wait_until_healthy().await;
+        assert_eq!(read_from_start(&cluster, 4).await, without(values, 0..4));
     });
 }
 
