@@ -74,11 +74,18 @@ impl Run {
 
     /// Why records are absent from `values`, or which rule they break.
     pub(super) fn check(&self, partition: i32, values: &Values) -> Result<BTreeSet<&'static str>, String> {
+        self.note_unknown_ids(partition);
+        self.model.borrow().check(partition, values)
+    }
+
+    /// The model keeps what the brokers have reported, because their repeats outlive a cluster that a restore replaces.
+    pub(super) fn note_unknown_ids(&self, partition: i32) {
         let report = format!("the event ids of {TOPIC}-{partition} below offset ");
         let lines = [&self.cluster].into_iter().chain(&self.standby).flat_map(|cluster| cluster.logged(&report));
         let offsets = lines.filter_map(|line| line.split_once(&report)?.1.split(' ').next()?.parse().ok());
-        self.model.borrow_mut().partition(partition).unknown_ids_below = offsets.max().unwrap_or(0);
-        self.model.borrow().check(partition, values)
+        let mut model = self.model.borrow_mut();
+        let known = &mut model.partition(partition).unknown_ids_below;
+        *known = offsets.fold(*known, i64::max);
     }
 
     async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<(), String> {

@@ -120,6 +120,8 @@ impl Model {
     pub(super) fn survive_disaster(&mut self, partition: i32, safe_end: i64, read: &Values) -> Vec<(i64, Record)> {
         let model = &mut self.partitions[partition as usize];
         let cut = read.last_key_value().map_or(0, |(offset, _)| offset + 1).max(safe_end);
+        // The offsets from there on are used again.
+        model.unknown_ids_below = model.unknown_ids_below.min(cut);
         for (offset, value) in read.range(safe_end..) {
             if let Some(record) = self.unacknowledged.remove(value) {
                 model.records.entry(*offset).or_insert(record);

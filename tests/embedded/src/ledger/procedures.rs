@@ -211,6 +211,7 @@ impl Run {
         };
         let _ = tokio::time::timeout(Duration::from_millis(random.between(500, 3_000)), Box::pin(clients)).await;
         self.cluster.kill(&self.cluster.nodes()).await;
+        PARTITIONS.into_iter().for_each(|partition| self.note_unknown_ids(partition));
         safe_ends.get()
     }
 
