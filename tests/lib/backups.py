@@ -54,7 +54,7 @@ def wait_for_tail(deployment: Deployment) -> None:
 
 def manifests(store: ObjectStore, generation: int = 0, node: int = 1) -> list[str]:
     """The keys, oldest first."""
-    return sorted(key for key in store.keys(f"backup/manifests/{generation}/{node}/") if "latest" not in key)
+    return sorted(key for key in store.keys(f"backup/manifests/{generation}/{node}/") if "latest" not in key and "heartbeat" not in key)
 
 
 def objects_of(store: ObjectStore, manifest_key: str) -> tuple[str, list[str]]:

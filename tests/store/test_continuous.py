@@ -1,5 +1,6 @@
 """With a continuous backup, a lost volume costs only the age that the broker has reported (docs/backup.md)."""
 
+import gzip
 import json
 import random
 import re
@@ -14,7 +15,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 
 from lib import archive
-from lib.backups import CONTINUOUS, LAG, lose_volume, run, wait_for_backup, wait_for_tail
+from lib.backups import CONTINUOUS, LAG, lose_volume, manifests, run, wait_for_backup, wait_for_tail
 from lib.broker import wait_for
 from lib.clock import Clock
 from lib.events import Generator
@@ -194,6 +195,26 @@ def test_the_replay_ends_at_a_time_or_before_a_damaged_object(node_on, directory
     directory.delete(key)
     report, records = restored()
     assert records == values[:1] and key in report
+
+
+def test_a_partition_that_neither_the_checkpoint_nor_the_tail_has_is_named(node_on, directory):
+    node = node_on(directory, **CONTINUOUS)
+    broker = node.brokers[1]
+    archive.send(node, node.create_topic("orders"), [b"first", b"second", b"third"])
+    wait_for_tail(node)
+    wait_for_backup(node)
+    lose_volume(broker)
+    assert "the backup is intact" in run(broker, "restore", "--dry-run")
+
+    # The entry that a checkpoint writes for a new partition whose log it cannot read, here with no objects in its range.
+    key = manifests(directory)[-1]
+    manifest = json.loads(gzip.decompress(directory.read(key)))
+    [entry] = [entry for entry in manifest["partitions"] if entry["end"] == 3]
+    entry |= {"leader_epoch": -1, "end": 0, "pieces": [], "tail": {"chain": manifest["tail"]["chain"], "from": 0, "until": 0}}
+    manifest["tail"]["next"] = 1_000_000
+    directory.write(key, gzip.compress(json.dumps(manifest).encode()))
+    report = run(broker, "restore", "--dry-run")
+    assert "warning: no backup has orders-0" in report and "the backup lacks partitions" in report, report
 
 
 def test_a_time_is_found_after_a_clock_that_ran_ahead_was_corrected(start_node, directory, tmp_path):
