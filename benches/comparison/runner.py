@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from . import page, report, security
+from . import baseline, page, report, security
 from .brokers import CPUS, DELAY_US, Brokers
 from .clients import Generator, rdkafka_versions
 from .contestants import Contestants, turns
@@ -175,7 +175,8 @@ def main(contestants: Contestants) -> None:
     if options.report:
         results = [result for result in Result.saved(options.results) if result.name in options.loads]
     rivals = [name for name in report.NAMES if name != "hanzo" and any(name in result.runs for result in results)]
-    print(report.tables(results, rivals), *dict.fromkeys(result.conditions for result in results), sep="\n\n")
+    conditions = dict.fromkeys(result.conditions for result in results)
+    print(report.tables(results, rivals), *baseline.tables(results), *conditions, sep="\n\n")
     if failed:
         raise SystemExit(f"compare: no results for {', '.join(failed)}; the other loads are saved")
     if options.write:

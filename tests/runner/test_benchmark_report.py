@@ -24,8 +24,8 @@ class Checkout:
         for load in subprocess.check_output(listing, cwd=path / "benches", text=True).split():
             self.save(load, "2026-01-02")
 
-    def save(self, load: str, published_run: str) -> None:
-        runs = {name: [{"": {"mb_per_second": rate, "cpu_us": 1000 / rate}} for rate in rates] for name, rates in RATES.items()}
+    def save(self, load: str, published_run: str, rates: dict[str, list[int]] = RATES) -> None:
+        runs = {name: [{"": {"mb_per_second": rate, "cpu_us": 1000 / rate}} for rate in rates[name]] for name in rates}
         result = {"name": load, "conditions": "some day", "runs": runs, "published_run": published_run}
         (self.path / f"{load}.json").write_text(json.dumps(result))
 
@@ -48,6 +48,16 @@ def test_a_complete_run_replaces_the_results_and_its_baseline_is_only_printed(ch
     assert "7,777" in done.stdout and "7,777" not in page
     chart = checkout.page.with_suffix(".svg").read_text()
     assert ">2.00<" in chart and ">0.50<" in chart
+
+
+def test_only_a_difference_that_exceeds_the_noise_is_marked(checkout):
+    assert "use --rounds 10 or more" in checkout.write().stdout
+    for load, ours in (("flat-16", [85, 95]), ("tokens", [60, 135])):
+        checkout.save(load, "2026-01-02", {"hanzo": ours * 5, "kafka": [50] * 10, "baseline": [100] * 10})
+    lines = checkout.write().stdout.splitlines()
+    assert "| One producer | **0.90 ± 0.03** | **1.11 ± 0.04** |" in lines
+    assert "| 60-byte records | 0.90 ± 0.24 | 1.11 ± 0.30 |" in lines
+    assert "±" not in checkout.page.read_text()
 
 
 @pytest.mark.parametrize("published_run", [None, "", "2026-01-01"], ids=["missing", "without --write", "of an earlier run"])
