@@ -12,6 +12,7 @@ use stream_log::disk::Disk;
 use stream_log::disk::memory::{Loss, MemoryDisk};
 use stream_log::{
     AppendOrigin, CheckedBatch, DedupConfig, DedupStats, EventId, IdHasher, IdSource, Log, MemoryBudget, ReadBound,
+    Recovery,
 };
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use support::{EPOCH, checked, config, create, open, recovery, values};
@@ -281,6 +282,21 @@ fn a_snapshot_drops_no_record_that_the_log_has_lost() {
     let appended = it.log.append_one(it.now, LeaderEpoch(EPOCH.get() + 1), again, AppendOrigin::Client);
     let stored = values(&it.log.reader(), appended.expect("appended").first_offset.get());
     assert_eq!(stored, [(10_003, "last".to_owned())]);
+}
+
+#[test]
+fn a_missing_first_segment_costs_only_its_own_ids() {
+    let mut it = Fixture::new();
+    for id in ["a", "b", "c"] {
+        it.log.roll_now(it.now.wall).expect("rolled");
+        it.send(id);
+    }
+    it.log.sync_now().expect("synced");
+    let known = Recovery { extent: Some(it.log.reader().extent()), ..recovery(true, 3) };
+    it.log.close().expect("closed");
+    it.disk.remove(&Path::new(DIR).join("00000000000000000000.log")).expect("removed");
+    it.log = open(&(Arc::new(it.disk.clone()) as _), Path::new(DIR), config(), known);
+    assert_eq!(it.enable().send("a b c d"), "a d");
 }
 
 #[test]

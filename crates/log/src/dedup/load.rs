@@ -40,7 +40,8 @@ impl Log {
             result = batches.map(|batches| batches.iter().for_each(|batch| dedup.add(batch)));
             if dedup.indexed_to == from {
                 let view = self.reader.view.read();
-                let next = view.segments.get(view.segment_index(from) + 1);
+                // `from` may lie before the first segment, whose predecessor is missing.
+                let next = view.segments.iter().find(|segment| segment.base_offset > from);
                 dedup.indexed_to = next.map_or(view.end.offset, |segment| segment.base_offset);
             }
         }
