@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{OptionFuture, join_all};
-use stream_client::OffsetSpec;
+use stream_client::{ConfigResource, OffsetSpec};
 use stream_mirror::api::Change;
 use stream_sim::random::{Random, Stream};
 use stream_types::ErrorCode;
@@ -55,6 +55,10 @@ impl Run {
     /// The topic is deleted right after its last records and commits. One broker may crash while it is restored.
     async fn undo_deletion(&self, random: &mut Random) {
         let cluster = &self.cluster;
+        if self.standby.is_some() && !self.plan.has(Feature::Continuous) {
+            // It may have been a mirror. Each cluster sets tiering for itself, and backs up no records of the topic without it.
+            cluster.alter_config(&ConfigResource::topic(TOPIC), "remote.storage.enable=true").await;
+        }
         self.delete_while_writing(random).await;
         let report = cluster.begin_restore(TOPIC, TOPIC).await.expect("rule 2: the topic can be restored");
         let down = Vec::from_iter(random.chance(600).then(|| *random.pick(cluster.brokers())));
@@ -119,6 +123,7 @@ impl Run {
             self.swap_clusters();
             self.cluster.kill(&self.cluster.nodes()).await;
             self.restore_cluster().await;
+            self.complete_restored_standby().await;
             return self.swap_clusters();
         }
         let safe_ends = self.load_until_disaster(random, false).await;
@@ -133,6 +138,23 @@ impl Run {
         }
         self.take_stock(safe_ends).await;
         self.old_primary().rejoin().await;
+    }
+
+    /// A retention group keeps it from copying an empty partition again. It must say so, and the operator then deletes the topic there.
+    async fn complete_restored_standby(&self) {
+        if !self.plan.has(Feature::Holds) {
+            return;
+        }
+        retry("rule 5: the restored standby has every record, or reports that it is incomplete", async || {
+            let status = self.cluster.mirror_status().await?;
+            let partition = format!("{TOPIC}-");
+            if status.problems.iter().any(|it| it.kind == "mirror-incomplete" && it.message.starts_with(&partition)) {
+                delete_topic(&self.cluster).await;
+                return Ok(());
+            }
+            self.audit_records(&self.cluster).await
+        })
+        .await;
     }
 
     /// Replaces the cluster that clients use.
