@@ -31,4 +31,4 @@ use stream_rpc::stopping;
 
 pub use monitoring::telemetry::logging;
 pub use net::client_warnings;
-pub use node::{Node, NodeError, check_data, linux_host, load_config, missing_log_dirs, serve_capture};
+pub use node::{Node, NodeError, NodeFuture, check_data, linux_host, load_config, missing_log_dirs, serve_capture};

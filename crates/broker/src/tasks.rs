@@ -5,6 +5,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use stream_host::Host;
 use stream_types::panics::Scope;
@@ -23,6 +24,8 @@ pub(crate) fn spawn_draining<T: Send + 'static>(
     name: &'static str,
     task: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
+    // Tokio's task machinery is compiled anew for each type of future.
+    let task: BoxFuture<'static, T> = Box::pin(task);
     tokio::spawn(Scope::Critical(Some(name)).wrap(task))
 }
 

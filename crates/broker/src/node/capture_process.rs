@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use stream_capture::{Capture, HttpMemory, Tokens, USER};
 use stream_client::{Client, ClientConfig};
 use stream_config::{Arguments, CaptureProcessConfig, Endpoint};
 use stream_http::{Sockets, Tls};
 
-use super::NodeError;
+use super::{NodeError, NodeFuture};
 use crate::clock::Clock;
 use crate::monitoring::exporter::capture::process_text;
 use crate::net::{self, ListenerTls};
@@ -24,11 +25,20 @@ const RESERVED_DESCRIPTORS_PART: usize = 8;
 ///
 /// # Errors
 /// When a port or a certificate cannot be opened.
-pub async fn serve_capture(
+pub fn serve_capture(
+    arguments: Arguments,
+    config: CaptureProcessConfig,
+    client: ClientConfig,
+    stop: LocalBoxFuture<'static, ()>,
+) -> NodeFuture<'static, ()> {
+    Box::pin(serve(arguments, config, client, stop))
+}
+
+async fn serve(
     arguments: Arguments,
     config: CaptureProcessConfig,
     mut client: ClientConfig,
-    stop: impl Future<Output = ()>,
+    stop: LocalBoxFuture<'static, ()>,
 ) -> Result<(), NodeError> {
     let tls = config.tls.map(ListenerTls::open).transpose().map_err(NodeError::configuration)?.map(Arc::new);
     let sockets = bind(&config.capture.endpoint).await?;

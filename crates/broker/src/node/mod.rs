@@ -34,6 +34,7 @@ mod voter_clocks;
 use std::fmt;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use stream_config::ServerConfig;
 use stream_metadata::controller::RegisterBroker;
 use tokio::task::JoinHandle;
@@ -47,6 +48,12 @@ pub use capture_process::serve_capture;
 pub use check::{check_data, missing_log_dirs};
 pub use environment::{linux_host, load_config};
 pub use error::NodeError;
+
+/// A step of a node's life.
+///
+/// An `async fn` is compiled by the crate that awaits it, with the tasks that it spawns. Each caller would then compile its own copy of the
+/// connection loop, and the binary's would be optimised for size. Behind this box, it is compiled once, here.
+pub type NodeFuture<'a, T> = LocalBoxFuture<'a, Result<T, NodeError>>;
 
 /// A broker, a controller, or both. Its life is [`Node::start`], [`Node::register`], [`Node::serve`] and [`Node::stop`].
 ///

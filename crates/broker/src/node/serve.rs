@@ -6,7 +6,7 @@ use stream_config::FlushPolicy;
 use stream_http::Sockets;
 use tokio::sync::mpsc;
 
-use super::{Node, NodeError, cluster, expired_tokens, redundant_credentials, register};
+use super::{Node, NodeError, NodeFuture, cluster, expired_tokens, redundant_credentials, register};
 use crate::broker::Broker;
 use crate::http::{capture, registry, rest};
 use crate::net::BoundListener;
@@ -31,16 +31,22 @@ impl Node {
     ///
     /// # Errors
     /// When the controller refuses.
-    pub async fn register(&mut self) -> Result<(), NodeError> {
-        self.registration = register::register(&self.broker, &self.data_dir).await?;
-        Ok(())
+    pub fn register(&mut self) -> NodeFuture<'_, ()> {
+        Box::pin(async move {
+            self.registration = register::register(&self.broker, &self.data_dir).await?;
+            Ok(())
+        })
     }
 
     /// Opens the client listeners, and returns when the node is ready. Call it once, after [`Node::register`].
     ///
     /// # Errors
     /// When the metadata has users or ACLs that the configuration would ignore, or a thread cannot be started.
-    pub async fn serve(&mut self) -> Result<(), NodeError> {
+    pub fn serve(&mut self) -> NodeFuture<'_, ()> {
+        Box::pin(self.start_serving())
+    }
+
+    async fn start_serving(&mut self) -> Result<(), NodeError> {
         let Unserved { listeners, registry, capture, rest, to_review } =
             self.unserved.take().expect("a node is served once");
         let broker = Arc::clone(&self.broker);

@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use super::publish::Publisher;
 use super::serve::Unserved;
 use super::startup_retry::StartupRetry;
-use super::{Node, NodeError};
+use super::{Node, NodeError, NodeFuture};
 use super::{cluster, founding, owned_store};
 use crate::broker::{Broker, ProducerIds};
 use crate::clock::{self, Clock};
@@ -71,16 +71,16 @@ impl Node {
     ///
     /// # Errors
     /// When the configuration, the environment or the storage does not allow a start.
-    pub async fn start(config: ServerConfig, host: Arc<dyn Host>) -> Result<Node, NodeError> {
-        Node::start_with(config, host, |_| Ok(())).await
+    pub fn start(config: ServerConfig, host: Arc<dyn Host>) -> NodeFuture<'static, Node> {
+        Node::start_with(config, host, |_| Ok(()))
     }
 
     /// As [`Node::start`]. `prepare` may change the data directories: it runs after every check that can fail without them.
     ///
     /// # Errors
     /// Also those of `prepare`.
-    pub async fn start_with(config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) -> Result<Node, NodeError> {
-        Box::pin(start(config, host, prepare)).await
+    pub fn start_with(config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) -> NodeFuture<'static, Node> {
+        Box::pin(start(config, host, prepare))
     }
 }
 

@@ -8,7 +8,7 @@ use stream_log::LogError;
 use tokio::task::JoinHandle;
 
 use super::publish::Publisher;
-use super::{Node, NodeError, membership};
+use super::{Node, NodeError, NodeFuture, membership};
 use crate::broker::Broker;
 use crate::storage::maintenance::Maintenance;
 
@@ -22,12 +22,14 @@ impl Node {
     ///
     /// # Errors
     /// When a log or a checkpoint could not be written; the next start then recovers.
-    pub async fn stop(&mut self) -> Result<(), NodeError> {
-        let Some((maintenance, publishing)) = self.maintenance.take().zip(self.publishing.take()) else {
-            before_joining(&self.broker).await;
-            return Ok(());
-        };
-        stop(&self.broker, publishing, maintenance).await.map_err(NodeError::storage)
+    pub fn stop(&mut self) -> NodeFuture<'_, ()> {
+        Box::pin(async move {
+            let Some((maintenance, publishing)) = self.maintenance.take().zip(self.publishing.take()) else {
+                before_joining(&self.broker).await;
+                return Ok(());
+            };
+            stop(&self.broker, publishing, maintenance).await.map_err(NodeError::storage)
+        })
     }
 
     /// Ends the node's own threads, for a process that outlives it. Unless the node was stopped, this is a crash: no log is closed.

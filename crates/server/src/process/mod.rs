@@ -95,7 +95,7 @@ pub fn run_capture(
         let _supervisor = Supervisor::start();
         runtime.block_on(async {
             let signals = StopSignals::catch().map_err(NodeError::configuration)?;
-            Box::pin(serve_capture(arguments, config, client, signals.wait(std::future::pending(), false))).await
+            serve_capture(arguments, config, client, Box::pin(signals.wait(std::future::pending(), false))).await
         })
     });
     let status = served.map_or_else(report, |()| ExitCode::SUCCESS);
