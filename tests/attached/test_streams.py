@@ -8,7 +8,7 @@ from confluent_kafka import Producer
 
 from lib import isolation
 from lib.broker import TOOLS
-from lib.process import JAVA, Process, properties
+from lib.process import CLIENT_JAVA, Process, properties
 from lib.router import Router
 from lib.streams_group import StreamsGroup
 
@@ -120,7 +120,7 @@ def check_totals(deployment, tmp_path, protocol: str) -> None:
     holds.mkdir()
     usage = Usage(client)
     command = [
-        *JAVA, f"-Djava.io.tmpdir={tmp_path}", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties", f"@{TOOLS}/streams/classpath",
+        *CLIENT_JAVA, f"-Djava.io.tmpdir={tmp_path}", f"@{TOOLS}/streams/classpath",
         "Totals", application_settings(deployment, tmp_path, protocol), SOURCE, TARGET, holds,
     ]  # fmt: skip
 

@@ -16,6 +16,7 @@ import pytest
 from lib.broker import release_binary, wait_for
 from lib.drivers import DRIVERS, PYTHON, TOOLS
 from lib.identity_provider import IdentityProvider
+from lib.process import CLIENT_JAVA
 
 SECONDS = 180
 # The Go example is a fragment. The blank names use the imports that only one mechanism needs.
@@ -43,7 +44,7 @@ def commands(shown: dict[str, str], directory: Path, bootstrap: str) -> dict[str
     (directory / "java.properties").write_text(shown["Java, Spring"].replace("/path/to/token", str(directory / "token")))
     (directory / "main.go").write_text(GO % shown["Go"])
     subprocess.run(["go", "build", "-o", directory / "go", directory / "main.go"], cwd=DRIVERS / "go", check=True, timeout=SECONDS)
-    java = ["java", "-XX:TieredStopAtLevel=1", f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=file://{directory}/token"]
+    java = [*CLIENT_JAVA, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=file://{directory}/token"]
     java += [f"@{TOOLS}/java/classpath", "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", bootstrap]
     return {
         "Command line": ["bash", "-ec", shown["Command line"].replace("\nhanzo-stream consume", "\nexec hanzo-stream consume")],

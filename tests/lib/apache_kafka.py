@@ -23,10 +23,7 @@ class ApacheKafka(Broker):
         configuration = self._write_configuration()
         if not (self.data / "meta.properties").exists():
             self._format(configuration)
-        return [
-            "java", "-Xms512M", "-Xmx512M", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-            f"-Dlog4j2.configurationFile={HOME}/log4j2.properties", f"@{HOME}/classpath", "kafka.Kafka", str(configuration),
-        ]  # fmt: skip
+        return ["java", "-Xms512M", "-Xmx512M", f"@{HOME}/jvm-options", f"@{HOME}/classpath", "kafka.Kafka", str(configuration)]
 
     def _format(self, configuration: Path) -> None:
         subprocess.run(

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from lib.broker import TOOLS
 from lib.events import Event
+from lib.process import CLIENT_JAVA
 
 DRIVERS = Path(__file__).resolve().parents[1] / "clients" / "drivers"
 PYTHON = TOOLS / "python" / "bin" / "python"
@@ -63,8 +64,7 @@ CLIENTS = (
     _python("confluent-kafka", protocols=BOTH_PROTOCOLS),
     _python("kafka-python"),
     _python("aiokafka"),
-    Client("java", ("java", "-Xmx256M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties",
-                    f"@{TOOLS}/java/classpath", "Driver"), protocols=BOTH_PROTOCOLS),
+    Client("java", (*CLIENT_JAVA, f"@{TOOLS}/java/classpath", "Driver"), protocols=BOTH_PROTOCOLS),
     _go("franz-go", protocols=BOTH_PROTOCOLS),
     _go("sarama"),
     _go("kafka-go", idempotent=False, transactional=False),

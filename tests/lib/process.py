@@ -8,6 +8,8 @@ from lib.broker import TOOLS, wait_for
 
 # Programs in a JVM start in half the time with the quick compiler and a class archive.
 JAVA = ["java", "-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xlog:cds=off", "-Xlog:class+path=off"]
+# For a class path that begins with that of setup/kafka.
+CLIENT_JAVA = ["java", "-Xmx512M", f"@{TOOLS}/kafka/jvm-options"]
 KAFKA_JAVA = [
     *JAVA, f"-XX:SharedArchiveFile={TOOLS}/connect/connect.jsa", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties",
     f"@{TOOLS}/connect/classpath",

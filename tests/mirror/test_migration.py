@@ -15,7 +15,7 @@ from lib import mirror as m
 from lib.apache_kafka import ApacheKafka
 from lib.broker import TOOLS, wait_for
 from lib.mirror import SECONDS, mirror
-from lib.process import JAVA, Process, properties
+from lib.process import CLIENT_JAVA, Process, properties
 from lib.zookeeper_kafka import ZooKeeperKafka
 
 SCHEMAS = [tuple(line.split("|", 1)) for line in (Path(__file__).parents[1] / "registry/inputs/moved-schemas.txt").read_text().splitlines()]
@@ -105,9 +105,8 @@ def streams(cluster, directory: Path, login: str = "") -> Process:
         "consumer.session.timeout.ms": "10000",
         "producer.transaction.timeout.ms": "60000",
     })  # fmt: skip
-    options = [f"-Djava.io.tmpdir={directory}", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties"]
-    command = [*JAVA, *options, f"@{TOOLS}/streams/classpath", "Totals", file, "usage", "usage-totals", directory]
-    return Process(command, directory / "streams.log")
+    java = [*CLIENT_JAVA, f"-Djava.io.tmpdir={directory}", f"@{TOOLS}/streams/classpath"]
+    return Process([*java, "Totals", file, "usage", "usage-totals", directory], directory / "streams.log")
 
 
 def bill(cluster, count: int) -> list[str]:

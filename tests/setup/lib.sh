@@ -52,6 +52,9 @@ link() {
 python_identity() { python3 -c 'import sys; print(sys.executable, sys.version)'; }
 java_identity() { realpath "$(command -v javac)" "$@"; }
 
+# extend_kafka_classpath DIRECTORY: prints Java's option. The directory comes last, or Kafka's class archive would not fit.
+extend_kafka_classpath() { printf -- '-cp "%s:%s"\n' "$(cut -d'"' -f2 "$tools/kafka/classpath")" "$1"; }
+
 # install_node_packages DIRECTORY: what its package-lock.json pins, into home/node_modules.
 install_node_packages() {
   cp "$1"/package{,-lock}.json "$home"
