@@ -24,7 +24,7 @@ pub(crate) fn spawn_draining<T: Send + 'static>(
     name: &'static str,
     task: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
-    // Tokio's task machinery is compiled anew for each type of future.
+    // Tokio's task code is generic, so without the box it would be compiled once for each type of future.
     let task: BoxFuture<'static, T> = Box::pin(task);
     tokio::spawn(Scope::Critical(Some(name)).wrap(task))
 }
