@@ -299,13 +299,20 @@ impl<Token> Writer<'_, Token> {
         }
     }
 
-    /// Appends committed batches of a staged copy, whose source had this tombstone horizon. `false` if the replica leads, or is closed.
+    /// Appends committed batches of a staged copy, whose source had this tombstone horizon and these samples. `false` if the replica
+    /// leads, or is closed.
     ///
     /// # Errors
     /// When the log or the disk refuses.
-    pub fn append_staged(&mut self, now: Now, records: &Bytes, horizon: Offset) -> Result<bool, FollowError> {
+    pub fn append_staged(
+        &mut self,
+        now: Now,
+        records: &Bytes,
+        horizon: Offset,
+        samples: &[SampleAge],
+    ) -> Result<bool, FollowError> {
         let Some(log) = self.log.as_mut().filter(|_| !self.replica.is_leading()) else { return Ok(false) };
-        let appended = append(log, now, records, horizon, &[]);
+        let appended = append(log, now, records, horizon, samples);
         if let Role::Following(follower) = &mut self.replica.state.lock().role {
             follower.truncated(end_of(&log.reader()));
         }

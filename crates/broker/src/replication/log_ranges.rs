@@ -51,6 +51,8 @@ pub(crate) struct LogRange {
     pub(crate) high_watermark: Offset,
     /// Read after the batches.
     pub(crate) tombstone_horizon: Offset,
+    /// For a copy of a log that deduplicates: the offsets of its samples, and their ages in milliseconds. Read after the batches.
+    pub(crate) append_times: Vec<(Offset, i64)>,
     #[serde(skip)]
     pub(crate) records: Bytes,
 }
@@ -132,8 +134,8 @@ pub(crate) fn serve(context: &Context, request: &LogRangeRequest) -> LogRange {
     let partition = context.partitions.get(request.topic_id, request.partition);
     let Some((partition, reader)) = partition.as_ref().and_then(|it| Some((it, it.online_reader().ok()?))) else {
         let [log_start, high_watermark, tombstone_horizon] = [Offset::ZERO; 3];
-        let (holding, records) = (Holding::Unknown, Bytes::new());
-        return LogRange { is_intact: false, holding, log_start, high_watermark, tombstone_horizon, records };
+        let (is_intact, holding, append_times, records) = (false, Holding::Unknown, Vec::new(), Bytes::new());
+        return LogRange { is_intact, holding, log_start, high_watermark, tombstone_horizon, append_times, records };
     };
     let mut is_verified = true;
     if request.surveys {
@@ -147,12 +149,14 @@ pub(crate) fn serve(context: &Context, request: &LogRangeRequest) -> LogRange {
         Ok(records) => (Holding::Batches, records),
         Err(holding) => (holding, Bytes::new()),
     };
+    let samples = request.is_copy.then(|| reader.sample_ages(context.clock.monotonic(), Offset::ZERO));
     LogRange {
         is_intact: is_verified && !partition.is_damaged(),
         holding,
         log_start: reader.log_start(),
         high_watermark: reader.high_watermark(),
         tombstone_horizon: reader.tombstone_horizon(),
+        append_times: samples.into_iter().flatten().map(|sample| (sample.offset, sample.age_ms)).collect(),
         records,
     }
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use stream_log::{FillError, LogError, StagedLog};
+use stream_log::{FillError, LogError, SampleAge, StagedLog};
 use stream_rpc::CallError;
-use stream_types::{NodeId, Offset};
+use stream_types::{Monotonic, NodeId, Offset, planted};
 
 use super::log_ranges::{self, Holding};
 use crate::context::Context;
@@ -15,6 +15,25 @@ use crate::storage::partitions::{Partition, blocking};
 pub(crate) struct StagedCopy {
     leader: NodeId,
     log: StagedLog,
+    append_times: AppendTimes,
+}
+
+/// When the leader appended the records that are in its deduplication window.
+///
+/// A Fetch cannot be relied on for them. The replica has caught up once the copy is installed, so it joins the ISR while its first Fetch
+/// waits, and the response then has the times of new records only.
+#[derive(Clone, Debug)]
+struct AppendTimes {
+    ages_ms: Vec<(Offset, i64)>,
+    received: Monotonic,
+}
+
+impl AppendTimes {
+    fn samples(&self, now: Monotonic) -> Vec<SampleAge> {
+        let elapsed_ms = now.since(self.received).as_millis() as i64;
+        let ages_ms = self.ages_ms.iter().filter(|_| !planted::is("a-whole-copy-has-no-append-times"));
+        ages_ms.map(|&(offset, age_ms)| SampleAge { offset, age_ms: age_ms.saturating_add(elapsed_ms) }).collect()
+    }
 }
 
 /// Why there is no complete copy.
@@ -50,6 +69,7 @@ impl StagedCopy {
                 Holding::Deleted(start) if start > range.log_start => return Err(StagingError::Unsupported),
                 Holding::Deleted(start) if start > from => (staged, from) = (None, start),
                 Holding::Batches => {
+                    let append_times = AppendTimes { ages_ms: range.append_times, received: context.clock.monotonic() };
                     let mut log = match staged.take() {
                         Some(log) => log,
                         None => partition.with_writer(move |log| log.begin_staging(from)).await?,
@@ -64,7 +84,7 @@ impl StagedCopy {
                     from = log.offsets().end;
                     if is_last || from >= goal {
                         let log = blocking(move || Ok(log.sync().map(|()| log)?)).await?;
-                        return Ok(StagedCopy { leader, log });
+                        return Ok(StagedCopy { leader, log, append_times });
                     }
                     staged = Some(log);
                 }
@@ -82,12 +102,13 @@ impl StagedCopy {
     pub(crate) async fn install(self, context: &Context, partition: &Arc<Partition>) -> Result<(), LogError> {
         let (mut log, clock) = (self.log, context.clock);
         loop {
-            let partition = Arc::clone(partition);
+            let (partition, append_times) = (Arc::clone(partition), self.append_times.clone());
             let has_more;
             (has_more, log) = blocking(move || {
                 let records = log.read()?;
-                let horizon = log.tombstone_horizon();
-                let appended = partition.writer().append_staged(clock.now(), &records, horizon);
+                let (now, horizon) = (clock.now(), log.tombstone_horizon());
+                let samples = append_times.samples(now.monotonic);
+                let appended = partition.writer().append_staged(now, &records, horizon, &samples);
                 partition.sync_at_once();
                 let is_appended = appended.map_err(|error| LogError::Offline { reason: error.to_string() })?;
                 Ok((is_appended && !records.is_empty(), log))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::{ClientError, LostOffsets, OffsetSpec, Target};
+use stream_client::{ClientError, ConfigResource, LostOffsets, OffsetSpec, Target};
 use stream_codec::batch::BatchBuilder;
 use stream_embedded::{
     Cluster, Operation, Scratch, eventually, fetch_request, on_both_hosts, on_virtual_host, produce_request, record,
@@ -326,6 +326,26 @@ fn a_replica_keeps_its_intact_records_until_the_whole_copy_is_staged() {
         cluster.start(&[1]).await;
         cluster.elect("orders", 0, 2).await;
         assert_eq!(cluster.read("orders", 0).await, values);
+    });
+}
+
+#[test]
+fn a_whole_copy_brings_the_event_ids_with_it() {
+    script_finds(&[("a-whole-copy-has-no-append-times", "the repeat is stored")], async |bugs| {
+        let cluster = Cluster::with_controller(ALONE, bugs).await;
+        // A range that was once compacted comes only with the whole log.
+        let mut values = write_compacted(&cluster, &[1, 2]).await;
+        cluster.alter_config(&ConfigResource::topic("orders"), "cleanup.policy=delete hanzo.dedup.id=key").await;
+        cluster.wait_until_healthy().await;
+        let event = record(Some("id"), Some("event"));
+        values.insert(cluster.produce_batch("orders", 0, &event).await, "event".to_owned());
+        cluster.stop(&[2]).await;
+        assert!(cluster.remove_segment(2, LOG, 2));
+        cluster.start(&[2]).await;
+        cluster.wait_for_line(DISCARDED).await;
+        cluster.elect("orders", 0, 2).await;
+        cluster.produce_batch("orders", 0, &event).await;
+        assert_eq!(cluster.read("orders", 0).await, values, "the repeat is stored");
     });
 }
 
