@@ -390,3 +390,20 @@ fn a_demoted_source_is_not_waited_for() {
         assert_eq!(b.produce(ORDERS, 0, "d").await, 3);
     });
 }
+
+#[test]
+fn promoting_all_topics_includes_one_that_no_round_has_seen() {
+    script_finds(&[("mirroring-ends-without-a-new-round", "it was left behind")], async |bugs| {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "hanzo.mirror.sync.interval.ms=3600000", "", bugs).await;
+        write(&a, "abc").await;
+        b.catch_up().await;
+        // The last round is over, and the next one an hour away.
+        tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+        b.client.delete_topic(ORDERS).await.expect("a mirror topic can be deleted");
+        a.change_mirrors(Change::Demote).await;
+        assert_eq!(b.promote(PROMOTE).await.topics, [ORDERS], "it was left behind");
+        write(&b, "d").await;
+        assert_eq!(read(&b).await, "abcd");
+    });
+}

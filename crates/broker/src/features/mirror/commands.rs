@@ -10,8 +10,8 @@ use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::api::{Change, ChangeRequest, Changed, RESTORED, Refusal, Status};
 use stream_mirror::status::Round;
 use stream_mirror::{review, security, skip};
-use stream_types::WallMillis;
 use stream_types::mirror::MirrorState;
+use stream_types::{WallMillis, planted};
 
 use super::Mirrors;
 use super::security::Caller;
@@ -53,7 +53,10 @@ impl Mirrors {
         check_mirrors_enabled(&self.context.image()).map_err(|error| error.message)?;
         let changed = match &request.change {
             Change::Start(options) => Box::pin(self.start_topics(request, options, caller)).await,
-            Change::Promote { timeout_ms } => self.change_states(request, self.promotion(*timeout_ms)).await,
+            Change::Promote { timeout_ms } => {
+                self.look_for_new_topics(request).await?;
+                self.change_states(request, self.promotion(*timeout_ms)).await
+            }
             Change::RenewPromotion { timeout_ms } => return self.renew(request, self.promotion(*timeout_ms)).await,
             Change::CancelPromotion => self.change_states(request, Transition::Cancel).await,
             Change::Force => self.change_states(request, Transition::Force).await,
@@ -76,6 +79,24 @@ impl Mirrors {
         // When the command returns, the other brokers have applied it too.
         self.progress().await;
         changed
+    }
+
+    /// Without a mirror topic to wait for, `promote --all` ends the mirroring at once. It must not do so by a round that began before the
+    /// source got a topic. A source that cannot be read is no obstacle: it may have been shut down after the last topic was promoted.
+    async fn look_for_new_topics(&self, request: &ChangeRequest) -> Result<(), Refusal> {
+        let (image, now) = (self.context.image(), self.context.clock.wall());
+        let ends_at_once =
+            request.topics.is_none() && image.is_mirroring() && !image.mirrors().any(|(_, it)| it.state.is_mirror());
+        if !ends_at_once || planted::is("mirroring-ends-without-a-new-round") {
+            return Ok(());
+        }
+        self.status(true).await?;
+        let round = self.round.borrow();
+        match &round.local_error {
+            Some(error) => Err(Refusal::retriable(error)),
+            None if round.began >= Some(now) || round.source_error.is_some() => Ok(()),
+            None => Err(Refusal::retriable("the source has not listed its topics yet")),
+        }
     }
 
     async fn submit_unless_dry_run(&self, request: &ChangeRequest, command: AlterMirrors) -> Result<Changed, Refusal> {
