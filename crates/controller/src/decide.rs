@@ -36,7 +36,8 @@ impl<Token> QuorumController<Token> {
         if !decision.records.is_empty()
             && let Err(reason) = self.propose(&decision.records)
         {
-            self.refused.push(Refused { token, reason: Some(reason) });
+            // A handover is no failure: the successor gets the retry.
+            self.refused.push(Refused { token, reason: Some(reason).filter(|_| !self.node.is_resigning()) });
             return None;
         }
         self.parked.push_back(Parked { index: self.last_proposed, reply: decision.reply, token });

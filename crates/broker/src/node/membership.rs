@@ -11,7 +11,7 @@ use stream_metadata::controller::{
 };
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_rpc::join_address;
-use stream_types::{PartitionIndex, Uuid};
+use stream_types::{PartitionIndex, Uuid, planted};
 
 use crate::broker::Broker;
 
@@ -19,7 +19,8 @@ use crate::broker::Broker;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a controller may take to move what this broker leads, before it stops all the same.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Enough for an election, if this node was the active controller.
+/// Enough for an election among the controllers.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(1);
 const UNLIST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Unfences this broker, now and whenever the controller has fenced it, until the broker stops.
@@ -122,8 +123,25 @@ pub(super) async fn controlled_shutdown(broker: &Broker) -> bool {
             "no controller completed the controlled shutdown: clients find the new leaders after this broker has stopped"
         );
     }
-    broker.controller.resign();
+    if is_handed_over {
+        resign_to_successor(broker).await;
+    } else {
+        broker.controller.resign();
+    }
     is_handed_over
+}
+
+/// Waits until this node knows the next active controller, to which [`unlist`] goes. Once its listeners are closed it would not hear of it.
+async fn resign_to_successor(broker: &Broker) {
+    broker.controller.resign();
+    if broker.controller.status().voters.len() == 1 || planted::is("a-controller-stops-before-it-knows-its-successor") {
+        return;
+    }
+    let deadline = broker.clock.deadline(SUCCESSOR_TIMEOUT);
+    let has_successor = || broker.controller.status().leader.is_some_and(|leader| leader != broker.node_id());
+    while !has_successor() && !broker.clock.has_passed(deadline) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
 }
 
 /// Takes a stopping broker out of Metadata responses, so that clients do not dial an address that may have gone silent. Otherwise that

@@ -44,6 +44,11 @@ impl Node {
         }
     }
 
+    /// Whether another voter was asked to take over. Proposals are refused meanwhile.
+    pub fn is_resigning(&self) -> bool {
+        self.raw.raft.lead_transferee.is_some()
+    }
+
     /// Asks another voter to take over, as before a controlled shutdown. Returns whether one was asked.
     pub fn resign(&mut self) -> bool {
         if self.check_leading().is_err() {

@@ -59,6 +59,22 @@ fn a_broker_that_has_stopped_is_unlisted_before_its_session_expires() {
 }
 
 #[test]
+fn a_stopping_active_controller_has_its_successor_unlist_it() {
+    script_finds(&[("a-controller-stops-before-it-knows-its-successor", "it has not heard")], async |bugs| {
+        let cluster = Cluster::of_three(NO_TIMEOUTS, bugs).await;
+        cluster.wait_for_quorum().await;
+        let active = cluster.client.describe_quorum().await.expect("it responds").leader_id;
+        let has_heard =
+            || cluster.logged(&format!("node {active} INFO node ")).iter().any(|it| it.contains("is the active"));
+        assert!(!has_heard(), "it was the first active controller");
+        cluster.stop(&[active]).await;
+        assert!(has_heard(), "it has not heard of its successor");
+        cluster.wait_for_line(&format!("broker {active} fenced")).await;
+        assert_eq!(cluster.logged("could not write a metadata change"), [""; 0]);
+    });
+}
+
+#[test]
 fn clients_are_not_sent_to_a_controller_that_is_no_longer_a_broker() {
     script_finds(&[("a-fenced-broker-is-named-as-the-controller", "is not listed")], async |bugs| {
         let mut cluster = Cluster::new(&[1, 2], &[2], "", bugs);
