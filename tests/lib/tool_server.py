@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lib.broker import REPOSITORY, TOOLS
+from lib.process import JAVA
 
 CLASSES = TOOLS / "java" / "classes"
 
@@ -28,9 +29,8 @@ class ToolServer:
         self.log = (home / "tool-server.log").open("ab")
         self.process = subprocess.Popen(
             [
-                "java", "-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", *archive, "-Xlog:cds=off", "-Xlog:class+path=off",
-                "-Djava.security.manager=allow", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties", "-cp", f"{jars}:{CLASSES}",
-                "ToolServer",
+                *JAVA, *archive, "-Djava.security.manager=allow", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties",
+                "-cp", f"{jars}:{CLASSES}", "ToolServer",
             ],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log,
         )  # fmt: skip
