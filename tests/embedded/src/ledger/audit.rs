@@ -80,12 +80,19 @@ impl Run {
 
     /// The model keeps what the brokers have reported, because their repeats outlive a cluster that a restore replaces.
     pub(super) fn note_unknown_ids(&self, partition: i32) {
-        let report = format!("the event ids of {TOPIC}-{partition} below offset ");
-        let lines = [&self.cluster].into_iter().chain(&self.standby).flat_map(|cluster| cluster.logged(&report));
-        let offsets = lines.filter_map(|line| line.split_once(&report)?.1.split(' ').next()?.parse().ok());
+        let logged = |text| [&self.cluster].into_iter().chain(&self.standby).flat_map(move |it| it.logged(text));
+        let number_after = |line: &str, text: &str| line.split_once(text)?.1.split(' ').next()?.parse().ok();
         let mut model = self.model.borrow_mut();
-        let known = &mut model.partition(partition).unknown_ids_below;
-        *known = offsets.fold(*known, i64::max);
+        let model = model.partition(partition);
+
+        let tiered = format!("the event ids of {TOPIC}-{partition} below offset ");
+        let offsets = logged(&tiered).filter_map(|line| number_after(&line, &tiered));
+        model.unknown_ids_below = offsets.fold(model.unknown_ids_below, i64::max);
+
+        let field = format!("partition={TOPIC}-{partition}");
+        let missing = logged("cannot load some event ids").filter(|line| line.ends_with(&field));
+        let offsets = |line: String| Some(number_after(&line, "at offsets ")?..=number_after(&line, " to ")?);
+        model.unloaded_ids.extend(missing.filter_map(offsets));
     }
 
     async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<(), String> {

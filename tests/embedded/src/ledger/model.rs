@@ -1,6 +1,7 @@
 //! What clients were told about the records of the topic, and what a complete read must therefore return.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use crate::requests::Values;
 
@@ -37,6 +38,8 @@ pub(super) struct PartitionModel {
     pub(super) inherited_below: i64,
     /// A new replica has reported that it lacks the ids of the tiered records below this offset.
     pub(super) unknown_ids_below: i64,
+    /// A replica has reported that it cannot load the ids at these offsets, because their segment is missing.
+    pub(super) unloaded_ids: Vec<RangeInclusive<i64>>,
 }
 
 #[derive(Clone, Debug)]
@@ -173,6 +176,7 @@ impl Model {
                 // An id is remembered only while its record is in the log.
                 Fate::RepeatOf(original) if original < model.purged_below.max(model.released_below) => {}
                 Fate::RepeatOf(original) if original < model.unknown_ids_below => {}
+                Fate::RepeatOf(original) if model.unloaded_ids.iter().any(|offsets| offsets.contains(&original)) => {}
                 Fate::RepeatOf(_) => return Err(broken("rule 1: stored twice")),
                 Fate::Open | Fate::Aborted | Fate::Invalid => return Err(broken("rule 3: delivered")),
             }
