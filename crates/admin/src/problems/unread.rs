@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use stream_catalog::retention_groups::HoldSettings;
 use stream_client::{Client, ClientError, ConfigResource, FoundOffsets, OffsetSpec, Topic};
+use stream_types::ErrorCode;
 use stream_types::lag::GroupOffsets;
 
 use super::log_dirs::Sizes;
@@ -109,52 +110,69 @@ pub async fn find_at_risk(
     let (mut committed, mut found) = (committed(client).await?, AtRisk::default());
     let mut unchecked = BTreeMap::new();
     for topic in topics {
-        let Some(mut behind) = committed.remove(&topic.name) else { continue };
-        let online = topic.partitions.iter().filter(|partition| partition.leader >= 0).map(|partition| partition.index);
-        let online: Vec<i32> = online.collect();
-        let ends = client.list_offsets_online(&topic.name, &online, OffsetSpec::Latest).await?.found;
-        behind.retain(|(_, partition, offset)| ends.get(partition).is_some_and(|end| *offset < end.offset));
-        if behind.is_empty() {
-            continue;
-        }
-        let configs = client.describe_configs(&ConfigResource::topic(&topic.name), false).await?;
-        let retention = Retention::after(&configs, ConfigLevel::Topic, &[]);
-        let hold = HoldSettings::of(|key| configs.iter().find(|entry| entry.name == key)?.value.as_deref());
-        let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?;
-        let first_young = match retention.millis.map(|millis| OffsetSpec::At(now - Unread::old_after_ms(millis))) {
-            Some(time) => client.list_offsets_online(&topic.name, &online, time).await?,
-            None => FoundOffsets::default(),
-        };
-        for (group, partition, committed) in behind {
-            // A lookup by time in tiered records fails while the object store is down.
-            if let Some(error) = starts.offline.get(&partition).or_else(|| first_young.offline.get(&partition)) {
-                unchecked.insert(format!("{}-{partition}", topic.name), short_reason(error));
-            }
-            let (Some(start), Some(end)) = (starts.found.get(&partition), ends.get(&partition)) else { continue };
-            let offsets = GroupOffsets { committed, log_start: start.offset, end: end.offset };
-            let is_old =
-                |offset| first_young.found.get(&partition).is_some_and(|young| !(0..=offset).contains(&young.offset));
-            let size = sizes.get(&(topic.name.clone(), partition)).and_then(|size| u64::try_from(*size).ok());
-            let position = offsets.left().start;
-            let unread = Unread {
-                group,
-                topic: topic.name.clone(),
-                offsets,
-                log_bytes: size.unwrap_or(0),
-                retention_bytes: retention.bytes,
-                is_old: is_old(position),
-            };
-            // Only markers and aborted records may be left. Without permission to read, every offset counts as a record.
-            if unread.is_about_to_be_lost()
-                && !hold.as_ref().is_some_and(|hold| hold.protects(&unread.group, unread.bytes() as u64))
-                && let Some(next) =
-                    client.next_unaborted(&topic.name, partition, position).await.unwrap_or(Some(position))
-            {
-                found.add(Unread { is_old: is_old(next), ..unread });
-            }
+        let Some(behind) = committed.remove(&topic.name) else { continue };
+        match check_topic(client, topic, behind, sizes, now, &mut found, &mut unchecked).await {
+            // It was deleted, or created again, after it was listed. Its old records are no longer at risk.
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+            checked => checked?,
         }
     }
     Ok((found, describe_unchecked(&unchecked)))
+}
+
+/// Adds the topic's records to `found`, and its partitions with their reasons to `unchecked`. `behind` is as in [`Committed`].
+async fn check_topic(
+    client: &Client,
+    topic: &Topic,
+    mut behind: Vec<(String, i32, i64)>,
+    sizes: &Sizes,
+    now: i64,
+    found: &mut AtRisk,
+    unchecked: &mut BTreeMap<String, String>,
+) -> Result<(), ClientError> {
+    let online = topic.partitions.iter().filter(|partition| partition.leader >= 0).map(|partition| partition.index);
+    let online: Vec<i32> = online.collect();
+    let ends = client.list_offsets_online(&topic.name, &online, OffsetSpec::Latest).await?.found;
+    behind.retain(|(_, partition, offset)| ends.get(partition).is_some_and(|end| *offset < end.offset));
+    if behind.is_empty() {
+        return Ok(());
+    }
+    let configs = client.describe_configs(&ConfigResource::topic(&topic.name), false).await?;
+    let retention = Retention::after(&configs, ConfigLevel::Topic, &[]);
+    let hold = HoldSettings::of(|key| configs.iter().find(|entry| entry.name == key)?.value.as_deref());
+    let starts = client.list_offsets_online(&topic.name, &online, OffsetSpec::Earliest).await?;
+    let first_young = match retention.millis.map(|millis| OffsetSpec::At(now - Unread::old_after_ms(millis))) {
+        Some(time) => client.list_offsets_online(&topic.name, &online, time).await?,
+        None => FoundOffsets::default(),
+    };
+    for (group, partition, committed) in behind {
+        // A lookup by time in tiered records fails while the object store is down.
+        if let Some(error) = starts.offline.get(&partition).or_else(|| first_young.offline.get(&partition)) {
+            unchecked.insert(format!("{}-{partition}", topic.name), short_reason(error));
+        }
+        let (Some(start), Some(end)) = (starts.found.get(&partition), ends.get(&partition)) else { continue };
+        let offsets = GroupOffsets { committed, log_start: start.offset, end: end.offset };
+        let is_old =
+            |offset| first_young.found.get(&partition).is_some_and(|young| !(0..=offset).contains(&young.offset));
+        let size = sizes.get(&(topic.name.clone(), partition)).and_then(|size| u64::try_from(*size).ok());
+        let position = offsets.left().start;
+        let unread = Unread {
+            group,
+            topic: topic.name.clone(),
+            offsets,
+            log_bytes: size.unwrap_or(0),
+            retention_bytes: retention.bytes,
+            is_old: is_old(position),
+        };
+        // Only markers and aborted records may be left. Without permission to read, every offset counts as a record.
+        if unread.is_about_to_be_lost()
+            && !hold.as_ref().is_some_and(|hold| hold.protects(&unread.group, unread.bytes() as u64))
+            && let Some(next) = client.next_unaborted(&topic.name, partition, position).await.unwrap_or(Some(position))
+        {
+            found.add(Unread { is_old: is_old(next), ..unread });
+        }
+    }
+    Ok(())
 }
 
 /// One line for all partitions, from the reason for each.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ClientError, Target};
-use stream_embedded::{Cluster, eventually, never, retry, script_finds};
+use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry, script_finds};
 use stream_wire::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use stream_wire::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
 use tokio::time::sleep;
@@ -129,5 +129,20 @@ fn a_node_exits_while_its_metrics_history_waits_for_the_coordinator() {
             std::thread::sleep(Duration::from_micros(4 * head_start));
             cluster.kill(&[1]).await;
         }
+    });
+}
+
+#[test]
+fn the_check_for_unread_records_passes_over_a_topic_that_was_recreated_meanwhile() {
+    on_virtual_host(async || {
+        let cluster = crate::repair::one_node("", "").await;
+        cluster.create_topic("orders", &[&[1], &[1]], "").await;
+        let listed = cluster.client.topics(&["orders"]).await.expect("it is described");
+        cluster.client.delete_topic("orders").await.expect("it is deleted");
+        cluster.create_topic("orders", &[&[1]], "").await;
+        crate::standby::commit(&cluster, "billing", "orders", 0).await;
+        let (client, sizes) = (cluster.new_client(), Default::default());
+        let found = stream_admin::problems::find_at_risk(&client, &listed, &sizes, 0).await;
+        assert_eq!(found.expect("the check completes").1, None);
     });
 }
