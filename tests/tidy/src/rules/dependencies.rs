@@ -98,6 +98,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
         "embedded",
         &[
             "types",
+            "admin",
             "codec",
             "wire",
             "log",
