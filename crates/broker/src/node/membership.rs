@@ -123,17 +123,15 @@ pub(super) async fn controlled_shutdown(broker: &Broker) -> bool {
             "no controller completed the controlled shutdown: clients find the new leaders after this broker has stopped"
         );
     }
+    broker.controller.resign();
     if is_handed_over {
-        resign_to_successor(broker).await;
-    } else {
-        broker.controller.resign();
+        wait_for_successor(broker).await;
     }
     is_handed_over
 }
 
 /// Waits until this node knows the next active controller, to which [`unlist`] goes. Once its listeners are closed it would not hear of it.
-async fn resign_to_successor(broker: &Broker) {
-    broker.controller.resign();
+async fn wait_for_successor(broker: &Broker) {
     if broker.controller.status().voters.len() == 1 || planted::is("a-controller-stops-before-it-knows-its-successor") {
         return;
     }
