@@ -1,5 +1,5 @@
 # The image of hanzo-stream: one static binary, the names of Kafka's tools as links to it, and a shell for runbooks that pipe.
-#   docker build -f deploy/Dockerfile -t hanzoai/stream:0.5.0 .
+#   docker build -f deploy/Dockerfile -t hanzoai/stream:0.6.0 .
 
 FROM rust:1.95-bookworm AS build
 SHELL ["/bin/bash", "-o", "pipefail", "-c"]
