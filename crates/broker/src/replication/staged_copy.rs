@@ -74,6 +74,8 @@ impl StagedCopy {
                         Some(log) => log,
                         None => partition.with_writer(move |log| log.begin_staging(from)).await?,
                     };
+                    // Gaps are legal in a compacted log, so the append would not notice skipped records.
+                    assert_eq!(log.offsets().end, from, "batches are requested from the end of the copy");
                     let is_last = range.records.is_empty();
                     let append = move || Ok((log.append(&range.records, range.tombstone_horizon), log));
                     let (appended, log) = blocking(append).await?;

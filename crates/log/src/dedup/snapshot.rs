@@ -75,10 +75,15 @@ impl Log {
             content.put_u64(bytes);
             content.put_i32(epoch.get());
         }
+        let ids_at = content.len();
         for (offset, hash) in dedup.index.iter().take_while(|(offset, _)| *offset < end) {
             content.put_i64(offset.get());
             hash.into_iter().for_each(|word| content.put_u32(word));
         }
+        assert!(
+            (content.len() - ids_at).is_multiple_of(ID_BYTES),
+            "ids are saved in the size in which they are loaded"
+        );
         content.put_u32(crc32c(&content));
         if self.disk().replace(&path, &content).is_ok()
             && let Some(dedup) = &mut self.dedup
@@ -89,6 +94,8 @@ impl Log {
 
     /// Fills an empty index with what is still valid.
     pub(super) fn load_id_snapshot(&self, dedup: &mut Dedup) {
+        // The snapshot brings its own secret, with which no earlier hash would match.
+        assert_eq!(dedup.index.len(), 0, "a snapshot is loaded into an empty index");
         let Some(wanted) = dedup.samples.start().map(|start| start.max(self.reader.log_start())) else { return };
         let content = self.disk().read(&self.dir().join(FILE_NAME), FILE_BYTES_MAX).unwrap_or_default();
         let Some(snapshot) = Snapshot::decode(&content, &self.snapshot_head(dedup)) else { return };

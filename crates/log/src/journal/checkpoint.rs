@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use stream_types::{Offset, PartitionIndex, Uuid, planted};
 
-use super::format::{HEADER_POSITIONS, Header, SegmentId};
+use super::format::{BLOCK_BYTES, HEADER_POSITIONS, Header, SegmentId};
 use super::{Journal, Journaled, Ring};
 use crate::disk::{Disk, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_out_of_descriptors};
@@ -21,6 +21,7 @@ impl Journal {
     pub fn checkpoint(&self) -> Result<(), LogError> {
         let volume = self.volume.lock();
         let head = self.ring.lock().as_ref().filter(|ring| ring.head > ring.header.tail).map(|ring| ring.head);
+        assert!(head.is_none() || volume.is_some(), "the volume is open before the journal has entries");
         let (Some(volume), Some(tail)) = (&*volume, head) else { return Ok(()) };
         let paths: Vec<PathBuf> = self.segments.lock().values_mut().map(Journaled::start_sync).collect();
         self.check_online()?;
@@ -36,6 +37,11 @@ impl Journal {
 
     /// Writes both copies of the header, one at a time: either may be torn or damaged, and the other must not be stale then.
     fn move_tail(&self, ring: &mut Ring, tail: u64) -> Result<(), LogError> {
+        // The caller has held `volume` since it read the head, so no other checkpoint or new ring has come in between.
+        assert!(tail > ring.header.tail, "a checkpoint moves the tail forward");
+        assert!(tail <= ring.head, "the tail never passes the head");
+        // Replay would take both headers for damaged.
+        assert!(tail.is_multiple_of(BLOCK_BYTES), "the tail is at the start of a block");
         self.check_online()?;
         let header = Header { tail, ..ring.header };
         for position in HEADER_POSITIONS {

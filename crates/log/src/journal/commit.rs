@@ -81,8 +81,12 @@ impl Journal {
 
     fn write_frame(&self, ring: &mut Ring, round: u64) -> Result<(), LogError> {
         if ring.frame.len() > FRAME_HEADER_BYTES {
+            // Replay would stop at the gap, or at the oversized frame, and lose acknowledged records.
+            assert!(ring.gap_end <= ring.header.tail, "no frame follows a gap until a checkpoint has passed it");
+            assert!(ring.frame.len() <= FRAME_BYTES_MAX, "a frame is no larger than replay accepts");
             let sequence = ring.head;
             ring.head += padded(ring.frame.len());
+            assert!(ring.head <= ring.header.tail + ring.header.capacity, "a frame overwrites only freed entries");
             ring.header.write_frame(&*ring.file, &mut ring.frame, sequence, round).context("write", &self.path)?;
             ring.frame.truncate(FRAME_HEADER_BYTES);
         }

@@ -29,6 +29,8 @@ impl Journal {
         self.write_zeros(RING_START + prepared, bytes)?;
         let mut ring = self.ring.lock();
         let Some(ring) = ring.as_mut() else { return Ok(()) };
+        assert_eq!(ring.header.prepared, prepared, "one extension runs at a time");
+        assert!(ring.head <= prepared, "no round writes where the file is being filled with zeros");
         // The next round syncs this. It lets replay notice a file that was cut short.
         let header = Header { prepared: prepared + bytes, ..ring.header };
         ring.file.write_at(&header.to_block(), HEADER_POSITIONS[0]).context("write", &self.path)?;
@@ -38,6 +40,7 @@ impl Journal {
 
     /// Rounds continue meanwhile. This has its own handle, so that it cannot consume the report of a round's write error.
     fn write_zeros(&self, position: u64, bytes: u64) -> Result<(), LogError> {
+        assert!(bytes.is_multiple_of(BLOCK_BYTES), "the journal grows by whole blocks");
         let file = self.disk.open(&self.path).context("open", &self.path)?;
         let zeros = [0; BLOCK_BYTES as usize];
         let blocks = vec![IoSlice::new(&zeros); (bytes / BLOCK_BYTES) as usize];

@@ -144,6 +144,7 @@ impl Log {
                     FillError::Disk(error) => error,
                     FillError::Mismatch(reason) => DiskError::new("fill", self.dir(), std::io::Error::other(reason)),
                 })?;
+                assert!(fill.offsets().end > offset, "each staged batch fills at least one offset");
                 offset = fill.offsets().end;
             }
             if !self.install(&fill, now)? {

@@ -200,6 +200,9 @@ impl Log {
         if !is_wanted || fill.size == 0 || self.is_compacting || fill.dir.path("") != self.dir().join("") {
             return Ok(false);
         }
+        // `Fill::append` has refused every batch that would overlap a neighbouring segment.
+        assert!(offsets.start >= fill.bounds.start, "a fill begins within the offsets that it replaces");
+        assert!(offsets.end <= fill.bounds.end, "a fill ends within the offsets that it replaces");
         let path = name::path(self.dir(), offsets.start, name::LOG);
         if fill.unreadable.is_none() && !fill.is_returned && disk.file_len(&path).is_ok_and(|bytes| bytes > 0) {
             let error = io::Error::other("the file has appeared since the log was opened: restart the broker");
@@ -233,6 +236,7 @@ impl Log {
         let renamed = deletion.replace(&fill.dir, &fill.name, &name::file(offsets.start, name::LOG));
         renamed.and_then(|()| fill.dir.sync()).map_err(|error| self.storage_failed(error))?;
         file.holes = file.holes.into_iter().flat_map(|hole| without(hole, &offsets)).collect();
+        assert!(!file.holes.iter().any(|hole| hole.overlaps(&offsets)), "installed offsets are in no hole");
         let installed = Arc::new(Segment::existing(&disk, self.dir(), offsets.start, fill.size));
         self.publish_segments(vec![installed], file.holes.clone());
         // An outdated file does no harm.

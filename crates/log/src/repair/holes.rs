@@ -118,6 +118,7 @@ impl HolesFile {
 
     /// Adds a hole in place of those that it overlaps.
     pub(crate) fn insert(&mut self, mut hole: Hole) {
+        assert!(!hole.offsets.is_empty(), "a hole has at least one offset");
         for earlier in self.holes.extract_if(.., |earlier| earlier.overlaps(&hole.offsets)).collect::<Vec<_>>() {
             hole.is_tail |= earlier.is_tail;
         }

@@ -53,6 +53,8 @@ impl RepairPlan {
     /// # Errors
     /// When the disk refuses, or lacks the space for a copy of one segment. It can be repeated.
     pub fn isolate(&self, topic_id: Uuid, reason: SetAsideReason) -> Result<Vec<SetAside>, LogError> {
+        // The survey of an open log omits the known holes, which would be dropped from the file below.
+        assert!(self.active_segment.is_none(), "a closed log is repaired by a survey of its directory");
         let dir = HeldDir::open(&*self.disk, &self.dir)?;
         let has_lost_tail = self.losses.last().is_some_and(|loss| loss.is_tail && !loss.offsets.is_empty());
         // Recovery takes the latest epochs from the batches, but not from runs that now end below the recovery point.
@@ -201,6 +203,8 @@ impl Split {
 impl Log {
     /// Turns the damage that a survey of this log has found into holes. Copies up to one segment for each that is damaged.
     pub fn isolate(&mut self, plan: &RepairPlan, now: WallMillis) -> Result<Isolation, LogError> {
+        // Only that survey holds the segments, which tell whether it is outdated.
+        assert!(plan.active_segment.is_some(), "an open log is repaired by a survey of its reader");
         self.check_online()?;
         if self.is_compacting || plan.dir != *self.dir() || plan.surveyed.iter().any(|segment| segment.is_retired()) {
             return Ok(Isolation::Outdated);
@@ -297,6 +301,7 @@ impl Log {
 
     /// Shows readers closed segments, in place of one with the first base offset, and the holes that the log has with them.
     pub(super) fn publish_segments(&mut self, segments: Vec<Arc<Segment>>, mut holes: Vec<super::Hole>) {
+        assert!(!self.is_compacting, "a repair replaces no segment during a compaction");
         // Until the transactions are looked at below, any of them may be undecided.
         holes.iter_mut().for_each(|hole| hole.undecided_from = Some(Offset::ZERO));
         let base = segments[0].base_offset;

@@ -32,6 +32,7 @@ impl Log {
 
     /// For `filled`, which is about to become a segment that ends at `end`.
     pub(super) fn rebuild_state(&mut self, filled: &SegmentFile, end: Offset, now: WallMillis) -> Result<(), LogError> {
+        assert!(filled.base_offset < end, "a filled segment has at least one offset");
         let (start, dir) = (filled.base_offset, HeldDir::open(&**self.disk(), self.dir())?);
         let segments = self.reader.view.read().segments.clone();
         let (replay, is_at_end) = self.with_snapshots(|snapshots| {

@@ -65,6 +65,7 @@ impl StagedLog {
     /// # Errors
     /// When they do not continue the copy, or the disk refuses. Nothing is added then.
     pub fn append(&mut self, records: &Bytes, tombstone_horizon: Offset) -> Result<(), FillError> {
+        assert_eq!(self.position, 0, "a copy is complete before it is read");
         // The copy may hold a value whose tombstone, or a transaction whose marker, it would now never get.
         if self.size > 0 && tombstone_horizon != self.tombstone_horizon && tombstone_horizon > self.offsets.end {
             return Err(FillError::Mismatch("it was compacted during the copy".to_owned()));
@@ -113,6 +114,7 @@ impl StagedLog {
             }
         }
         self.position = scanner.position();
+        assert!(self.position <= self.size, "a read ends within the staged bytes");
         Ok(records.into())
     }
 }

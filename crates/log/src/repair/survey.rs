@@ -217,6 +217,8 @@ impl RepairPlan {
     }
 
     fn lose(&mut self, end: Offset, segment: Option<&SegmentFile>, bytes: Range<u64>) {
+        assert_eq!(segment.is_none(), bytes.is_empty(), "a loss names a file exactly if it has damaged bytes");
+        assert!(segment.is_none_or(|segment| bytes.end <= segment.size), "damaged bytes are within the surveyed size");
         let offsets = self.log_end..end.max(self.log_end);
         self.log_end = offsets.end;
         let listed = self.listed_before(offsets.end).filter(|hole| hole.offsets.start <= offsets.start);
@@ -421,6 +423,8 @@ impl LogReader {
                 self.suspects.lock().insert(base);
             }
         }
+        // `Log::isolate` could not tell otherwise that one of them was replaced since.
+        assert!(plan.damaged.len() + plan.unreadable.len() <= plan.surveyed.len(), "a plan holds each damaged segment");
         Ok(plan)
     }
 }

@@ -59,6 +59,11 @@ impl Controller {
                         archived.map(|(index, offset)| archive_record(created.topic_id, *index, progress(*offset))),
                     );
                 }
+                assert_eq!(
+                    records.is_empty(),
+                    *validate_only || created.is_err(),
+                    "a restore is recorded unless it is refused or only validated"
+                );
                 Decision { records, reply: created.map(drop) }
             }
             RestoreTopic::Complete { topic_id, ends, old_epoch } => {

@@ -36,6 +36,7 @@ impl SharePartition {
 
     /// Continues what the previous leader reported at `reported`. The log must have these offsets.
     pub fn resume(&mut self, reported: Monotonic, Unavailable { offsets, delivery_count, owner, left }: Unavailable) {
+        assert!(!offsets.is_empty(), "the caller drops the empty entries of a handover");
         if offsets.end > self.end {
             self.unfinished.insert(Span::undelivered(self.end..offsets.end));
             self.end = offsets.end;
@@ -45,8 +46,12 @@ impl SharePartition {
         let until = reported.plus(left);
         let state = owner.map_or(State::Waiting { until }, |owner| State::Acquired { owner, until });
         let is_current = |span: &Span| span.state == State::Available && span.delivery_count <= stored_max;
+        let before = self.unfinished.counts();
         for span in self.unfinished.take(offsets, is_current) {
             self.unfinished.insert(Span { state: state.clone(), delivery_count, ..span });
         }
+        let after = self.unfinished.counts();
+        assert_eq!(after.total(), before.total(), "a handover neither finishes a record nor brings one back");
+        assert_eq!(after.archiving, before.archiving, "a handover leaves pending dead letters alone");
     }
 }

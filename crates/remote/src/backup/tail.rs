@@ -119,6 +119,8 @@ impl Tail {
 
     /// Ties a checkpoint to the chain. No round may take its cut between that of the checkpoint and this call.
     pub fn begin_checkpoint(&mut self, cut: &mut Cut) {
+        assert!(cut.tail.is_none(), "a checkpoint is tied to one place in one chain");
+        assert!(self.last_objects.values().all(|last| *last < self.next), "a checkpoint names only earlier objects");
         self.cuts += 1;
         let mut is_base = !self.is_anchored;
         for partition in &cut.partitions {
@@ -156,11 +158,18 @@ impl Tail {
             let is_in_chain = entry.is_some_and(|entry| entry.tail.is_none_or(|range| range.chain == start.chain));
             is_in_chain && position.base == Base::Checkpoint
         });
+        // Only the cut of a checkpoint makes a base pending, and this checkpoint has the newest.
+        assert!(
+            self.positions.values().all(|position| position.base != Base::Pending),
+            "no position waits for a checkpoint that is stored"
+        );
         self.awaited.retain(|id| !self.positions.contains_key(id));
     }
 
     /// Begins a round, unless no checkpoint has begun yet. The previous round must have ended.
     pub fn begin(&mut self, cut: Cut) {
+        assert!(self.round.is_none(), "a round ends before the next begins");
+        assert!(cut.undo.is_empty(), "only a checkpoint uploads changes to undo");
         self.cuts += 1;
         let is_over = self.checkpoint.is_none();
         self.round = Some(Round { cut, number: self.cuts, index: 0, has_failed: false, is_over });
@@ -170,12 +179,15 @@ impl Tail {
     pub fn next_object(&mut self) -> Option<(Key, Bytes)> {
         let mut round = self.round.take()?;
         let object = if round.is_over { None } else { self.collect(&mut round) };
+        assert!(object.is_some() || round.is_over, "a round has another object until it has read every partition");
         self.round = Some(round);
         object
     }
 
     /// Ends the round, whose objects are stored.
     pub fn end(&mut self) -> Coverage {
+        // The coverage would otherwise vouch for records that were never uploaded.
+        assert!(self.round.as_ref().is_none_or(|round| round.is_over), "a round ends after its last partition");
         let Some(Round { cut, number, has_failed, .. }) = self.round.take() else { return Coverage::Unchanged };
         let (mut is_unchanged, mut lacks_base, mut is_due) = (has_failed, !self.is_anchored, false);
         let mut held = BTreeSet::new();
@@ -206,6 +218,7 @@ impl Tail {
     }
 
     fn collect(&mut self, round: &mut Round) -> Option<(Key, Bytes)> {
+        assert!(self.checkpoint.is_some(), "a chain has no object before its first checkpoint begins");
         let (mut content, mut sections) = (Vec::new(), Vec::new());
         while content.len() < self.limits.piece_bytes
             && let Some(partition) = round.cut.partitions.get(round.index)
@@ -291,6 +304,9 @@ impl Tail {
             }
         };
         let Chunk { from, end, last_epoch, bytes } = chunk;
+        // `LogCut::read` fails for batches that break either.
+        assert!(end <= log.end, "a section has no record above its cut");
+        assert!(follows.is_none_or(|previous| previous <= end), "a section never ends before the one that it follows");
         let piece = (!bytes.is_empty()).then(|| Piece { from, end, last_epoch, blob: self.place(&bytes, content) });
         self.positions.insert(id, Position::at(log, end, base, since_cut));
         Ok(Some(Section { id, leader_epoch: log.leader_epoch, log_start: log.log_start, end, follows, piece }))

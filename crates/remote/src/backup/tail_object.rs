@@ -136,6 +136,9 @@ impl Manifest {
     /// Applies the objects of one round, the last of which [`TailObject::is_last`].
     pub fn replay(&mut self, round: &[TailObject]) {
         let Some(last) = round.last() else { return };
+        // The caller splits the chain at this flag, whatever the store has returned.
+        assert!(last.is_last, "only a complete round is replayed");
+        assert_eq!(round.iter().filter(|object| object.is_last).count(), 1, "rounds are replayed one at a time");
         let before = self.time;
         for section in round.iter().flat_map(|object| &object.sections) {
             let index = match self.partitions.binary_search_by_key(&section.id, |entry| entry.id) {

@@ -103,6 +103,8 @@ impl PendingUndo {
         tiered: Option<TieredRange>,
         archived: Option<Offset>,
     ) {
+        assert_eq!(id.topic_id, self.undo.topic.id, "a change has the partitions of one topic");
+        assert_eq!(self.epochs.len(), self.undo.partitions.len(), "each partition has its epochs at the same index");
         let Linked { log_start, end, tombstone_horizon, .. } = *linked;
         let entry = Entry { tombstone_horizon, ..Entry::empty(id, leader_epoch, log_start.min(end), end) };
         self.undo.partitions.push(UndoPartition { entry, tiered, archived, end });

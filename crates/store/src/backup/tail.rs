@@ -46,6 +46,13 @@ impl<H: Host> Chain<'_, H> {
             match spawn_blocking(cut).await.ok()? {
                 Ok(()) => {
                     while let Some((key, bytes)) = self.with_tail(Tail::next_object).await? {
+                        // The heartbeat vouches for every object below this number.
+                        let next = self.progress.lock().0;
+                        assert_eq!(
+                            key,
+                            Key::Data(self.writer, self.id, next),
+                            "a chain is stored in order, without gaps"
+                        );
                         if !self.create(key, bytes).await {
                             return Some(());
                         }

@@ -108,6 +108,8 @@ impl Scrub {
     }
 
     fn confirm(&self, key: PartitionKey, offsets: Range<Offset>, at: Instant) {
+        // Retention would run again at once, and request the same check.
+        assert!(!offsets.is_empty(), "only confirmed offsets count as progress");
         self.0.state.lock().confirmed.insert(key, (offsets, at));
         self.0.has_progress.store(true, Ordering::Relaxed);
     }
@@ -199,6 +201,7 @@ impl Scrubber {
             suspect.due = Instant::now() + wait;
             suspect.problem = Some((name, error));
             state.suspects.insert((key, offset), suspect);
+            assert!(state.suspects.len() <= SUSPECTS_MAX, "a suspect that is retried keeps its own slot");
             return;
         }
         // Retention may have waited for it.

@@ -78,7 +78,9 @@ impl Planner<'_> {
         }
         // Without `hanzo.version` 3 the controller refuses the topic, and says why.
         if let Some(place) = stored.filter(|_| has_version_3(&self.image)) {
-            let common_ends = rejoined.iter().filter_map(|it| Some(it.rejoin?.common_end)).collect();
+            let common_ends: Vec<Offset> = rejoined.iter().filter_map(|it| Some(it.rejoin?.common_end)).collect();
+            // The controller matches them to the partitions by position.
+            assert_eq!(common_ends.len(), rejoined.len(), "each compared partition has a common end");
             return Ok(Some(Replacement {
                 reason: format!("records that have to go are already {place}"),
                 common_ends,

@@ -217,6 +217,8 @@ impl StoreState {
 
     /// Reads what an earlier process has left, or removes it if no backup will take it. Waits for the disk.
     pub(super) fn load_undos(&self) {
+        // A change of this process would be found on the disk, and be pending twice.
+        assert!(!self.undos.is_active.load(Ordering::Acquire), "earlier changes are loaded before new ones are kept");
         let config = &self.context.config;
         let is_active =
             config.backup_interval.is_some() && !config.backup_retention.is_zero() && !self.context.image().is_clone();
@@ -255,6 +257,7 @@ impl StoreState {
         let (stored, has_more) = {
             let state = &mut *self.undos.state.lock();
             let taken = std::mem::take(&mut state.taken);
+            assert!(taken <= state.pending.len(), "a change stays pending until its checkpoint is stored");
             (state.pending.drain(..taken).collect::<Vec<_>>(), taken == PER_BACKUP_MAX)
         };
         for (held, undo) in stored.iter().zip(&manifest.undo).filter(|(held, _)| held.has_links) {

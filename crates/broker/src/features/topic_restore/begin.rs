@@ -91,6 +91,7 @@ impl TopicRestores {
         let source = Search { store, config, generation: image.store_generation(), now }.find(request).await?;
         let commits = commits::read(store, &image, &source, &request.name).await.map_err(refusal)?;
         let Source { topic, time, cause, partitions, other_changes, .. } = source;
+        assert_eq!(partitions.len(), topic.partition_count, "each partition has a plan, also one that no backup has");
         warnings.extend(source.warnings);
         let brokers = image.brokers().filter(|broker| broker.is_active()).count().max(1);
         if brokers < topic.replication_factor {

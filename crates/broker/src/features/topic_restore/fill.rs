@@ -95,6 +95,8 @@ impl Fill {
 
     /// The batches from `from` on, and the offset up to which they are all there is.
     async fn read(&self, source_id: Uuid, plan: &PartitionPlan, from: Offset) -> Result<(Bytes, Offset), StoreError> {
+        assert!(from >= plan.log_start, "a restore reads from the planned log start on");
+        assert!(from < plan.end, "a restore stops reading at the planned end");
         let (Some(store), Some(tier)) =
             (self.restores.store.client.clone(), self.restores.store.remote_reads.reader().cloned())
         else {
