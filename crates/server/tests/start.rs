@@ -182,6 +182,22 @@ fn the_sample_configuration_starts_a_server_without_a_word() {
 }
 
 #[test]
+fn an_unoptimised_server_and_perf_say_so_on_standard_error() {
+    let scratch = Scratch::new("unoptimised");
+    let server = Server::start(&scratch.data());
+    let arguments = format!("perf produce load -p 1 --records 1 --output json -b 127.0.0.1:{}", server.kafka);
+    let perf = output(binary().args(arguments.split(' ')));
+    assert!(perf.status.success(), "{perf:?}");
+    let report: serde_json::Value = serde_json::from_slice(&perf.stdout).unwrap();
+    assert_eq!(report["records"], 1);
+
+    let (_, log) = server.terminate();
+    for text in [log, String::from_utf8(perf.stderr).unwrap()] {
+        assert_eq!(text.matches("an unoptimised build").count(), usize::from(cfg!(debug_assertions)), "{text}");
+    }
+}
+
+#[test]
 fn a_server_starts_formats_serves_stops_and_starts_again() {
     let scratch = Scratch::new("life");
     let server = Server::start(&scratch.data());

@@ -24,6 +24,11 @@ pub enum PerfCommand {
 }
 
 pub(crate) async fn run(command: PerfCommand) -> Result<(), CliError> {
+    if cfg!(debug_assertions) {
+        eprintln!(
+            "hanzo-stream: warning: this is an unoptimised build; to measure, build perf and the broker with --release"
+        );
+    }
     match command {
         PerfCommand::Produce(arguments) => produce::run(arguments).await,
         PerfCommand::Consume(arguments) => consume::run(arguments).await,

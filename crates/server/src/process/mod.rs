@@ -41,6 +41,8 @@ async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<
     signals::survive_quit().map_err(cannot("catch SIGQUIT"))?;
     let is_ephemeral = config.is_ephemeral;
     let mut node = Node::start_with(config, host, adopt).await?;
+    // Not earlier, so that a refused start prints only its reason.
+    log_unoptimised_build();
     // A single node's registration waits only for the recovery of its logs, which a signal may simply cut short.
     if node.started_alone() {
         node.register().await?;
@@ -88,6 +90,7 @@ pub fn run_capture(
     for warning in config.warnings.iter().map(ToString::to_string).chain(client.security.warnings.iter().cloned()) {
         tracing::warn!(target: "configuration", "{warning}");
     }
+    log_unoptimised_build();
     raise_file_limit();
     leave_no_core();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(NodeError::configuration);
@@ -101,6 +104,13 @@ pub fn run_capture(
     let status = served.map_or_else(report, |()| ExitCode::SUCCESS);
     logging::finish();
     status
+}
+
+/// At INFO, because this is the expected result of the README's first command.
+fn log_unoptimised_build() {
+    if cfg!(debug_assertions) {
+        tracing::info!("this is an unoptimised build; for production and benchmarks, build with --release");
+    }
 }
 
 fn cannot(what: &'static str) -> impl Fn(std::io::Error) -> NodeError {
