@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from lib import probe
+from lib import environment, probe
 from lib.apache_kafka import ApacheKafka
 from lib.broker import Broker, HanzoStream
 from lib.console import console_of
@@ -38,6 +38,12 @@ def pytest_configure():
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
         if signal.getsignal(number) == signal.SIG_IGN:
             signal.signal(number, lambda *_: None)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection():
+    """Before test files are imported, and after the lanes have started: each needs the shell's variables for `for_downloads`."""
+    environment.isolate()
 
 
 class _RunningElsewhere:

@@ -26,6 +26,7 @@ from confluent_kafka.admin import (
 
 from lib import seen
 from lib.broker import TOOLS, wait_for
+from lib.environment import for_downloads
 from lib.ports import free_port
 
 HERE = Path(__file__).resolve().parent
@@ -47,7 +48,7 @@ def jars(version: str) -> str:
         pom = HERE.parent / "setup" / "kafka" / "pom.xml"
         subprocess.run(
             ["mvn", "--batch-mode", "--quiet", "--file", pom, f"-Dkafka.version={version}", "dependency:copy-dependencies", f"-DoutputDirectory={home}/lib"],
-            check=True, stdin=subprocess.DEVNULL,
+            check=True, env=for_downloads(), stdin=subprocess.DEVNULL,
         )  # fmt: skip
     return ":".join(str(jar) for jar in sorted((home / "lib").glob("*.jar")))
 

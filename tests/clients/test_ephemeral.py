@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient
 from lib import probe
 from lib.broker import REPOSITORY, TOOLS, release_binary, wait_for
 from lib.drivers import DRIVERS, PYTHON
+from lib.environment import for_downloads
 
 COMMAND = [release_binary(), "server", "--ephemeral"]
 SUITES = Path(__file__).parent / "suites"
@@ -144,7 +145,7 @@ def test_the_lines_for_a_test_suite(tmp_path, language, file, comment, suite):
         each.mkdir()
     (directory / file).write_text((SUITES / file).read_text().replace(comment, lines_for(language)))
     (programs / "hanzo-stream").symlink_to(release_binary())
-    environment = {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "TMPDIR": str(temporary)}
+    environment = {**(for_downloads() if language == "go" else os.environ), "PATH": f"{programs}:{os.environ['PATH']}", "TMPDIR": str(temporary)}
     done = subprocess.run(suite(directory), cwd=directory, env=environment, capture_output=True, text=True, timeout=480)
     assert done.returncode == 0, done.stdout + done.stderr
     wait_for(lambda: not list(temporary.glob("hanzo-stream-*")), 60, "the broker's directory removed")

@@ -15,6 +15,7 @@ import pytest
 
 from lib.broker import release_binary, wait_for
 from lib.drivers import DRIVERS, PYTHON, TOOLS
+from lib.environment import for_downloads
 from lib.identity_provider import IdentityProvider
 from lib.process import CLIENT_JAVA
 
@@ -43,7 +44,8 @@ def commands(shown: dict[str, str], directory: Path, bootstrap: str) -> dict[str
     shown = {name: text.replace("my-service", f"example-{number}") for number, (name, text) in enumerate(shown.items())}
     (directory / "java.properties").write_text(shown["Java, Spring"].replace("/path/to/token", str(directory / "token")))
     (directory / "main.go").write_text(GO % shown["Go"])
-    subprocess.run(["go", "build", "-o", directory / "go", directory / "main.go"], cwd=DRIVERS / "go", check=True, timeout=SECONDS)
+    build = ["go", "build", "-o", directory / "go", directory / "main.go"]
+    subprocess.run(build, cwd=DRIVERS / "go", env=for_downloads(), check=True, timeout=SECONDS)
     java = [*CLIENT_JAVA, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=file://{directory}/token"]
     java += [f"@{TOOLS}/java/classpath", "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", bootstrap]
     return {

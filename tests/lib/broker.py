@@ -11,7 +11,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from lib import probe, secrets
+from lib import environment, probe, secrets
 from lib.ports import free_port
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -96,7 +96,7 @@ class Broker:
         """Starts the process and waits for nothing."""
         assert not self.is_alive(), "the broker runs already"
         self.has_served = False
-        secrets.plant(self.settings, {**os.environ, **secrets.STORE_ENVIRONMENT})
+        secrets.plant(self.settings, environment.own_variables() | secrets.STORE_ENVIRONMENT)
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 [*self.prefix, *self.command()], env=_environment(), stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, cwd=self.directory

@@ -31,7 +31,7 @@ def plant(settings: dict[str, str], environment: dict[str, str]) -> None:
         elif _KEY.search(key):
             found.add(text)
     for name, text in environment.items():
-        if name.endswith("_FILE") and Path(text).is_file():
+        if name.endswith("_FILE") and _VARIABLE.search(name.removesuffix("_FILE")) and Path(text).is_file():
             # A mounted secret.
             name, text = name.removesuffix("_FILE"), Path(text).read_text(errors="replace")
         if _VARIABLE.search(name):

@@ -7,11 +7,6 @@ A broker may log warnings, for example about a slow disk; a panic fails the test
 import pytest
 
 
-@pytest.fixture(autouse=True)
-def without_http_proxy(monkeypatch):
-    monkeypatch.setenv("no_proxy", "*")
-
-
 @pytest.fixture
 def node(shared_one_node):
     return shared_one_node

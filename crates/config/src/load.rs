@@ -37,6 +37,8 @@ pub struct Arguments {
     pub data_dir: Option<PathBuf>,
     /// `--ephemeral`
     pub ephemeral: bool,
+    /// Takes no keys from `KAFKA_*` variables. For a node inside a test, whose process has the environment of the user's shell.
+    pub ignore_environment: bool,
 }
 
 impl fmt::Debug for Arguments {
@@ -86,6 +88,7 @@ impl ServerConfig {
         };
         let variables =
             env::vars_os().filter_map(|(name, text)| Some((name.into_string().ok()?, text.into_string().ok())));
+        let variables = variables.filter(|_| !arguments.ignore_environment);
         let environment = environment::read(variables, read_secret)?;
         let outside = Outside { variable: &|name| env::var(name).ok(), read_file: &declared::read_file };
         let mut loaded =

@@ -372,7 +372,7 @@ fn repair(
     command: impl FnOnce(&ServerConfig, bool) -> Result<(), OfflineError>,
 ) -> ExitCode {
     let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
-    let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ephemeral: false });
+    let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ..Arguments::default() });
     let loaded = loaded.map_err(|error| OfflineError::Refused(error.to_string()));
     let warnings = loaded.iter().flat_map(|loaded| &loaded.warnings);
     // The other warnings concern a running broker.
@@ -466,7 +466,8 @@ fn server(arguments: ServerArguments) -> ExitCode {
         }
     };
     let data_dir = temporary.as_ref().map(|temporary| temporary.path().to_owned()).or(data_dir);
-    let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ephemeral });
+    let arguments = Arguments { config_file: config, set, data_dir, ephemeral, ignore_environment: false };
+    let loaded = stream_broker::load_config(&arguments);
     let Loaded { config, warnings } = match loaded {
         Ok(loaded) => loaded,
         Err(error) => {
