@@ -4,16 +4,18 @@ import os
 import re
 import shutil
 import sys
+import tomllib
 from dataclasses import dataclass
 
 import pytest
 
 from runner.test_runner import TESTS, run
 
+TEST_FEATURES = " --features stream-types/planted,stream-rpc/paused-time,stream-schema/avro-oracle"
 # A call that matches $FAILS fails, and one that matches $WAITS lasts until the run has reported progress.
 STAND_IN = r"""#!/usr/bin/env bash
 call="${0#"$CHECKOUT/bin/"} $*${STREAM_SIM_SEEDS:+ seeds=$STREAM_SIM_SEEDS}${HANZO_STREAM_BINARY:+ binary=$HANZO_STREAM_BINARY}"
-echo "$call" >>"$CHECKOUT/calls"
+echo "$call${KAFKA_OPTS:-}${HANZO_STREAM_PROFILE:-}${AWS_REGION:-}" >>"$CHECKOUT/calls"
 status=0
 [[ $call != ${FAILS:-} ]] || status=${STATUS:-1}
 if [[ $call == ${WAITS:-} ]]; then
@@ -115,11 +117,33 @@ def test_some_stage_must_select_a_test(start):
 def test_all_includes_the_default_run_and_repeats_nothing(start):
     default = start()
     done = start("--all")
-    assert done.matching("^cargo test(?!.*--release)") == default.matching("^cargo test")
+    unoptimised = done.matching("^cargo test(?!.*--release)")
+    assert unoptimised == done.matching(TEST_FEATURES)
+    assert [call.replace(TEST_FEATURES, "") for call in unoptimised] == default.matching("^cargo test")
     assert len(done.matching("smoke/bin/python")) == 1 and len(set(done.calls)) == len(done.calls)
     assert done.matching("seeds=all") == done.matching("stream-sim/planted") != []
     assert "--timing=only" in done.matching("^cargo|pytest")[-1]
     assert (done.status, done.lines[-1]) == (0, "489 passed, 0 failed")
+
+
+def test_the_unoptimised_stages_of_a_run_have_the_same_features(start):
+    assert not start("--quick").matching("--features")
+    done = start("unit", "integration", "smoke")
+    assert done.matching("^cargo test") == done.matching(TEST_FEATURES)
+
+
+def test_all_enables_every_feature_that_a_test_requires(start):
+    done = start("--all")
+    for manifest in TESTS.parent.glob("*/*/Cargo.toml"):
+        package = tomllib.loads(manifest.read_text())
+        for target in package.get("test", []):
+            for feature in target.get("required-features", []):
+                assert done.matching(f"--no-fail-fast .*{package['package']['name']}/{feature}"), target
+
+
+def test_the_shell_configures_no_broker_or_client(start):
+    done = start(KAFKA_OPTS="leaked", HANZO_STREAM_PROFILE="leaked", AWS_REGION="leaked")
+    assert done.status == 0 and not done.matching("leaked")
 
 
 def test_long_includes_all(start):

@@ -1,8 +1,8 @@
 //! Bugs that are planted on purpose, to see that a test finds them.
 //!
-//! The code asks `planted::is("name")` at the place where the bug would be. In a release build the answer is a constant `false`, and the
-//! compiler removes the question together with the bug. In an unoptimised build, or with the cargo feature `planted`, a test can turn bugs
-//! on for a thread. Only with the feature does the variable `HANZO_STREAM_PLANTED` name one for a whole broker.
+//! The code asks `planted::is("name")` at the place where the bug would be. Without this crate's cargo feature `planted`, the answer is a
+//! constant `false` in every profile. With it, a test can turn bugs on for a thread. Only with the server's feature of the same name does
+//! the variable `HANZO_STREAM_PLANTED` name one for a whole broker.
 //!
 //! `tests/planted/bugs.py` lists every bug that a test of the binary has to find, and `tests/sim/tests/found.rs` those for the simulator.
 //! In `tests/embedded`, each script names its own, and `planted.rs` those for the ledger.
@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::sync::OnceLock;
 
 /// Whether this build has the bugs.
-pub const ARE_AVAILABLE: bool = cfg!(any(feature = "planted", debug_assertions));
+pub const ARE_AVAILABLE: bool = cfg!(feature = "planted");
 
 static CHOSEN: OnceLock<String> = OnceLock::new();
 
@@ -41,7 +41,7 @@ pub fn with<R>(bug: &str, work: impl FnOnce() -> R) -> R {
 
 /// Has these bugs, separated by commas, happen on this thread from now on.
 pub fn on_this_thread(bugs: &str) {
-    assert!(ARE_AVAILABLE || bugs.is_empty(), "a release build has planted bugs only with the cargo feature `planted`");
+    assert!(ARE_AVAILABLE || bugs.is_empty(), "planted bugs need `--features stream-types/planted`");
     HERE.set(bugs.to_owned());
 }
 

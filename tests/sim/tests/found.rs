@@ -2,6 +2,9 @@
 //!
 //! `cargo test -p stream-sim --features planted --test found`; the suite `planted` of tests/run does it.
 
+// Not `required-features`, with which Cargo would refuse the `--test '*'` of `tests/run integration`.
+#![cfg(feature = "planted")]
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use stream_sim::broker::{every_workload, run_workload};
