@@ -16,6 +16,7 @@ from lib.broker import REPOSITORY, TOOLS, release_binary
 
 # What is not run, by how it begins, and why. Each has to be in the README.
 LEFT_OUT = {
+    "cargo run --locked": "compiles another profile; the next line runs the same command, and the check smoke an unoptimised broker",
     "tests/run": "starts tests",
     "deploy/three-brokers": "the suite cluster starts it",
     "docker ": "needs a container engine",
