@@ -1,8 +1,10 @@
-"""Makes four brokers send the kinds of NodeMessage that came with 0.4.0, for record_messages.py.
+"""Makes four brokers send the kinds of NodeMessage that came with 0.4.0 and 0.5.0, for record_messages.py.
 
-A broker sends nothing to itself. So most topics have a leader on every broker, and broker 1, the mirror coordinator, is not the controller.
+A broker sends nothing to itself. So most topics have a leader on every broker, and broker 1 is not the controller: it
+coordinates the mirrors, and completes the restore of a topic.
 """
 
+import base64
 import shutil
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -10,14 +12,18 @@ from concurrent.futures import ThreadPoolExecutor
 from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 
 from lib import mirror, queues, released
-from lib.broker import WithVariables, wait_for
+from lib.broker import WithVariables, release_binary, wait_for
 from lib.console_cluster import append, commit, place
 from lib.object_store import Directory
+from lib.produce import fetch
 from lib.production import Deployment, OneNode, deployed
+from lib.rest import Rest
 from lib.router import SECONDS, Partition, Router
 from lib.streams_group import StreamsGroup
+from lib.terminal import Terminal
 from lib.transactional import TransactionalProducer
 from released.record_features import create_held_segments, held_for, work_queue
+from released.record_recovery import BATCHES, damage_second_batch, wait_for_hole
 
 ON_EVERY_BROKER = [[1, 2, 4], [2, 4, 1], [3, 1, 2], [4, 1, 2]]
 # Waits until these kinds and commands are recorded.
@@ -43,22 +49,27 @@ def use_mirrors(cluster: Deployment, expect: Expect) -> None:
         quota = {"entity": [{"entity_type": "user", "entity_name": "billing"}], "ops": [{"key": "producer_byte_rate", "value": 1e6}]}
         with source.connect() as connection:
             connection.ask("AlterClientQuotas", 1, entries=[quota], validate_only=False)
-        mirror.mirror(cluster, "start", "--all", "--except", "private.*")
+        source.command("configs", "alter", "--group", "stays", "--set", "share.auto.offset.reset=earliest")
+        mirror.mirror(cluster, "start", "--all", "--except", "private.*", "--skip", "users")
+        cluster.command("mirror", "skip", "write-denials")
         mirror.catch_up(cluster)
         mirror.mirror(cluster, "verify")
         commit(cluster, "moves", "events", {0: 2})
-        expect("Start", "CopySecurity", "MarkGroups")
+        expect("Start", "CopySecurity", "MarkGroups", "Skip")
+        cluster.command("mirror", "resume", "moves")
         source.command("topics", "delete", "deleted", "--yes")
         wait_for(lambda: mirror.states(cluster)["deleted"] == "failed", SECONDS, "the mirror of the deleted topic fails")
         cluster.command("topics", "delete", "deleted", "--yes")
         mirror.mirror(cluster, "promote", "--all")
         mirror.status(cluster)
 
+        cluster.command("acls", "remove", "--principal", "User:billing", "--topic", "events", "--operation", "Read", "--yes")
+        mirror.mirror(source, "start", "--all", "--rejoin", "--dry-run")
         mirror.mirror(source, "start", "events", "--rejoin")
         mirror.catch_up(source)
         for flags in ((), ("--undo",), ()):
             mirror.mirror(cluster, "demote", "events", *flags)
-        mirror.mirror(source, "promote", "events", "--force")
+        mirror.mirror(source, "promote", "events")
         mirror.mirror(cluster, "start", "events", "--rejoin")
         mirror.catch_up(cluster)
         mirror.mirror(cluster, "promote", "events", "--force")
@@ -67,7 +78,7 @@ def use_mirrors(cluster: Deployment, expect: Expect) -> None:
         mirror.mirror(cluster, "start", "--all", "--except", ".*")
         mirror.mirror(cluster, "promote", "--all")
         (cluster.directory / "source.properties").unlink()
-    expect(*range(110, 115), "Transitions", "Reports", "EndAll")
+    expect(*range(110, 116), "Transitions", "Reports", "EndAll")
 
 
 def use_queues(cluster: Deployment, expect: Expect) -> None:
@@ -98,6 +109,71 @@ def use_queues(cluster: Deployment, expect: Expect) -> None:
         queue.assignment("member", 4)
         worker.acquire(12)
     expect(40, 42, 46, 47, 48, 67)
+
+
+def hand_over_a_queue(cluster: Deployment, expect: Expect) -> None:
+    """One task is locked, and another waits for its retry."""
+    append(cluster, place(cluster, "jobs", [[1, 2]]), 0, [b"locked", b"released", b"rejected"])
+    cluster.command("queues", "create", "jobs", "--group", "runners")
+    with Router(cluster.connect, list(cluster.brokers)) as router:
+        worker = queues.Worker(cluster, queues.Queue(router, "runners", "jobs", cluster.connect, cluster.sync), brokers=[3])
+        receipts = [worker.acquire()[0]["receipt"] for _ in range(3)]
+    assert worker.post("release", {"receipts": [receipts[1]], "delay_ms": 600_000})[0] == 200
+    assert worker.post("reject", {"receipts": [receipts[2]], "reason": "no such customer"})[0] == 200
+    cluster.command("queues", "describe", "jobs")
+    cluster.lead("jobs", 2)
+    expect(49, 50, 51)
+
+
+def repair_logs(cluster: Deployment, expect: Expect) -> None:
+    """Another replica has the damaged batch of `repaired`, and none has that of `lost`."""
+    for topic, replicas in (("repaired", [4, 2]), ("lost", [4])):
+        place(cluster, topic, [replicas])
+        for values in BATCHES:
+            append(cluster, topic, 0, values)
+    cluster.brokers[4].stop()
+    for topic in ("repaired", "lost"):
+        damage_second_batch(cluster.brokers[4].data, topic)
+    restart(cluster, 4)
+    with cluster.connect(4) as connection:
+        for topic in ("repaired", "lost"):
+            fetch(connection, topic, 10)
+    wait_for_hole(cluster, "lost")
+    wait_for(lambda: cluster.run("cluster", "accept-loss", "lost-0").returncode == 0, SECONDS, "the loss is accepted", every=0.5)
+    cluster.command("cluster", "set-aside", "--delete-all")
+    cluster.command("topics", "delete", "lost", "--yes")
+    expect(76, 77, 126, 127)
+
+
+def undo_a_deletion(cluster: Deployment, expect: Expect) -> None:
+    place(cluster, "undone", ON_EVERY_BROKER, {"remote.storage.enable": "true"})
+    for partition in range(4):
+        append(cluster, "undone", partition, [b"a", b"b"])
+    for group in ("moves", "stays", "third"):
+        commit(cluster, group, "undone", {0: 1})
+    # Only the preview at a terminal requests the undo window.
+    terminal = Terminal([release_binary(), "topics", "delete", "undone", *cluster.flags()])
+    terminal.wait_for("with every record")
+    terminal.type("y\n")
+    assert terminal.finish() == 0, terminal.shown
+    cluster.sync()
+    cluster.command("topics", "restore", "undone")
+    assert cluster.run("topics", "restore", "unknown", "--at", "1s").returncode != 0
+    expect(81, 82, 83, 88, "Begin", "Complete")
+
+
+def confirm_on_another_broker(cluster: Deployment, expect: Expect) -> None:
+    append(cluster, place(cluster, "previewed", [[1]]), 0, [b"record"])
+    headers = {"Authorization": "Basic " + base64.b64encode(b"ada:only-for-tests").decode(), "Content-Type": "application/json"}
+
+    def purge(broker: int, **body) -> tuple[int, dict]:
+        return Rest(cluster.http_url(broker), headers).ask("POST", "/api/v1/topics/previewed/purge", {"confirm": "previewed", **body})
+
+    plan = purge(1)[1]["plan"]
+    # The token is valid, then spent; the last one is unknown.
+    responses = [purge(2, plan=token) for token in (plan, plan, plan + "0")]
+    assert [status for status, _ in responses] == [200, 409, 409], responses
+    expect(78)
 
 
 def use_groups_and_transactions(cluster: Deployment, expect: Expect) -> None:
@@ -192,5 +268,7 @@ def send_all(cluster: Deployment, expect: Expect) -> None:
         restart(cluster, 1)
     # Broker 4 has no replica, and so reads the schemas from their leader.
     place(cluster, "_schemas", [[1, 2, 3]], {"cleanup.policy": "compact"})
-    for step in (use_mirrors, use_retention_holds, use_queues, use_groups_and_transactions, administer):
+    for step in (use_mirrors, use_retention_holds, use_queues, use_groups_and_transactions):
+        step(cluster, expect)
+    for step in (hand_over_a_queue, repair_logs, undo_a_deletion, confirm_on_another_broker, administer):
         step(cluster, expect)

@@ -32,9 +32,10 @@ from released import node_traffic
 
 NODE_MESSAGE = 10_000
 QUORUM, COMMAND, COLLECT, QUEUE_ACKNOWLEDGE, READ_SCHEMAS, FORWARDED = 0, 1, 4, 47, 68, 72
-KINDS = {*range(8), *range(40, 44), *range(45, 49), *range(64, 76), 80, *range(84, 88), 90, 91, *range(94, 98), 100, 101, *range(110, 115)}
+KINDS = {*range(8), *range(40, 44), *range(45, 52), *range(64, 79), *range(80, 89), 90, 91, *range(94, 98), 100, 101}
+KINDS |= {*range(110, 116), 126, 127}
 # Commands that 2ddb31d did not have. Its own file has the others.
-COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession", "ClaimStore", "AlterMirrors"}
+COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession", "ClaimStore", "AlterMirrors", "RestoreTopic"}
 SETTINGS = {
     **released.SETTINGS,
     **queues.SETTINGS,
@@ -42,7 +43,10 @@ SETTINGS = {
     **backups.SETTINGS,
     "hanzo.cluster.id": "released-cluster",
     "super.users": "User:ANONYMOUS;User:ada",
-    "log.retention.check.interval.ms": "200",
+    # With shorter intervals, four brokers keep a small machine busy while they are idle.
+    "log.retention.check.interval.ms": "1000",
+    "remote.log.manager.task.interval.ms": "1000",
+    "hanzo.backup.interval.ms": "10000",
     "default.replication.factor": "3",
     "hanzo.audit.topic": "trail",
     "hanzo.http.metrics.auth": "required",

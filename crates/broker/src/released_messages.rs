@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use stream_client::Finding;
+use stream_client::{Finding, RestoreRefusal, RestoreReport};
 use stream_codec::{Message, decode_body, to_bytes};
 use stream_metadata::Command;
 use stream_mirror::api;
@@ -16,14 +16,17 @@ use stream_rpc::{Content, NodeRequest, quorum};
 use stream_types::NodeId;
 use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResponse};
 
+use crate::context::TakePlanRequest;
 use crate::coordinators::{internal_topics, share_state, transactions};
 use crate::features::registry::ForwardedRequest;
 use crate::features::store::ArchiveGroupRequest;
+use crate::features::topic_restore::RestorePeerRequest;
 use crate::features::{mirror, registry, retention_groups, share};
 use crate::monitoring::health::duplicate_broker::DuplicateBrokerRequest;
 use crate::monitoring::lag;
 use crate::monitoring::reports;
 use crate::replication::leader_logs::LeaderLogsRequest;
+use crate::replication::log_ranges::{LogRange, LogRangeRequest};
 use crate::security::audit;
 use crate::security::credentials::RedundantCredentialsRequest;
 use crate::security::forwarding;
@@ -57,6 +60,11 @@ fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
 #[test]
 fn a_request_and_a_response_of_every_kind_are_as_in_c134d22() {
     check_exchanges(include_str!("../../../tests/released/c134d22/node-messages.txt"), 46);
+}
+
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_b86c5f6() {
+    check_exchanges(include_str!("../../../tests/released/b86c5f6/node-messages.txt"), 59);
 }
 
 /// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
@@ -164,6 +172,44 @@ fn check_exchange_of_c134d22(kind: MessageKind, request: &Bytes, response: &Byte
                 api::VerifyRequest::Read { .. } => check::<Result<api::SourceRead, api::Refusal>>(json),
                 api::VerifyRequest::Ranges(_) => check::<Result<api::SourceRanges, api::Refusal>>(json),
             }
+        }
+        _ => check_exchange_of_b86c5f6(kind, request, response),
+    }
+}
+
+fn check_exchange_of_b86c5f6(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    match kind {
+        MessageKind::QueueHandover => check_call::<share::Handover>(kind, request, response),
+        MessageKind::TakePlan => check_call::<TakePlanRequest>(kind, request, response),
+        MessageKind::RestorePeer => check_call::<RestorePeerRequest>(kind, request, response),
+        MessageKind::QueueActivity => check::<Vec<stream_admin::queues::QueueActivity>>(response),
+        MessageKind::GroupBacklogs => check::<Vec<stream_client::GroupBacklog>>(response),
+        MessageKind::RestoreProgress => check::<stream_client::RestoreProgress>(response),
+        MessageKind::UndoWindow => check::<Option<i64>>(response),
+        MessageKind::LogRange => {
+            check_content::<LogRangeRequest>(request);
+            // Batches follow the JSON, which may get more fields.
+            let json_end = response.iter().position(|byte| *byte == b'\n').unwrap();
+            check::<LogRange>(&response[..json_end]);
+            let range = <LogRange as Content>::decode(response.clone()).unwrap();
+            assert_eq!(range.records, response.slice(json_end + 1..));
+            assert!(Content::encode(&range).ends_with(&response[json_end..]));
+        }
+        MessageKind::AcceptLoss => {
+            check::<stream_client::AcceptLoss>(request);
+            check::<stream_client::LossReport>(response);
+        }
+        MessageKind::RestoreTopic => {
+            check::<stream_client::RestoreTopic>(request);
+            check::<Result<RestoreReport, RestoreRefusal>>(response);
+        }
+        MessageKind::MirrorRole => {
+            check::<stream_mirror::peer::PeerRequest>(request);
+            check::<stream_mirror::peer::Peer>(response);
+        }
+        MessageKind::ListSetAside | MessageKind::DeleteSetAside => {
+            check::<Vec<String>>(request);
+            check::<Vec<stream_client::SetAsideCopy>>(response);
         }
         _ => panic!("no release sends {kind:?}"),
     }
