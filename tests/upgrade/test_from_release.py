@@ -1,6 +1,6 @@
 """Three nodes of a release are upgraded one by one, rolled back and upgraded for good, beside transactions, tiering, archive and backups.
 
-From 0.4.0 on, a share group also consumes a topic that deduplicates.
+From 0.4.0 on, a share group also consumes a topic that deduplicates. From 0.5.0 on, the backup is continuous.
 """
 
 import re
@@ -24,7 +24,7 @@ from lib.tiered import first_local_offset, last_tiered, wait_until_tiered
 from lib.transactional import TransactionalProducer
 from released.record_features import work_queue
 
-RELEASES = {"0.3.0": "7c5f953", "0.4.0": "c134d22"}
+RELEASES = {"0.3.0": "7c5f953", "0.4.0": "c134d22", "0.5.0": "b86c5f6"}
 NEW = None
 SETTINGS = {**plain.SETTINGS, **backups.SETTINGS, **transactions.SETTINGS, "log.retention.check.interval.ms": "200"}
 SETTINGS["hanzo.backup.interval.ms"] = "1000"
@@ -136,6 +136,8 @@ def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name
     old = released.binary(RELEASES[version])
     has_queues = version != "0.3.0"
     settings = queues.SETTINGS | SETTINGS if has_queues else SETTINGS
+    if version not in ("0.3.0", "0.4.0"):
+        settings = settings | {"hanzo.backup.continuous": "true"}
     store = Directory(tmp_path / "store")
     with (
         deployed(Deployment(tmp_path, 3, settings | store.settings(), WithVariables)) as cluster,

@@ -1,4 +1,4 @@
-"""A cluster of 0.4.0 is the primary of this release, and then its standby."""
+"""A cluster of 0.4.0 or 0.5.0 is the primary of this release, and then its standby."""
 
 import subprocess
 
@@ -11,9 +11,10 @@ from lib.production import OneNode, deployed
 
 
 @pytest.mark.timeout(600)
-def test_the_clusters_switch_in_both_directions(tmp_path):
+@pytest.mark.parametrize("commit", ["c134d22", "b86c5f6"])
+def test_the_clusters_switch_in_both_directions(tmp_path, commit):
     old, new = (OneNode(tmp_path / name, m.mirror_settings(tmp_path / f"{name}.source")) for name in ("old", "new"))
-    old.brokers[1].binary = released.binary("c134d22")
+    old.brokers[1].binary = released.binary(commit)
     with deployed(old), deployed(new):
         for name, node, source in (("old", old, new), ("new", new, old)):
             m.write_source_file(tmp_path / f"{name}.source", source)
@@ -21,7 +22,8 @@ def test_the_clusters_switch_in_both_directions(tmp_path):
         m.write(old, old.create_topic("events"), "ab")
         m.commit(old, "billing", "events", 1)
         mirror(new, "start", "--all")
-        assert "without this command" in old.refusal("mirror", "start", "--all", "--skip", "acls")
+        if commit == "c134d22":
+            assert "without this command" in old.refusal("mirror", "start", "--all", "--skip", "acls")
         for primary, standby, value in ((old, new, "c"), (new, old, "d")):
             mirror(primary, "demote", "--all")
             mirror(standby, "promote", "--all", "--quiet-time", "1s")
@@ -34,7 +36,7 @@ def test_the_clusters_switch_in_both_directions(tmp_path):
         # That release's own restore shows in the leader epochs too.
         old.stop()
         data = old.brokers[1].data
-        restore = [released.binary("c134d22"), "restore", "--in-place", "--data-dir", data]
+        restore = [released.binary(commit), "restore", "--in-place", "--data-dir", data]
         subprocess.run(restore, check=True, capture_output=True, timeout=60)
         old.start()
         m.wait_for_finding(new, "mirror-failed", "restored")
