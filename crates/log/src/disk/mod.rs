@@ -146,6 +146,16 @@ pub trait Disk: Send + Sync + fmt::Debug {
     }
 }
 
+/// Creates a directory with its missing parents, and syncs the name of each. A power loss would otherwise take all that is below it.
+pub fn create_dir_durably(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    let is_missing = |path: &&Path| matches!(disk.list(path), Err(error) if error.kind() == io::ErrorKind::NotFound);
+    let parents: Vec<&Path> = dir.ancestors().take_while(is_missing).filter_map(Path::parent).collect();
+    if !parents.is_empty() {
+        disk.create_dir(dir)?;
+    }
+    parents.into_iter().rev().try_for_each(|parent| disk.sync_dir(parent))
+}
+
 /// An open file. All operations are positioned, so that handles can be shared between threads.
 pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Reads into `buffer`; fewer bytes than asked mean that the file ends there.

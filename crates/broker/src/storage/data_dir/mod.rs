@@ -389,12 +389,7 @@ fn is_blank(disk: &dyn Disk, dir: &Path) -> bool {
 
 /// Creates the directory if there is none, and takes it.
 fn make(disk: &dyn Disk, dir: &Path) -> Result<Candidate, DataDirError> {
-    if matches!(disk.list(dir), Err(error) if error.kind() == io::ErrorKind::NotFound) {
-        disk.create_dir(dir).map_err(unusable(dir, "create"))?;
-        if let Some(parent) = dir.parent() {
-            disk.sync_dir(parent).map_err(unusable(dir, "create"))?;
-        }
-    }
+    stream_log::disk::create_dir_durably(disk, dir).map_err(unusable(dir, "create"))?;
     inspect(disk, dir)
 }
 

@@ -48,7 +48,7 @@ impl Target {
         let (first, marker) = (&self.dirs[0], self.marker());
         // Again, because reading the backup took a while.
         let leftovers = self.leftovers()?;
-        fs::create_dir_all(first).map_err(failed(first))?;
+        stream_log::disk::create_dir_durably(&FileDisk, first).map_err(failed(first))?;
         let lock = FileDisk.lock(&marker).map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => {
                 OfflineError::Refused(format!("another restore is writing to {}", first.display()))
