@@ -33,6 +33,8 @@ pub struct Fill {
     size: u64,
     /// The hole, or the unreadable segment.
     bounds: Range<Offset>,
+    /// No batch begins before this.
+    floor: Offset,
     /// Of the batches so far. At first the start is the wanted offset, and the first batch may begin before it.
     offsets: Range<Offset>,
     unreadable: Option<Arc<Segment>>,
@@ -93,8 +95,7 @@ impl Fill {
         let header = *batch.header();
         check_checksum(batch.bytes(), &header).map_err(|error| error.to_string())?;
         let (base, epoch) = (header.base_offset, header.partition_leader_epoch);
-        // DeleteRecords may have left the log start within a batch.
-        let earliest = if is_first { self.bounds.start } else { staged.end };
+        let earliest = if is_first { self.floor } else { staged.end };
         let is_next = (earliest..=staged.end).contains(&base) && header.next_offset() > staged.end;
         if !is_next || header.next_offset() > self.bounds.end {
             return Err(format!("the batch at offset {base} does not fit at offset {}", staged.end));
@@ -149,6 +150,10 @@ impl Log {
                 }
             }
         };
+        // DeleteRecords may have left the log start within a batch. If the first segment is gone, the hole begins there, and no
+        // earlier segment can overlap that batch.
+        let is_first = bounds.start < self.reader.view.read().segments[0].base_offset;
+        let floor = if is_first && bounds.start <= self.reader.log_start() { Offset::ZERO } else { bounds.start };
         let (dir, name) = (HeldDir::open(&**self.disk(), self.dir())?, staged_name(offset));
         let file = dir.create(&name)?;
         Ok(Fill {
@@ -157,6 +162,7 @@ impl Log {
             file,
             size: 0,
             bounds,
+            floor,
             offsets: offset..offset,
             unreadable,
             is_returned: false,
@@ -201,7 +207,7 @@ impl Log {
             return Ok(false);
         }
         // `Fill::append` has refused every batch that would overlap a neighbouring segment.
-        assert!(offsets.start >= fill.bounds.start, "a fill begins within the offsets that it replaces");
+        assert!(offsets.start >= fill.floor, "a fill begins behind the segment before it");
         assert!(offsets.end <= fill.bounds.end, "a fill ends within the offsets that it replaces");
         let path = name::path(self.dir(), offsets.start, name::LOG);
         if fill.unreadable.is_none() && !fill.is_returned && disk.file_len(&path).is_ok_and(|bytes| bytes > 0) {
