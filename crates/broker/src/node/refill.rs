@@ -21,7 +21,7 @@ use crate::broker::Broker;
 use crate::features::store::restore_log::{
     RestoreError, TieredOutcomes, append_piece, end_open_transactions, tiered_state,
 };
-use crate::storage::partitions::Partition;
+use crate::storage::partitions::{Partition, blocking};
 
 const SYNC_POLL: Duration = Duration::from_millis(5);
 
@@ -98,7 +98,11 @@ impl Refill {
         let tiered = tiered.filter(|range| range.end > log_start);
         let from = tiered.map_or(log_start, |range| range.end);
         let pieces: Vec<_> = entry.pieces.iter().filter(|piece| piece.end > from).collect();
-        let Some(first) = pieces.first().map(|piece| piece.from) else { return Ok(()) };
+        // Without pieces the log still needs its start, or it would reuse offsets or serve deleted records from the tier.
+        if pieces.is_empty() && log_start == Offset::ZERO {
+            return Ok(());
+        }
+        let first = pieces.first().map_or(log_start, |piece| piece.from);
         let mut outcomes = TieredOutcomes::default();
         if let Some(range) = tiered {
             let key = PartitionKey { topic_id: id.topic_id, partition: id.index };
@@ -130,6 +134,10 @@ impl Refill {
             Ok(())
         })
         .await?;
+        // Before the election. After a crash the deleted records would otherwise return, or count as missing.
+        let log_dirs = Arc::clone(&self.broker.log_dirs);
+        let start = self.partition.reader().map(|reader| (Arc::clone(&self.partition), reader.log_start()));
+        blocking(move || log_dirs.write_log_starts(start.as_slice())).await?;
         appended
     }
 
