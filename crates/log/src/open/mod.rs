@@ -218,6 +218,7 @@ impl Log {
 impl Opening<'_> {
     fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
         self.set_covered_aside()?;
+        let stored_holes = self.listed.holes.clone();
         self.listed.holes = self.confirm_holes()?;
         let is_rebuilt = self.rebuild_txn_indexes()?;
         let Recovery { clean, abandons_transactions, .. } = self.recovery;
@@ -253,6 +254,7 @@ impl Opening<'_> {
         self.replay.producers.forget_before(restored_at);
         let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
         let continuity = self.verify(log_end)?;
+        self.save_holes(&continuity, &stored_holes)?;
         let missing_start = continuity.missing.first().map(|hole| hole.offsets.start.max(self.recovery.log_start));
         let log_start = self.log_start().min(missing_start.unwrap_or(log_end)).min(log_end);
         // The epoch checkpoint may be older than the log start.

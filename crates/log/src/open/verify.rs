@@ -57,6 +57,15 @@ impl Opening<'_> {
         Ok(Continuity { missing, lost, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
     }
 
+    /// A full disk removes the checkpoint with the extent. The next start would then accept a hole that only the extent has revealed.
+    pub(super) fn save_holes(&self, continuity: &Continuity, stored: &[Hole]) -> Result<(), DiskError> {
+        if continuity.missing == stored {
+            return Ok(());
+        }
+        let file = HolesFile { holes: continuity.missing.clone(), lost: continuity.lost.clone() };
+        restore(&**self.disk, &self.dir.join(name::HOLES), file.to_text().as_bytes())
+    }
+
     /// The gaps that the segments really have where holes are listed.
     pub(super) fn confirm_holes(&self) -> Result<Vec<Hole>, LogError> {
         let mut holes = Vec::new();

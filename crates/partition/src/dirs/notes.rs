@@ -119,7 +119,11 @@ impl Notes {
 
     /// As [`Notes::read`]. Renames the damaged files, and sees to it that every offset has an id from now on: a topic of the same name
     /// may be created next.
-    pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Result<(Notes, Vec<LogError>), LogError> {
+    pub(super) fn load(
+        disk: &dyn Disk,
+        dir: &Path,
+        partitions: &[(TopicPartition, PathBuf)],
+    ) -> Result<(Notes, Vec<LogError>), LogError> {
         let (mut notes, damaged) = Notes::read(disk, dir)?;
         for error in &damaged {
             let (LogError::Malformed { path, .. } | LogError::Disk(DiskError { path, .. })) = error else { continue };
@@ -132,7 +136,9 @@ impl Notes {
         }
         let mut settled = notes.clone();
         let has_no_id = |id: &&TopicPartition| !notes.topic_ids.contains_key(id);
-        for id in notes.offsets.iter().flat_map(BTreeMap::keys).filter(has_no_id) {
+        // After the next crash, a log without an entry would count as new, and what retention has deleted from it as lost.
+        let of_unknown_age = partitions.iter().map(|(id, _)| id).filter(|_| !notes.may_lack_new_logs);
+        for id in notes.offsets.iter().flat_map(BTreeMap::keys).chain(of_unknown_age).filter(has_no_id) {
             let path = log_dir::partition_dir(dir, id);
             match read_topic_id(disk, &path) {
                 Ok(Some(topic_id)) => drop(settled.topic_ids.insert(id.clone(), topic_id)),
@@ -349,7 +355,7 @@ pub(super) fn load_notes(
     partitions: &[(TopicPartition, PathBuf)],
     damaged: &mut Vec<LogError>,
 ) -> Result<(Notes, Vec<(Uuid, PartitionIndex)>), LogError> {
-    let (mut notes, found_damaged) = Notes::load(disk, path)?;
+    let (mut notes, found_damaged) = Notes::load(disk, path, partitions)?;
     damaged.extend(found_damaged);
     let there: HashSet<&TopicPartition> = partitions.iter().map(|(id, _)| id).collect();
     let mut left = notes.clone();

@@ -39,7 +39,7 @@ pub fn recover_with<E: From<LogError>>(
     mut visit: impl FnMut(&TopicPartition, &mut Log) -> Result<(), E>,
 ) -> Result<Replayed, E> {
     let replayed = replay_journal(&**disk, dir)?;
-    let (mut notes, _) = Notes::load(&**disk, dir)?;
+    let (mut notes, _) = Notes::load(&**disk, dir, &[])?;
     let mut after = notes.clone();
     for (id, path) in log_dir::partitions(&**disk, dir)? {
         let Some(topic_id) = topic_id(&id) else { continue };
