@@ -319,7 +319,8 @@ impl<Token> Writer<'_, Token> {
         appended.map(|()| true)
     }
 
-    /// Applies the leader's response. Before a truncation, `note_end` records the new log end durably.
+    /// Applies the leader's response. Before a truncation, `note_end` records the new log end durably. `first_dirty` says up to
+    /// where this log is compacted.
     ///
     /// # Errors
     /// When the log or the disk refuses.
@@ -327,6 +328,7 @@ impl<Token> Writer<'_, Token> {
         &mut self,
         now: Now,
         fetched: &FetchedPartition,
+        first_dirty: impl FnOnce() -> Offset,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(NextFetch, Effects<Token>), FollowError> {
         let idle = || Ok((NextFetch::AfterBackoff, Effects::default()));
@@ -351,15 +353,13 @@ impl<Token> Writer<'_, Token> {
             }
             FetchResult::NotLeader => return idle(),
         };
-        let is_stale = action == FollowerAction::Append
-            && log.has_missed_tombstones(horizon, leader_start)
-            && !planted::is("missed-tombstones-go-unnoticed");
+        let set_aside = reason_to_copy_again(log, action, horizon, leader_start, first_dirty);
         // An empty log may have no epoch by which to find the leader's start.
         let starts_too_late = matches!(action, FollowerAction::TruncateTo(_))
             && matches!(fetched.result, FetchResult::Diverging { end, .. } if end.end_offset <= leader_start)
             && reader.log_start() == reader.log_end()
             && leader_start < reader.log_start();
-        let action = if is_stale || starts_too_late {
+        let action = if set_aside.is_some() || starts_too_late {
             FollowerAction::RestartAt(leader_start.max(Offset::ZERO))
         } else {
             action
@@ -386,7 +386,6 @@ impl<Token> Writer<'_, Token> {
                 }
             }
             FollowerAction::RestartAt(offset) => {
-                let set_aside = is_stale.then_some(SetAsideReason::MissedTombstones);
                 self.replica.reset_log(log, |log| log.reset(offset, set_aside, now.wall, note_end))?;
             }
         }
@@ -417,6 +416,28 @@ impl<Token> Replica<Token> {
         }
         (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
         Ok(effects)
+    }
+}
+
+/// Why compaction keeps this log from ever having the same keys as the leader's.
+fn reason_to_copy_again(
+    log: &Log,
+    action: FollowerAction,
+    horizon: Offset,
+    leader_start: Offset,
+    first_dirty: impl FnOnce() -> Offset,
+) -> Option<SetAsideReason> {
+    match action {
+        FollowerAction::Append => {
+            let is_stale =
+                log.has_missed_tombstones(horizon, leader_start) && !planted::is("missed-tombstones-go-unnoticed");
+            is_stale.then_some(SetAsideReason::MissedTombstones)
+        }
+        // After an unclean election. The records that go have replaced earlier values here, which the leader still serves.
+        FollowerAction::TruncateTo(offset) if leader_start < offset && offset < log.reader().log_end() => {
+            (offset < first_dirty()).then_some(SetAsideReason::Committed)
+        }
+        _ => None,
     }
 }
 

@@ -142,6 +142,7 @@ impl Node {
         let followed = self.replica.writer().follow(
             now,
             &FetchedPartition { position, result, records: records.unwrap_or_default(), samples: Vec::new() },
+            || Offset::ZERO,
             |_| Ok(()),
         );
         self.sync(followed.map_err(failed)?.1);

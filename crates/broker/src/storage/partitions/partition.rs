@@ -271,7 +271,12 @@ impl Partition {
         log_dirs: &LogDirs,
     ) -> Result<(NextFetch, Option<SyncWork>), FollowError> {
         let mut writer = self.writer();
-        let followed = writer.follow(context.clock.now(), fetched, |end| log_dirs.write_end(self, end));
+        let followed = writer.follow(
+            context.clock.now(),
+            fetched,
+            || log_dirs.first_dirty(self),
+            |end| log_dirs.write_end(self, end),
+        );
         self.report_set_aside(writer.log());
         drop(writer);
         if let FetchResult::Records { high_watermark, .. } = fetched.result {
