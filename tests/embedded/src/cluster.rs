@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +25,7 @@ pub(crate) const LOG_DIR: &str = "/in-memory";
 /// Each cluster has a loopback address of its own, which it reserves by listening on this port. The ports above it are its nodes'. All are
 /// outside the ephemeral range, so no connection takes the port of a stopped node.
 const FIRST_PORT: i32 = 31_000;
+const FIRST_CONTROLLER_PORT: i32 = FIRST_PORT + 10;
 /// Small internal topics, and short intervals for background work.
 const SETTINGS: &str = "hanzo.http.listener= hanzo.registry.listener= hanzo.memory.bytes=67108864 hanzo.journal.bytes=262144 \
     hanzo.disk.reserve.bytes=0 hanzo.disk.timeout.ms=0 offsets.topic.num.partitions=1 transaction.state.log.num.partitions=1 \
@@ -39,7 +40,7 @@ pub struct Cluster {
     brokers: Vec<i32>,
     voters: Vec<i32>,
     machines: RefCell<BTreeMap<i32, Machine>>,
-    settings: String,
+    settings: RefCell<String>,
     address: Ipv4Addr,
     _reservation: TcpListener,
     trace: Arc<Trace>,
@@ -67,7 +68,8 @@ impl Cluster {
         cluster
     }
 
-    /// Machines with empty disks. In `settings`, `{id}` is the node's id and `{address}` the cluster's IP address.
+    /// Machines with empty disks. In `settings`, `{id}` is the node's id, `{address}` the cluster's IP address, and `{dir}` the
+    /// parent for several `log.dirs`.
     pub fn new(brokers: &[i32], voters: &[i32], settings: &str, bugs: &'static str) -> Cluster {
         let reserve = |address| Some((address, TcpListener::bind(format!("{address}:{FIRST_PORT}")).ok()?));
         let (address, _reservation) = (1..=254)
@@ -89,7 +91,7 @@ impl Cluster {
             machines: RefCell::new(brokers.iter().chain(voters).map(machine).collect()),
             brokers: brokers.to_vec(),
             voters: voters.to_vec(),
-            settings: settings.to_owned(),
+            settings: RefCell::new(settings.to_owned()),
             address,
             _reservation,
             trace,
@@ -98,6 +100,10 @@ impl Cluster {
 
     pub fn brokers(&self) -> &[i32] {
         &self.brokers
+    }
+
+    pub fn voters(&self) -> &[i32] {
+        &self.voters
     }
 
     /// Brokers and controllers.
@@ -122,6 +128,16 @@ impl Cluster {
 
     /// Starts these nodes, and waits until they serve.
     pub async fn start(&self, nodes: &[i32]) {
+        self.launch(nodes);
+        self.wait_until_serving(nodes).await;
+    }
+
+    pub async fn wait_until_serving(&self, nodes: &[i32]) {
+        self.wait_for(nodes, "the nodes serve", Process::is_ready).await;
+    }
+
+    /// Starts these nodes without waiting.
+    pub fn launch(&self, nodes: &[i32]) {
         self.note(format_args!("start {nodes:?}"));
         for node in nodes {
             let config = self.config_in(*node, Path::new(LOG_DIR));
@@ -130,7 +146,12 @@ impl Cluster {
                 machine.process = Some(Process::launch(config, machine.host.clone()));
             });
         }
-        self.wait_for(nodes, "the nodes serve", Process::is_ready).await;
+    }
+
+    /// Overrides keys for every later start.
+    pub fn change_settings(&self, settings: &str) {
+        self.note(format_args!("configure {settings}"));
+        self.settings.borrow_mut().extend([" ", settings]);
     }
 
     /// From its next start on, this node is only a controller.
@@ -215,6 +236,19 @@ impl Cluster {
         self.heal(&self.nodes(), &self.nodes());
     }
 
+    /// A node's listeners: the broker's, the controller's, or both.
+    pub fn ports(&self, node: i32) -> Vec<SocketAddrV4> {
+        let broker = self.brokers.contains(&node).then_some(FIRST_PORT + node);
+        let controller = self.voters.contains(&node).then_some(FIRST_CONTROLLER_PORT + node);
+        broker.into_iter().chain(controller).map(|port| SocketAddrV4::new(self.address, port as u16)).collect()
+    }
+
+    /// Holds back, or lets through again, all traffic of one listener. Only on the virtual host.
+    pub fn set_silent(&self, port: SocketAddrV4, is_silent: bool) {
+        self.note(format_args!("{port} {}", if is_silent { "is silent" } else { "responds" }));
+        stream_scheduler::set_silent(port, is_silent);
+    }
+
     fn set_cut(&self, senders: &[i32], receivers: &[i32], is_cut: bool) {
         let machine = |node: &i32| self.machine(*node, |machine| machine.host.machine);
         for sender in senders.iter().map(machine) {
@@ -236,7 +270,7 @@ impl Cluster {
     /// Removes the files of a partition's oldest segment on a stopped node, if there is another segment. `partition` is as `orders-0`.
     pub fn remove_oldest_segment(&self, node: i32, partition: &str) -> bool {
         let disk = self.disk(node);
-        let dir = Path::new(LOG_DIR).join(partition);
+        let dir = self.partition_dir(node, partition);
         let files: Vec<PathBuf> = disk.list(&dir).into_iter().flatten().map(|entry| dir.join(entry.name)).collect();
         let segments = files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "log"));
         let Some(oldest) = segments.clone().min().filter(|_| segments.count() > 1) else { return false };
@@ -257,6 +291,23 @@ impl Cluster {
     /// For the node's running or next process.
     pub(crate) fn set_jitter(&self, node: i32, jitter: Option<Jitter>) {
         self.machine(node, |machine| machine.host.gate.set_jitter(jitter));
+    }
+
+    /// An fsync of the node takes up to this much virtual time, also after a restart.
+    pub fn set_sync_latency(&self, node: i32, longest: Duration) {
+        self.machine(node, |machine| machine.host.gate.set_sync_latency(longest));
+    }
+
+    /// The running process's next fsync of a path that contains this text fails, and drops its data. The node may then exit; kill it
+    /// in any case.
+    pub fn fail_next_sync(&self, node: i32, path: &'static str) {
+        self.note(format_args!("the next fsync of *{path}* fails on {node}"));
+        self.machine(node, |machine| machine.host.gate.fail_next_sync(path, machine.host.disk.clone()));
+    }
+
+    /// Whether that has happened.
+    pub fn has_failed_sync(&self, node: i32) -> bool {
+        self.machine(node, |machine| machine.host.gate.has_failed_sync())
     }
 
     /// While it is full, the running process can neither create nor extend a file, except for its metadata log.
@@ -305,7 +356,7 @@ impl Cluster {
         for node in nodes {
             self.machine(*node, |machine| {
                 machine.process = None;
-                machine.host.gate = Arc::default();
+                machine.host.gate = Arc::new(machine.host.gate.successor());
             });
         }
     }
@@ -325,7 +376,7 @@ impl Cluster {
     /// The configuration of a node with this log directory.
     pub(crate) fn config_in(&self, node: i32, log_dir: &Path) -> ServerConfig {
         let address = self.address;
-        let controller = |node: i32| format!("{address}:{}", FIRST_PORT + 10 + node);
+        let controller = |node: i32| format!("{address}:{}", FIRST_CONTROLLER_PORT + node);
         let voters: Vec<String> = self.voters.iter().map(|voter| format!("{voter}@{}", controller(*voter))).collect();
         let roles = [
             self.brokers.contains(&node).then(|| ("broker", format!("PLAINTEXT://{address}:{}", FIRST_PORT + node))),
@@ -338,9 +389,11 @@ impl Cluster {
             roles.join(","),
             listeners.join(","),
             voters.join(","),
-            self.settings.replace("{id}", &node.to_string()).replace("{address}", &address.to_string()),
+            self.settings.borrow().replace("{id}", &node.to_string()).replace("{address}", &address.to_string()),
         );
-        let arguments = Arguments { set: pairs(&settings), data_dir: Some(log_dir.into()), ..Arguments::default() };
+        let data_dir = (!settings.contains("{dir}")).then(|| log_dir.to_owned());
+        let set = pairs(&settings.replace("{dir}", &log_dir.to_string_lossy()));
+        let arguments = Arguments { set, data_dir, ignore_environment: true, ..Arguments::default() };
         stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config
     }
 }

@@ -11,9 +11,17 @@ use crate::requests::describe;
 use crate::{Cluster, retry};
 
 impl Cluster {
+    /// A replica's directory, in whichever log directory it is. `partition` is as `orders-0`.
+    pub fn partition_dir(&self, node: i32, partition: &str) -> PathBuf {
+        let disk = self.disk(node);
+        let root = Path::new(LOG_DIR);
+        let mut nested = disk.list(root).into_iter().flatten().map(|entry| root.join(entry.name).join(partition));
+        nested.find(|dir| disk.list(dir).is_ok()).unwrap_or_else(|| root.join(partition))
+    }
+
     /// The `.log` files of a replica, oldest first. `partition` is as `orders-0`.
     pub fn segments(&self, node: i32, partition: &str) -> Vec<PathBuf> {
-        let dir = Path::new(LOG_DIR).join(partition);
+        let dir = self.partition_dir(node, partition);
         let names = self.disk(node).list(&dir).into_iter().flatten().map(|entry| entry.name);
         let mut segments: Vec<PathBuf> =
             names.filter(|name| name.ends_with(".log")).map(|name| dir.join(name)).collect();
@@ -39,7 +47,7 @@ impl Cluster {
         for extension in ["log", "index", "timeindex", "txnindex", "snapshot"] {
             let _ = disk.remove(&path.with_extension(extension));
         }
-        disk.sync_dir(&Path::new(LOG_DIR).join(partition)).expect("the disk has power");
+        disk.sync_dir(&self.partition_dir(node, partition)).expect("the disk has power");
         true
     }
 
@@ -57,14 +65,31 @@ impl Cluster {
     /// The segment, and the position after the batch.
     fn find_batch(&self, node: i32, partition: &str, offset: i64) -> Option<(PathBuf, u64)> {
         for path in self.segments(node, partition) {
-            let (bytes, mut end) = (self.disk(node).read(&path, usize::MAX / 2).unwrap_or_default(), 0);
-            while let Some(header) = bytes.get(end..).and_then(|rest| BatchHeader::parse(rest).ok()) {
-                end += header.size();
-                if end <= bytes.len() && (header.base_offset.get()..header.next_offset().get()).contains(&offset) {
-                    return Some((path, end as u64));
-                }
+            let has_offset =
+                |header: &BatchHeader| (header.base_offset.get()..header.next_offset().get()).contains(&offset);
+            if let Some((position, header)) = self.headers(node, &path).iter().find(|(_, header)| has_offset(header)) {
+                return Some((path, (position + header.size()) as u64));
             }
         }
         None
     }
+
+    /// The positions and headers of a segment's whole batches.
+    pub(crate) fn headers(&self, node: i32, segment: &Path) -> Vec<(usize, BatchHeader)> {
+        let bytes = self.disk(node).read_ignoring_errors(segment);
+        let mut headers = Vec::new();
+        let mut position = 0;
+        while let Ok(header) = BatchHeader::parse(&bytes[position..])
+            && position + header.size() <= bytes.len()
+        {
+            headers.push((position, header));
+            position += header.size();
+        }
+        headers
+    }
+}
+
+/// The offset in a segment's name.
+pub(crate) fn base_offset(segment: &Path) -> i64 {
+    segment.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).expect("a segment is named by its base offset")
 }

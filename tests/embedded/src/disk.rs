@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use stream_log::disk::memory::{Fault, MemoryDisk};
 use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
 use stream_sim::random::Random;
+use tokio::sync::Notify;
 
 use crate::eventually;
 
@@ -34,6 +36,7 @@ pub enum Operation {
 pub(crate) struct Gate {
     state: Mutex<State>,
     changed: Condvar,
+    closed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -44,6 +47,11 @@ struct State {
     /// How many operations the script holds.
     held: usize,
     jitter: Option<Jitter>,
+    /// Instead of [`VIRTUAL_SYNC_MAX`].
+    sync_max: Option<Duration>,
+    /// The next fsync of a file whose path contains this text fails on this disk.
+    failing_sync: Option<(&'static str, MemoryDisk)>,
+    has_failed_sync: bool,
 }
 
 /// Returns whether to pause. It sees each operation twice: before it runs, and with `true` after it.
@@ -101,6 +109,26 @@ impl Gate {
         self.state.lock().jitter = jitter;
     }
 
+    /// For the next process on the same disk, which is as slow.
+    pub(crate) fn successor(&self) -> Gate {
+        Gate {
+            state: Mutex::new(State { sync_max: self.state.lock().sync_max, ..State::default() }),
+            ..Gate::default()
+        }
+    }
+
+    pub(crate) fn set_sync_latency(&self, longest: Duration) {
+        self.state.lock().sync_max = Some(longest);
+    }
+
+    pub(crate) fn fail_next_sync(&self, path: &'static str, disk: MemoryDisk) {
+        self.state.lock().failing_sync = Some((path, disk));
+    }
+
+    pub(crate) fn has_failed_sync(&self) -> bool {
+        self.state.lock().has_failed_sync
+    }
+
     pub(crate) fn set_full(&self, is_full: bool) {
         self.state.lock().is_full = is_full;
     }
@@ -115,6 +143,12 @@ impl Gate {
     pub(crate) fn close(&self) {
         self.state.lock().is_closed = true;
         self.changed.notify_all();
+        self.closed.notify_one();
+    }
+
+    /// For the process's main thread, which then closes the sockets.
+    pub(crate) async fn closed(&self) {
+        self.closed.notified().await;
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -124,7 +158,8 @@ impl Gate {
     fn run<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.wait(operation, path, false);
         if operation == Operation::Sync {
-            stream_scheduler::take_time(VIRTUAL_SYNC_MAX);
+            let longest = self.state.lock().sync_max;
+            stream_scheduler::take_time(longest.unwrap_or(VIRTUAL_SYNC_MAX));
         }
         // Under the lock, so that `close` cannot come between the check and the operation.
         let state = self.state.lock();
@@ -276,7 +311,18 @@ impl DiskFile for Gated<dyn DiskFile> {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.gate.run(Operation::Sync, &self.path, || self.inner.sync_data())
+        let failing = {
+            let mut state = self.gate.state.lock();
+            let failing = state.failing_sync.take_if(|(path, _)| self.path.to_string_lossy().contains(*path));
+            state.has_failed_sync |= failing.is_some();
+            failing
+        };
+        self.gate.run(Operation::Sync, &self.path, || {
+            if let Some((_, disk)) = failing {
+                disk.inject(disk.operations(), Fault::Io);
+            }
+            self.inner.sync_data()
+        })
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use stream_codec::Records;
 use stream_codec::batch::{Batch, BatchIter};
 use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
 
 use crate::Cluster;
 use crate::cluster::LOG_DIR;
@@ -36,6 +35,12 @@ impl Files {
         Files(files)
     }
 
+    /// Creates the directory on any disk.
+    pub(crate) fn write(&self, disk: &dyn Disk, root: &Path) {
+        create_synced(disk, root, None);
+        self.0.iter().for_each(|(path, content)| create_synced(disk, &root.join(path), content.as_deref()));
+    }
+
     pub(crate) fn with_extension(&self, wanted: &str) -> impl Iterator<Item = (&Path, &[u8])> {
         let files = self.0.iter().filter_map(|(path, content)| Some((path.as_path(), content.as_deref()?)));
         files.filter(move |(path, _)| path.extension().is_some_and(|extension| extension == wanted))
@@ -58,9 +63,7 @@ impl Cluster {
     /// Gives a stopped node a new disk with these files.
     pub fn restore_files(&self, node: i32, files: &Files) {
         self.replace_disk(node);
-        let (disk, root) = (self.disk(node), Path::new(LOG_DIR));
-        create_synced(&disk, root, None);
-        files.0.iter().for_each(|(path, content)| create_synced(&disk, &root.join(path), content.as_deref()));
+        files.write(&self.disk(node), Path::new(LOG_DIR));
     }
 
     /// What a replica's segments hold. `partition` is as `orders-0`.
@@ -75,7 +78,7 @@ impl Cluster {
 
     /// Whether every batch in a replica's segments has its checksum.
     pub fn has_only_intact_batches(&self, node: i32, partition: &str) -> bool {
-        let files = Files::read(&self.disk(node), &Path::new(LOG_DIR).join(partition));
+        let files = Files::read(&self.disk(node), &self.partition_dir(node, partition));
         let mut batches =
             files.with_extension("log").flat_map(|(_, content)| BatchIter::new(Bytes::copy_from_slice(content)));
         batches.all(|batch| batch.is_ok_and(|batch| is_intact(&batch)))
@@ -84,9 +87,10 @@ impl Cluster {
     /// Removes a partition's directory on a stopped node, if it is there.
     pub fn remove_partition(&self, node: i32, partition: &str) {
         self.note(format_args!("remove {partition} on {node}"));
-        let (disk, root) = (self.disk(node), Path::new(LOG_DIR));
-        let _ = disk.remove_dir_all(&root.join(partition));
-        disk.sync_dir(root).expect("the disk has power");
+        let disk = self.disk(node);
+        let dir = self.partition_dir(node, partition);
+        let _ = disk.remove_dir_all(&dir);
+        disk.sync_dir(dir.parent().expect("it is in a log directory")).expect("the disk has power");
     }
 }
 
@@ -94,7 +98,7 @@ fn is_intact(batch: &Batch) -> bool {
     Batch::parse_checked(batch.bytes()).is_ok()
 }
 
-fn create_synced(disk: &MemoryDisk, path: &Path, content: Option<&[u8]>) {
+fn create_synced(disk: &dyn Disk, path: &Path, content: Option<&[u8]>) {
     let created = content.map_or_else(|| disk.create_dir(path), |content| disk.replace(path, content));
     created.and_then(|()| disk.sync_dir(path.parent().expect("it is not the root"))).expect("the disk is new");
 }

@@ -75,7 +75,11 @@ impl Host for EmbeddedHost {
     }
 
     fn exit(&self, exit: Exit, message: &str) -> ! {
-        self.fail(format_args!("exited ({exit:?}): {message}"));
+        if exit == Exit::Storage && self.gate.has_failed_sync() {
+            self.trace.add(format_args!("node {} exits after its failed fsync: {message}", self.node));
+        } else {
+            self.fail(format_args!("exited ({exit:?}): {message}"));
+        }
         self.gate.close();
         std::panic::resume_unwind(Box::new(exit))
     }

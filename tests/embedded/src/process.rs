@@ -23,7 +23,6 @@ pub(crate) struct Process {
 struct Signals {
     is_ready: AtomicBool,
     stop: Notify,
-    kill: Notify,
 }
 
 impl Process {
@@ -53,7 +52,6 @@ impl Process {
     /// SIGKILL. The disk goes first, so that nothing is written on the way out.
     pub(crate) fn kill(&self) {
         self.host.gate.close();
-        self.signals.kill.notify_one();
         if is_virtual() {
             stream_scheduler::set_frozen(self.host.machine, false);
         }
@@ -73,7 +71,7 @@ fn main(config: ServerConfig, host: &EmbeddedHost, signals: &Signals) {
     let result = runtime.block_on(async {
         tokio::select! {
             result = Box::pin(run(config, host, signals, &mut node)) => result,
-            () = signals.kill.notified() => Ok(()),
+            () = host.gate.closed() => Ok(()),
         }
     });
     if let Err(error) = result {

@@ -7,8 +7,8 @@ use stream_client::{
     Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, Election, NewReplicas, NewTopic, OffsetSpec,
     Partition, Target,
 };
+use stream_codec::Records;
 use stream_codec::batch::{Batch, BatchBuilder, BatchIter, RecordHeader};
-use stream_codec::{Records, Str};
 use stream_types::ErrorCode;
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use stream_wire::find_coordinator::FindCoordinatorRequest;
@@ -18,7 +18,7 @@ use crate::cluster::pairs;
 use crate::{Cluster, retry};
 
 /// The last version of Produce and Fetch that names topics.
-const BY_NAME: i16 = 12;
+pub(crate) const BY_NAME: i16 = 12;
 pub(crate) const BYTES_MAX: i32 = 1 << 20;
 
 /// The values of records by their offsets.
@@ -57,7 +57,7 @@ impl Cluster {
     /// Produces a batch with acks=all; its base offset.
     pub async fn produce_batch(&self, topic: &str, partition: i32, batch: &Bytes) -> i64 {
         let client = self.new_client();
-        retry("the record is acknowledged", async || produce(&client, topic, partition, None, batch).await).await
+        retry("the record is acknowledged", async || produce(&client, topic, partition, batch).await).await
     }
 
     /// Has this broker append a batch to partition 0, with acks=1; its base offset.
@@ -158,13 +158,24 @@ impl Cluster {
             .collect()
     }
 
+    /// Waits until `cluster status` has a problem that contains one of these texts.
+    pub async fn wait_for_problem(&self, texts: &[&str]) {
+        retry(&format!("rule 5: the status has one of {texts:?}"), async || {
+            let problems = self.problems().await;
+            let is_named = problems.iter().any(|problem| texts.iter().any(|text| problem.contains(text)));
+            if is_named { Ok(()) } else { Err(problems) }
+        })
+        .await;
+    }
+
     /// Waits until `cluster status --check` would pass.
     pub async fn wait_until_healthy(&self) {
         self.wait_for_quorum().await;
         retry("the cluster is healthy", async || {
             let mut problems = self.problems().await;
-            // It reports a purge for an hour. The ledger checks itself which records may be gone.
-            problems.retain(|problem| !problem.contains("queue-records-deleted"));
+            // These follow from a purge or a short retention. The ledger checks itself which records may be gone.
+            let expected = ["queue-records-deleted", "group-about-to-lose-records"];
+            problems.retain(|problem| !expected.iter().any(|kind| problem.contains(kind)));
             if problems.is_empty() { Ok(()) } else { Err(problems) }
         })
         .await;
@@ -219,17 +230,9 @@ pub(crate) async fn describe(client: &Client, topic: &str, index: i32) -> Result
 }
 
 /// One attempt with acks=all; the batch's base offset.
-pub(crate) async fn produce(
-    client: &Client,
-    topic: &str,
-    index: i32,
-    transactional_id: Option<&str>,
-    batch: &Bytes,
-) -> Result<i64, ClientError> {
+async fn produce(client: &Client, topic: &str, index: i32, batch: &Bytes) -> Result<i64, ClientError> {
     let leader = describe(client, topic, index).await?.leader;
-    let request =
-        ProduceRequest { transactional_id: transactional_id.map(Str::from), ..produce_request(topic, index, batch) };
-    send(client, leader, BY_NAME, &request).await
+    send(client, leader, BY_NAME, &produce_request(topic, index, batch)).await
 }
 
 async fn send(client: &Client, node: i32, version: i16, request: &ProduceRequest) -> Result<i64, ClientError> {
@@ -249,7 +252,7 @@ pub(crate) fn batches(records: &Records) -> impl Iterator<Item = Batch> + use<> 
     BatchIter::new(records.to_bytes().unwrap_or_default()).map_while(Result::ok)
 }
 
-/// Nothing for a marker.
+/// Nothing for a marker. A tombstone is represented by its first header.
 pub fn values_of(batch: &Batch) -> Values {
     let records = batch
         .records(BYTES_MAX as usize)
@@ -258,7 +261,8 @@ pub fn values_of(batch: &Batch) -> Values {
     let records = records.map(|record| record.expect("the record is intact"));
     records
         .map(|record| {
-            (batch.offset_of(&record).get(), String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned())
+            let value = record.value.clone().or_else(|| record.headers.first()?.value.clone());
+            (batch.offset_of(&record).get(), String::from_utf8_lossy(&value.unwrap_or_default()).into_owned())
         })
         .collect()
 }

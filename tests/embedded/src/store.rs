@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use stream_client::{BackupRequest, RestoreReport, RestoreTopic};
 use stream_codec::batch::BatchIter;
 use stream_log::disk::file::FileDisk;
-use stream_server::offline::{RestoreOptions, restore_from_store};
+use stream_server::offline::{RestoreOptions, restore_from_store, restore_in_place};
+use stream_types::WallMillis;
 
 use crate::{Cluster, Files, retry, values_of};
 
@@ -96,19 +97,38 @@ impl Cluster {
 
     /// Fills the disk of node 1, which is the whole cluster, by `restore`, and starts it.
     pub async fn start_from_store(&self, scratch: &Scratch) {
-        self.restore_and_start(scratch, false).await;
+        self.restore_and_start(scratch, false, None).await;
     }
 
     /// The same with `--force`, which does not watch the store for two of its periods.
     pub async fn start_from_store_at_once(&self, scratch: &Scratch) {
-        self.restore_and_start(scratch, true).await;
+        self.restore_and_start(scratch, true, None).await;
     }
 
-    async fn restore_and_start(&self, scratch: &Scratch, force: bool) {
+    /// `restore --in-place` on the disk of node 1, which is stopped and the whole cluster.
+    pub async fn restore_in_place(&self, scratch: &Scratch) {
+        let dir = scratch.path("restored");
+        let _ = std::fs::remove_dir_all(&dir);
+        self.copy_files(1).write(&FileDisk, &dir);
+        let config = self.config_in(1, &dir);
+        let restored = tokio::task::spawn_blocking(move || restore_in_place(&config, false)).await;
+        restored.expect("it does not panic").expect("rule 4: the snapshot is restored");
+        self.restore_files(1, &Files::read(&FileDisk, &dir));
+    }
+
+    /// `backup takeover`.
+    pub async fn take_over_store(&self) {
+        let broker = &self.client.brokers()[0];
+        let take_over =
+            async || self.client.backup_request(broker, BackupRequest::TakeOverStore, Duration::from_secs(30)).await;
+        retry("rule 4: the store is taken over", async || take_over().await.map_err(|error| error.to_string())?).await;
+    }
+
+    pub(crate) async fn restore_and_start(&self, scratch: &Scratch, force: bool, at: Option<WallMillis>) {
         let dir = scratch.path("restored");
         let _ = std::fs::remove_dir_all(&dir);
         let config = self.config_in(1, &dir);
-        let options = RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force };
+        let options = RestoreOptions { dry_run: false, skip_damaged: false, at, clone: false, force };
         let restored = tokio::task::spawn_blocking(move || restore_from_store(&config, options)).await;
         restored.expect("it does not panic").expect("rule 4: the backup is restored");
         self.restore_files(1, &Files::read(&FileDisk, &dir));

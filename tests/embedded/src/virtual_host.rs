@@ -4,7 +4,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -61,8 +61,8 @@ impl VirtualHost {
         let scratch = new_scratch_dir();
         let mut command = Command::new(std::env::current_exe().expect("the test program has a path"));
         command.args(["--exact", &self.test, "--nocapture", "--test-threads=1"]).stdin(Stdio::null());
-        command.env(RUN_VARIABLE, format!("{seed} {bugs}")).env("TMPDIR", &scratch).env_remove("RUST_BACKTRACE");
-        stream_scheduler::disable_address_randomization(&mut command);
+        stream_scheduler::isolate(&mut command);
+        command.env(RUN_VARIABLE, format!("{seed} {bugs}")).env("TMPDIR", &scratch).current_dir(&scratch);
         let process = command.output().expect("the test program starts");
         let _ = std::fs::remove_dir_all(&scratch);
         let output = String::from_utf8_lossy(&process.stdout).replace(&*scratch.to_string_lossy(), "TMPDIR");
@@ -146,11 +146,11 @@ fn run_here(seed: u64, bugs: &'static str, script: impl AsyncFnOnce(u64, &'stati
     })
 }
 
-/// Its name has a fixed length, because the lengths of paths decide addresses in memory.
+/// Its path has a fixed length and ignores the shell's `TMPDIR`, because the lengths of paths decide addresses in memory.
 fn new_scratch_dir() -> PathBuf {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let name = format!("hanzo-virtual-{:08x}-{:08x}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-    let dir = std::env::temp_dir().join(name);
+    let dir = Path::new("/tmp").join(name);
     let _ = std::fs::remove_dir_all(&dir);
     std::fs::create_dir(&dir).expect("the temporary directory is writable");
     dir

@@ -6,20 +6,25 @@
 //! - One thread runs at a time. When it waits, and at random when it wakes another, the seed picks the next (`threads`).
 //! - Time passes only when every thread waits, and by a microsecond for each look at the clock.
 //! - TCP connections stay in the process. The seed delays their packets, and a test can cut them (`network`).
+//! - A test can make the real files below a directory fail or hang (`files`).
 //!
-//! Statics and addresses are part of a program's state, so a run repeats only in a new process without address randomization.
+//! Statics and addresses are part of a program's state, so a run repeats only in a new process with the same addresses ([`isolate`]).
 //! All of this needs glibc.
 
 #![cfg_attr(not(target_env = "gnu"), allow(dead_code))]
 
+mod files;
 mod network;
 mod random;
 #[cfg(target_env = "gnu")]
 mod system_calls;
 mod threads;
 
+use std::net::SocketAddrV4;
+use std::path::Path;
 use std::time::Duration;
 
+pub use files::FileFault;
 use threads::{Wait, with_state};
 
 /// Whether [`run`] can be used with this C library.
@@ -50,13 +55,19 @@ pub fn run(seed: u64, main: impl FnOnce() + Send) -> ! {
     unreachable!("the thread ends the process")
 }
 
-/// For a child process, between `fork` and `exec`. Where a sandbox refuses it, runs still pass or fail, but may not repeat.
-pub fn disable_address_randomization(command: &mut std::process::Command) {
+/// Gives a child process the same addresses, whichever shell starts it. They decide the schedule: parking_lot hashes a lock's address to
+/// choose when it is fair. This clears the environment, so set variables afterwards. Where a sandbox refuses to turn off address
+/// randomization, runs still pass or fail, but may not repeat.
+pub fn isolate(command: &mut std::process::Command) {
     use std::os::unix::process::CommandExt;
-    // SAFETY: the closure makes one system call, and touches no memory of the parent.
+    // By default the machine's number of CPUs decides which threads share an arena of malloc.
+    command.arg0("scheduled").env_clear().env("GLIBC_TUNABLES", "glibc.malloc.arena_max=4096");
+    // SAFETY: the closure only makes system calls, and touches no memory of the parent.
     unsafe {
         command.pre_exec(|| {
             libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+            // A large `ulimit -s` moves every mapping.
+            libc::setrlimit(libc::RLIMIT_STACK, &libc::rlimit { rlim_cur: 8 << 20, rlim_max: 8 << 20 });
             Ok(())
         })
     };
@@ -93,6 +104,23 @@ pub fn set_clock_lead(machine: Machine, lead: Duration) {
 pub fn set_cut(from: Machine, to: Machine, is_cut: bool) {
     with_state(|state| set_member(&mut state.network.cut, (from, to), is_cut))
         .expect("only the scheduler's network can be cut");
+}
+
+/// The same for every connection to this address, in both directions.
+pub fn set_silent(address: SocketAddrV4, is_silent: bool) {
+    with_state(|state| set_member(&mut state.network.silent, address, is_silent))
+        .expect("only the scheduler's ports can be silent");
+}
+
+/// Packets take up to this long, apart from a few late ones. Outside [`run`] it does nothing.
+pub fn set_latency(longest: Duration) {
+    with_state(|state| state.network.jitter_max = longest);
+}
+
+/// Begins or ends a fault of the files below `dir`. There is one at a time.
+pub fn set_file_fault(dir: &Path, fault: Option<FileFault>) {
+    with_state(|state| state.file_fault = fault.map(|fault| (dir.to_owned(), fault)))
+        .expect("only the scheduler's files can fail");
 }
 
 fn set_member<T: PartialEq>(set: &mut Vec<T>, member: T, is_member: bool) {

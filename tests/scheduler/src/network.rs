@@ -22,11 +22,18 @@ const LATE_ONE_IN: u64 = 500;
 const LATE_MAX: Duration = Duration::from_millis(50);
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// From the peer's machine to the socket's.
-type Link = (Machine, Machine);
+/// The receiving direction of a connection.
+#[derive(Clone, Copy)]
+struct Link {
+    /// The peer's, and the socket's own.
+    machines: (Machine, Machine),
+    addresses: [SocketAddrV4; 2],
+}
 
 pub(crate) struct Network {
-    pub(crate) cut: Vec<Link>,
+    pub(crate) cut: Vec<(Machine, Machine)>,
+    pub(crate) silent: Vec<SocketAddrV4>,
+    pub(crate) jitter_max: Duration,
     random: Random,
     /// The machine that last bound each address.
     machines: BTreeMap<SocketAddrV4, Machine>,
@@ -107,6 +114,8 @@ impl Network {
     pub(crate) fn new(random: Random) -> Network {
         Network {
             cut: Vec::new(),
+            silent: Vec::new(),
+            jitter_max: JITTER_MAX,
             random,
             machines: BTreeMap::new(),
             last_port: 0,
@@ -144,9 +153,10 @@ impl Network {
     }
 
     pub(crate) fn register(&mut self, descriptor: c_int, token: u64) {
-        let machine = |end| self.machines.get(&address_of(descriptor, end)?).copied();
-        if let Some(local) = machine(End::Local) {
-            let link = machine(End::Peer).map(|peer| (peer, local));
+        let locate = |end| self.machines.get_key_value(&address_of(descriptor, end)?);
+        if let Some((address, machine)) = locate(End::Local) {
+            let link = locate(End::Peer)
+                .map(|(peer_address, peer)| Link { machines: (*peer, *machine), addresses: [*peer_address, *address] });
             self.registered.insert(token, Registration { descriptor, link });
         }
     }
@@ -183,13 +193,15 @@ impl Network {
 
     /// When the next event arrives that no cut holds back.
     pub(crate) fn next_event(&self, epoll: c_int) -> Duration {
-        let events = self.in_flight.iter().filter(|event| event.epoll == epoll && !event.is_held(&self.cut));
+        let events =
+            self.in_flight.iter().filter(|event| event.epoll == epoll && !event.is_held(&self.cut, &self.silent));
         events.map(|event| event.arrival).min().unwrap_or(NEVER)
     }
 
     /// Moves the events that have arrived into `events`, and returns their number.
     pub(crate) fn deliver(&mut self, epoll: c_int, now: Duration, events: &mut [libc::epoll_event]) -> usize {
-        let has_arrived = |it: &mut Event| it.epoll == epoll && it.arrival <= now && !it.is_held(&self.cut);
+        let has_arrived =
+            |it: &mut Event| it.epoll == epoll && it.arrival <= now && !it.is_held(&self.cut, &self.silent);
         let arrived = self.in_flight.extract_if(.., has_arrived);
         events.iter_mut().zip(arrived).map(|(slot, arrived)| *slot = arrived.event).count()
     }
@@ -205,14 +217,15 @@ impl Network {
         let delay = match link {
             None => Duration::ZERO,
             Some(_) if self.random.one_in(LATE_ONE_IN) => self.random.up_to(LATE_MAX),
-            Some(_) => LATENCY_MIN + self.random.up_to(JITTER_MAX),
+            Some(_) => LATENCY_MIN + self.random.up_to(self.jitter_max),
         };
         self.in_flight.push(Event { epoll, event, link, arrival: now + delay });
     }
 }
 
 impl Event {
-    fn is_held(&self, cut: &[Link]) -> bool {
-        self.link.is_some_and(|link| cut.contains(&link))
+    fn is_held(&self, cut: &[(Machine, Machine)], silent: &[SocketAddrV4]) -> bool {
+        self.link
+            .is_some_and(|link| cut.contains(&link.machines) || link.addresses.iter().any(|it| silent.contains(it)))
     }
 }

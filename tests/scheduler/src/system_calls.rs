@@ -4,7 +4,7 @@
 
 #![allow(clippy::undocumented_unsafe_blocks)]
 
-use std::ffi::{c_int, c_long, c_uint, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::io;
 use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicPtr, Ordering};
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use libc::{clockid_t, cpu_set_t, epoll_event, pthread_attr_t, pthread_t, sockaddr, socklen_t, timespec};
 
+use crate::files;
 use crate::network::{End, address_of};
 use crate::threads::{self, NEVER, Start, TICK, Turn, Wait, preemption_point, with_state};
 
@@ -117,6 +118,24 @@ replace! {
     // Only a `file://` store has real files, and they never lose power.
     fn fsync(_file: c_int) -> c_int {
         Some(0)
+    }
+
+    // Variadic, like `syscall`.
+    fn open64(path: *const c_char, _flags: c_int, _mode: c_uint) -> c_int {
+        files::access(CStr::from_ptr(path)).err().map(|error| status(Err(error)))
+    }
+
+    fn unlink(path: *const c_char) -> c_int {
+        files::access(CStr::from_ptr(path)).err().map(|error| status(Err(error)))
+    }
+
+    // An object's ETag has its inode number. With the top bit set, every number has the same length, and so takes the same memory.
+    fn statx(dir: c_int, path: *const c_char, flags: c_int, mask: c_uint, found: *mut libc::statx) -> c_int {
+        let status = with_state(|_| statx(dir, path, flags, mask, found))?;
+        if status == 0 {
+            (*found).stx_ino |= 1 << 63;
+        }
+        Some(status)
     }
 
     fn bind(socket: c_int, address: *const sockaddr, _len: socklen_t) -> c_int {

@@ -5,12 +5,13 @@
 use std::cell::{Cell, UnsafeCell};
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_void};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::Machine;
 use crate::network::Network;
 use crate::random::Random;
+use crate::{FileFault, Machine};
 
 pub(crate) const NEVER: Duration = Duration::MAX;
 /// What a look at the clock or a yield takes, so that a loop that only waits for time ends.
@@ -50,6 +51,7 @@ pub(crate) struct State {
     pub(crate) schedule: u64,
     pub(crate) frozen: Vec<Machine>,
     pub(crate) clock_leads: BTreeMap<Machine, Duration>,
+    pub(crate) file_fault: Option<(PathBuf, FileFault)>,
     pub(crate) network: Network,
     pub(crate) random: Random,
     /// What the program gets as random bytes.
@@ -92,6 +94,7 @@ pub(crate) fn start(seed: u64) {
         schedule: 0,
         frozen: Vec::new(),
         clock_leads: BTreeMap::new(),
+        file_fault: None,
         network: Network::new(Random::new(seed, 1)),
         random: Random::new(seed, 2),
         entropy: Random::new(seed, 3),

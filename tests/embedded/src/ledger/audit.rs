@@ -1,27 +1,33 @@
 //! The checks at the end of a round, when the faults and the clients have ended.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use stream_client::{AclFilter, ConfigResource};
+use stream_client::{AclFilter, ClientError, ConfigResource, OffsetSpec};
 
-use super::operator::{COUNTER_KEY, acl};
-use super::{Feature, GROUP, PARTITIONS, Run, TOPIC};
-use crate::requests::Values;
+use super::clients::read_log;
+use super::model::{Fate, Model, Read};
+use super::operator::{Action, COUNTER_KEY, INTERNAL_TOPICS, RING, RING_BATCHES, TEMPORARY, acl, temporary};
+use super::{GROUP, PARTITIONS, Run, TOPIC, log_name, setup};
+use crate::cluster::pairs;
 use crate::{Cluster, retry};
 
 impl Run {
     pub(super) async fn audit(&self) {
         self.cluster.note("audit");
-        self.drain_queue().await;
         self.cluster.wait_until_healthy().await;
-        self.audit_dead_letters().await;
         for partition in PARTITIONS {
             for replica in self.cluster.wait_for_partition(TOPIC, partition, |_| true).await.replicas {
                 self.cluster.elect(TOPIC, partition, replica).await;
                 let checked = self.audit_partition(&self.cluster, partition).await;
-                checked.unwrap_or_else(|broken| panic!("on broker {replica}: {broken}"));
+                let read = checked.unwrap_or_else(|broken| panic!("on broker {replica}: {broken}"));
+                self.audit_lookup_by_time(&read).await;
             }
         }
+        self.audit_reads();
+        self.drain_queue().await;
+        self.audit_dead_letters().await;
+        self.audit_totals().await;
+        self.audit_ring().await;
         self.audit_metadata(&self.cluster).await;
         if let Some(standby) = &self.standby {
             retry("the standby has every record", async || self.audit_records(standby).await).await;
@@ -29,8 +35,15 @@ impl Run {
         }
         self.note_tiering().await;
         self.cluster.wait_until_healthy().await;
-        if !self.cluster.logged("the damaged log is ").is_empty() {
-            self.reach("repaired");
+        retry("rule 2: the replicas agree", async || self.compare_replicas()).await;
+    }
+
+    /// What consumers have read during the faults.
+    pub(super) fn audit_reads(&self) {
+        let reads = std::mem::take(&mut self.model.borrow_mut().reads);
+        for read in reads {
+            let checked = self.model.borrow().check_read(&read);
+            checked.unwrap_or_else(|broken| panic!("in a consumer's read at {}: {broken}", read.time));
         }
     }
 
@@ -44,61 +57,126 @@ impl Run {
 
     /// Commits, configuration and ACLs have their last values. A standby, or a broker that lags, gets them a little later.
     pub(super) async fn audit_metadata(&self, cluster: &Cluster) {
-        let (commits, config_counter, acl_counter) = {
-            let model = self.model.borrow();
-            (model.commits.clone(), model.config_counter, model.acl_counter)
-        };
-        retry("rule 3: the group has its last commits", async || {
-            let stored = cluster.client.committed_offsets(GROUP).await.unwrap_or_default();
-            let has = |(partition, offset): (_, &i64)| stored.get(partition).is_some_and(|it| it.offset == *offset);
-            commits.iter().all(has).then_some(()).ok_or_else(|| format!("{stored:?}, and not {commits:?}"))
-        })
-        .await;
-        if let Some(value) = config_counter {
-            retry("rule 3: the configuration has its last value", async || {
-                let config = cluster.client.describe_configs(&ConfigResource::topic(TOPIC), false).await;
-                let entry = config.unwrap_or_default().into_iter().find(|entry| entry.name == COUNTER_KEY);
-                let stored = entry.and_then(|entry| entry.value);
-                (stored == Some(value.to_string())).then_some(()).ok_or(stored)
+        let Model { commits, config_counter, acl_counter, topic_counter, group_counter, .. } =
+            self.model.borrow().clone();
+        let client = &cluster.client;
+        for ((group, partition), offset) in commits {
+            retry(&format!("rule 3: {group} has its last commit of partition {partition}, {offset}"), async || {
+                let stored = client.committed_offsets(group).await.unwrap_or_default();
+                let stored = stored.get(&(TOPIC.to_owned(), partition)).map(|it| it.offset);
+                // A member's commit can take effect although its retry is fenced.
+                (stored == Some(offset) || (group != GROUP && stored > Some(offset))).then_some(()).ok_or(stored)
             })
             .await;
         }
-        if self.plan.has(Feature::Acls) && acl_counter > 0 {
+        if let Some(value) = config_counter {
+            has_config(cluster, &ConfigResource::topic(TOPIC), &format!("{COUNTER_KEY}={value}")).await;
+        }
+        has_config(cluster, &setup::workers(), setup::QUEUE_CONFIG).await;
+        has_config(cluster, &setup::all_brokers(), setup::BROKER_CONFIG).await;
+        if acl_counter > 0 {
             retry("rule 3: only the last ACL exists", async || {
-                let acls = cluster.client.describe_acls(&AclFilter::ALL).await.unwrap_or_default();
+                let acls = client.describe_acls(&AclFilter::ALL).await.unwrap_or_default();
                 if acls == [acl(acl_counter)] { Ok(()) } else { Err(acls) }
             })
             .await;
         }
+        only_the_last("topic", topic_counter, async || {
+            Ok(client.all_topics().await?.into_iter().map(|it| it.name).collect())
+        })
+        .await;
+        only_the_last("group", group_counter, async || {
+            Ok(client.list_groups().await?.into_iter().map(|it| it.group_id).collect())
+        })
+        .await;
     }
 
-    /// Why records are absent from `values`, or which rule they break.
-    pub(super) fn check(&self, partition: i32, values: &Values) -> Result<BTreeSet<&'static str>, String> {
-        self.note_unknown_ids(partition);
-        self.model.borrow().check(partition, values)
+    async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<Read, String> {
+        let read = read_log(cluster, (TOPIC, partition)).await;
+        // A standby may still have records that a rejoin is about to set aside.
+        if std::ptr::eq(cluster, &self.cluster) {
+            self.model.borrow_mut().observed(partition, &read.values);
+        }
+        let reasons = self.model.borrow().check_log(&read)?;
+        reasons.into_iter().for_each(|reason| self.reach(reason));
+        Ok(read)
     }
 
-    /// The model keeps what the brokers have reported, because their repeats outlive a cluster that a restore replaces.
-    pub(super) fn note_unknown_ids(&self, partition: i32) {
-        let logged = |text| [&self.cluster].into_iter().chain(&self.standby).flat_map(move |it| it.logged(text));
-        let number_after = |line: &str, text: &str| line.split_once(text)?.1.split(' ').next()?.parse().ok();
-        let mut model = self.model.borrow_mut();
-        let model = model.partition(partition);
-
-        let tiered = format!("the event ids of {TOPIC}-{partition} below offset ");
-        let offsets = logged(&tiered).filter_map(|line| number_after(&line, &tiered));
-        model.unknown_ids_below = offsets.fold(model.unknown_ids_below, i64::max);
-
-        let field = format!("partition={TOPIC}-{partition}");
-        let missing = logged("cannot load some event ids").filter(|line| line.ends_with(&field));
-        let offsets = |line: String| Some(number_after(&line, "at offsets ")?..=number_after(&line, " to ")?);
-        model.unloaded_ids.extend(missing.filter_map(offsets));
+    /// Retention by size never leaves less than its limit. The leader may have counted one batch that was not committed.
+    async fn audit_ring(&self) {
+        if self.plan.actions.contains(&Action::FillRing) {
+            let Read { offsets, values, .. } = read_log(&self.cluster, (RING, 0)).await;
+            assert!(
+                offsets.start == 0 || values.len() as i64 >= RING_BATCHES - 1,
+                "rule 1: lost: retention.bytes has left only {offsets:?}"
+            );
+        }
     }
 
-    async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<(), String> {
-        let values = cluster.read(TOPIC, partition).await;
-        let reasons = self.check(partition, &values)?;
-        self.reached.borrow_mut().extend(reasons);
+    /// A consumer that seeks to a record's timestamp does not skip that record.
+    async fn audit_lookup_by_time(&self, read: &Read) {
+        let partition = read.partition;
+        let mut records = self.model.borrow_mut().partition(partition).records.clone();
+        records.retain(|offset, it| {
+            read.values.contains_key(offset) && it.fate == Fate::Committed && !it.is_compactable()
+        });
+        for (offset, record) in records.iter().rev().step_by(1 + records.len() / 6) {
+            let wanted = [(partition, OffsetSpec::At(record.timestamp))];
+            let found = retry("rule 4: an offset is found by time", async || {
+                self.cluster.client.list_offsets(TOPIC, &wanted).await
+            })
+            .await;
+            let found = found[&partition].offset;
+            assert!(
+                (0..=*offset).contains(&found) || *offset < self.model.borrow().removable_below(partition),
+                "rule 1: a lookup by time gives {found} for {record:?} at offset {offset} of partition {partition}"
+            );
+        }
+    }
+
+    /// Where two disks have a batch at one offset, the same leader has written it. This also covers what no client can read.
+    fn compare_replicas(&self) -> Result<(), String> {
+        let internal = INTERNAL_TOPICS.map(|topic| format!("{topic}-0"));
+        for log in PARTITIONS.map(log_name).into_iter().chain(internal) {
+            let mut epochs = BTreeMap::new();
+            for broker in self.cluster.brokers() {
+                let segments = self.cluster.segments(*broker, &log);
+                for (_, header) in segments.iter().flat_map(|segment| self.cluster.headers(*broker, segment)) {
+                    let (other, epoch) =
+                        *epochs.entry(header.base_offset).or_insert((broker, header.partition_leader_epoch));
+                    if epoch != header.partition_leader_epoch {
+                        return Err(format!(
+                            "{log} differs on brokers {other} and {broker} at offset {}",
+                            header.base_offset
+                        ));
+                    }
+                }
+            }
+        }
         Ok(())
     }
+}
+
+/// `config` is `key=value`, separated by white space.
+async fn has_config(cluster: &Cluster, resource: &ConfigResource, config: &str) {
+    retry(&format!("rule 3: {resource:?} has its last configuration"), async || {
+        let stored = cluster.client.describe_configs(resource, false).await.unwrap_or_default();
+        let mut missing = pairs(config);
+        missing.retain(|(key, value)| !stored.iter().any(|it| it.name == *key && it.value.as_ref() == Some(value)));
+        if missing.is_empty() { Ok(()) } else { Err(missing) }
+    })
+    .await;
+}
+
+/// The operator has deleted every temporary topic or group before number `last`.
+async fn only_the_last(kind: &str, last: u64, list: impl AsyncFn() -> Result<Vec<String>, ClientError>) {
+    if last == 0 {
+        return;
+    }
+    retry(&format!("rule 1: only the last temporary {kind} exists, {last}"), async || {
+        let mut names = list().await.unwrap_or_default();
+        names.retain(|name| name.starts_with(TEMPORARY));
+        if names == [temporary(last)] { Ok(()) } else { Err(names) }
+    })
+    .await;
 }

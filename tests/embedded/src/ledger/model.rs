@@ -1,26 +1,45 @@
-//! What clients were told about the records of the topic, and what a complete read must therefore return.
+//! What clients were told, and what a read must therefore return.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::Range;
+use std::time::Instant;
 
+use stream_client::wall_millis;
+use stream_sim::random::Random;
+
+use super::{Feature, Plan};
 use crate::requests::Values;
 
-#[derive(Debug, Default)]
+/// A clone is the state to which a restore or a snapshot returns.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Model {
-    is_compacted: bool,
+    /// Of a compacted topic.
+    delete_retention_ms: Option<i64>,
+    retention_ms: Option<i64>,
+    is_held: bool,
+    /// The latest time that a wrong clock has shown, or will show before it is corrected.
+    pub(super) latest_clock: i64,
     partitions: [PartitionModel; 2],
     last_id: u64,
-    /// By value. They were sent, and a disaster may keep their acknowledgement from arriving.
+    /// By value. They were sent, and a disaster or a fencing may keep their acknowledgement from arriving.
     pub(super) unacknowledged: BTreeMap<String, Record>,
-    /// The group's last acknowledged commits.
-    pub(super) commits: BTreeMap<(String, i32), i64>,
+    /// What `read_committed` consumers got in this round. It is checked when every transaction has ended.
+    pub(super) reads: Vec<Read>,
+    /// The last acknowledged commits, by group and partition.
+    pub(super) commits: BTreeMap<(&'static str, i32), i64>,
+    /// Commits whose request timed out, with their offsets. As in Kafka, one can still arrive after a later one.
+    pub(super) delayed_commits: BTreeSet<(&'static str, i32, i64)>,
+    pub(super) totals: TotalsModel,
     /// The last value that the operator gave a key of the topic.
     pub(super) config_counter: Option<u64>,
     /// The number of the only user with an ACL.
     pub(super) acl_counter: u64,
+    /// The numbers of the only temporary topic and group that are not deleted.
+    pub(super) topic_counter: u64,
+    pub(super) group_counter: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PartitionModel {
     /// By the offset in their acknowledgement.
     pub(super) records: BTreeMap<i64, Record>,
@@ -28,36 +47,61 @@ pub(super) struct PartitionModel {
     observed: Values,
     /// What the queue has delivered.
     pub(super) delivered: Values,
-    /// The offsets whose acceptance the queue has confirmed.
-    pub(super) accepted: BTreeSet<i64>,
+    /// When the queue has confirmed the acceptance of each offset.
+    pub(super) accepted: BTreeMap<i64, Instant>,
     /// DeleteRecords was requested up to here.
     purged_below: i64,
+    /// A fault has destroyed every copy up to here.
+    pub(super) destroyed_below: i64,
+    /// DeleteRecords was acknowledged up to here.
+    pub(super) deleted_below: i64,
     /// The group that holds retention has tried to commit up to here.
     pub(super) released_below: i64,
-    /// These records were restored, so their event ids may be unknown.
-    pub(super) inherited_below: i64,
-    /// A new replica has reported that it lacks the ids of the tiered records below this offset.
-    pub(super) unknown_ids_below: i64,
-    /// A replica has reported that it cannot load the ids at these offsets, because their segment is missing.
-    pub(super) unloaded_ids: Vec<RangeInclusive<i64>>,
+    /// The test has done something to these offsets after which, by the manual, their event ids may be unknown.
+    pub(super) unknown_ids: Vec<Range<i64>>,
+}
+
+/// The aggregator's output.
+#[derive(Clone, Debug, Default)]
+pub(super) struct TotalsModel {
+    /// Earlier totals are from before a procedure that tore them from their input.
+    pub(super) first_offset: i64,
+    /// The group's offsets at that moment.
+    pub(super) starts: [i64; 2],
+    /// By offset: the value, and whether its producer was told of a commit or of an abort.
+    pub(super) ended: BTreeMap<i64, (String, bool)>,
+}
+
+/// Everything that a `read_committed` consumer got in a range.
+#[derive(Clone, Debug)]
+pub(super) struct Read {
+    pub(super) partition: i32,
+    pub(super) offsets: Range<i64>,
+    pub(super) values: Values,
+    /// Of the wall clock, afterwards.
+    pub(super) time: i64,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) key: String,
-    /// No other record has it.
+    /// No other record has it. A tombstone has it in a header.
     pub(super) value: String,
+    pub(super) timestamp: i64,
+    pub(super) is_tombstone: bool,
+    pub(super) transaction: Option<u64>,
     pub(super) fate: Fate,
-    pub(super) is_transactional: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Fate {
     Committed,
-    /// Its transaction has not ended yet.
+    /// Its producer has not asked to end its transaction yet.
     Open,
     Aborted,
-    /// It was absent after a disaster, and compaction may have removed it. Another replica, or a backup, can still have it.
+    /// It was sent once with acks=1, and counts only when a consumer has seen it.
+    Unconfirmed,
+    /// It may be present or absent: a repeat of an unknown id, or a record that compaction may have removed before a disaster.
     InDoubt,
     /// It fails validation, and belongs in the dead-letter topic.
     Invalid,
@@ -66,25 +110,41 @@ pub(super) enum Fate {
 }
 
 impl Model {
-    pub(super) fn new(is_compacted: bool) -> Model {
-        Model { is_compacted, ..Model::default() }
+    pub(super) fn new(plan: &Plan) -> Model {
+        Model {
+            delete_retention_ms: plan.has(Feature::Compaction).then_some(plan.settings.delete_retention_ms as i64),
+            retention_ms: plan.has(Feature::Retention).then_some(plan.settings.retention_ms as i64),
+            is_held: plan.has(Feature::Holds),
+            ..Model::default()
+        }
     }
 
     pub(super) fn partition(&mut self, partition: i32) -> &mut PartitionModel {
         &mut self.partitions[partition as usize]
     }
 
-    /// Half of all records share a few keys, so that compaction has both something to remove and something to keep.
-    pub(super) fn new_record(&mut self, fate: Fate) -> Record {
+    pub(super) fn new_id(&mut self) -> u64 {
         self.last_id += 1;
-        let id = self.last_id;
-        let key = if id.is_multiple_of(2) { format!("shared-{}", id % 10) } else { format!("own-{id}") };
+        self.last_id
+    }
+
+    /// With a key of its own.
+    pub(super) fn new_record(&mut self, fate: Fate) -> Record {
+        let id = self.new_id();
         Record {
-            key,
+            key: format!("own-{id}"),
             value: if fate == Fate::Invalid { format!("invalid-{id}") } else { id.to_string() },
+            timestamp: wall_millis(),
+            is_tombstone: false,
+            transaction: None,
             fate,
-            is_transactional: fate == Fate::Open,
         }
+    }
+
+    /// Recent keys give compaction much to remove. An old one is seldom written again, so nothing hides a mistake with it.
+    pub(super) fn shared_key(&self, is_recent: bool, random: &mut Random) -> String {
+        let newest = self.last_id / 20 + 3;
+        format!("shared-{}", newest - random.below(if is_recent { 4 } else { newest }))
     }
 
     pub(super) fn acknowledged(&mut self, partition: i32, offset: i64, record: Record) {
@@ -96,9 +156,36 @@ impl Model {
         );
     }
 
-    pub(super) fn observed(&mut self, partition: i32, offset: i64, value: String) {
-        let first = self.partition(partition).observed.entry(offset).or_insert_with(|| value.clone());
-        assert_eq!(*first, value, "rule 1: offset {offset} of partition {partition} has changed");
+    pub(super) fn observed(&mut self, partition: i32, values: &Values) {
+        for (offset, value) in values {
+            if let Some(record) = self.unacknowledged.get(value).filter(|it| it.fate == Fate::Unconfirmed) {
+                self.acknowledged(partition, *offset, Record { fate: Fate::Committed, ..record.clone() });
+            }
+            let first = self.partition(partition).observed.entry(*offset).or_insert_with(|| value.clone());
+            assert_eq!(first, value, "rule 1: offset {offset} of partition {partition} has changed");
+        }
+    }
+
+    pub(super) fn read_committed(&mut self, read: Read) {
+        self.observed(read.partition, &read.values);
+        let records = &self.partition(read.partition).records;
+        let open = read.values.keys().filter_map(|offset| records.get(offset)).find(|it| it.fate == Fate::Open);
+        assert!(open.is_none(), "rule 3: delivered before its transaction has ended: {open:?}");
+        self.reads.push(read);
+    }
+
+    pub(super) fn end_transaction(&mut self, transaction: u64, is_committed: bool) {
+        let records = self.partitions.iter_mut().flat_map(|model| model.records.values_mut());
+        for record in records.filter(|record| record.transaction == Some(transaction)) {
+            record.fate = if is_committed { Fate::Committed } else { Fate::Aborted };
+        }
+    }
+
+    /// Members only move forwards, but their responses arrive in any order.
+    pub(super) fn committed(&mut self, group: &'static str, partition: i32, offset: i64) {
+        if offset > self.commits.get(&(group, partition)).copied().unwrap_or(0) {
+            self.commits.insert((group, partition), offset);
+        }
     }
 
     /// The topic was deleted, with its configuration and commits.
@@ -113,34 +200,72 @@ impl Model {
         self.partitions.iter_mut().for_each(|model| model.accepted.clear());
     }
 
-    /// The records come from a backup, which does not say when they were appended.
+    /// Of all records so far.
     pub(super) fn forget_event_ids(&mut self) {
-        self.partitions.iter_mut().for_each(|model| model.inherited_below = model.end());
+        self.partitions.iter_mut().for_each(|model| model.unknown_ids.push(0..model.end()));
+    }
+
+    /// The same for every record until [`Model::resume_event_ids`].
+    pub(super) fn suspend_event_ids(&mut self) {
+        self.partitions.iter_mut().for_each(|model| model.unknown_ids.push(0..i64::MAX));
+    }
+
+    pub(super) fn resume_event_ids(&mut self) {
+        self.partitions.iter_mut().for_each(|model| model.know_ids_from(model.end()));
+    }
+
+    /// Returns the acknowledged records that this gives up, except those that compaction could remove.
+    pub(super) fn go_back(&mut self, earlier: Model) -> Vec<(i32, i64, Record)> {
+        let later = std::mem::replace(self, Model { last_id: self.last_id, ..earlier });
+        let mut lost = Vec::new();
+        for (mut model, partition) in later.partitions.into_iter().zip(0..) {
+            let records = model.records.split_off(&self.partition(partition).end());
+            let kept = records.into_iter().filter(|(_, it)| it.fate == Fate::Committed && !it.is_compactable());
+            lost.extend(kept.map(|(offset, record)| (partition, offset, record)));
+        }
+        lost
+    }
+
+    /// A transaction of which `reads` have some records, and lack others without a reason.
+    pub(super) fn torn_transaction(&self, reads: &[Read]) -> Option<u64> {
+        let mut present = BTreeSet::new();
+        let mut absent = BTreeSet::new();
+        for read in reads {
+            for (offset, record) in self.partitions[read.partition as usize].records.range(read.offsets.start..) {
+                if read.values.contains_key(offset) {
+                    present.extend(record.transaction);
+                } else if record.fate == Fate::Committed && !record.is_compactable() {
+                    absent.extend(record.transaction);
+                }
+            }
+        }
+        present.intersection(&absent).next().copied()
     }
 
     /// From `safe_end` on, the log may have been cut anywhere, and transactions torn. `read` is what is left. Returns the acknowledged
     /// records that were cut off, except those that compaction could remove.
-    pub(super) fn survive_disaster(&mut self, partition: i32, safe_end: i64, read: &Values) -> Vec<(i64, Record)> {
-        let model = &mut self.partitions[partition as usize];
-        let cut = read.last_key_value().map_or(0, |(offset, _)| offset + 1).max(safe_end);
+    pub(super) fn survive_disaster(&mut self, safe_end: i64, read: &Read) -> Vec<(i64, Record)> {
+        let model = &mut self.partitions[read.partition as usize];
+        let cut = read.values.last_key_value().map_or(read.offsets.start, |(offset, _)| offset + 1).max(safe_end);
         // The offsets from there on are used again.
-        model.unknown_ids_below = model.unknown_ids_below.min(cut);
-        for (offset, value) in read.range(safe_end..) {
+        model.know_ids_from(cut);
+        for (offset, value) in read.values.range(safe_end..) {
             if let Some(record) = self.unacknowledged.remove(value) {
                 model.records.entry(*offset).or_insert(record);
             }
         }
-        let is_absent = |offset: &i64| !read.contains_key(offset);
+        let is_absent = |offset: &i64| !read.values.contains_key(offset);
         let mut lost = Vec::new();
-        for (offset, record) in model.records.range_mut(safe_end..).filter(|(offset, _)| is_absent(offset)) {
-            let is_torn = record.is_transactional || record.fate == Fate::Invalid;
-            let is_compactable = self.is_compacted && record.key.starts_with("shared");
-            if *offset >= cut && record.fate == Fate::Committed && !is_compactable {
+        for (offset, record) in model.records.range_mut(safe_end..) {
+            if !is_absent(offset) {
+                continue;
+            }
+            if *offset >= cut && record.fate == Fate::Committed && !record.is_compactable() {
                 lost.push((*offset, record.clone()));
             }
-            if is_compactable && record.fate == Fate::Committed {
+            if record.is_compactable() && record.fate == Fate::Committed {
                 record.fate = Fate::InDoubt;
-            } else if is_torn || is_compactable {
+            } else if record.transaction.is_some() || record.fate == Fate::Invalid {
                 record.fate = Fate::Aborted;
             }
         }
@@ -148,67 +273,153 @@ impl Model {
         self.unacknowledged.extend(model.records.split_off(&cut).into_values().map(|it| (it.value.clone(), it)));
         model.observed.retain(|offset, _| *offset < safe_end);
         model.delivered.retain(|offset, _| *offset < safe_end || !is_absent(offset));
+        self.reads.clear();
         lost
     }
 
-    /// Compares a complete `read_committed` read, after the producers have ended. Returns why records were rightly absent.
-    pub(super) fn check(&self, partition: i32, read: &Values) -> Result<BTreeSet<&'static str>, String> {
+    /// Compares a read from the log start to the log end, after the producers have ended. Returns why records were rightly absent.
+    pub(super) fn check_log(&self, read: &Read) -> Result<BTreeSet<&'static str>, String> {
+        let partition = read.partition;
         let model = &self.partitions[partition as usize];
-        // Producers retry every batch until it is acknowledged, so the log may hold nothing else.
         let observed = model.observed.iter().filter(|(_, value)| !self.unacknowledged.contains_key(*value));
-        for (offset, value) in read.iter().chain(observed) {
-            let acknowledged = model.records.get(offset);
+        self.check_acknowledged(partition, observed)?;
+        if read.offsets.start < model.deleted_below {
+            return Err(format!(
+                "rule 1: undeleted: offsets {:?} of partition {partition}",
+                read.offsets.start..model.deleted_below
+            ));
+        }
+        // A consumer that builds a table must end with the last value of each key.
+        let mut last_of_key = BTreeMap::new();
+        for (offset, record) in model.records.iter().rev().filter(|(_, record)| record.fate == Fate::Committed) {
+            let last = *last_of_key.entry(&record.key).or_insert(offset);
+            if read.values.contains_key(offset) && model.records[last].is_tombstone && !read.values.contains_key(last) {
+                return Err(format!("rule 1: undeleted: {record:?} at offset {offset} of partition {partition}"));
+            }
+        }
+        self.check_range(read, 0..i64::MAX, read.offsets.start)
+    }
+
+    /// Compares what a consumer got.
+    pub(super) fn check_read(&self, read: &Read) -> Result<BTreeSet<&'static str>, String> {
+        self.check_range(read, read.offsets.clone(), i64::MAX)
+    }
+
+    /// Records below this offset may have been purged or expired by now.
+    pub(super) fn removable_below(&self, partition: i32) -> i64 {
+        let model = &self.partitions[partition as usize];
+        model.purged_below.max(model.destroyed_below).max(self.expired_below(model, wall_millis()))
+    }
+
+    /// Whether a repeat of the record at this offset may be stored now.
+    pub(super) fn may_forget_id(&self, partition: i32, offset: i64) -> bool {
+        let model = &self.partitions[partition as usize];
+        // An id is remembered only while its record is in the log, and no longer than the retention.
+        offset < self.removable_below(partition)
+            || self.may_have_expired(&model.records[&offset])
+            || model.unknown_ids.iter().any(|offsets| offsets.contains(&offset))
+    }
+
+    pub(super) fn may_have_expired(&self, record: &Record) -> bool {
+        self.is_older(record, self.retention_ms, wall_millis())
+    }
+
+    fn check_range(&self, read: &Read, offsets: Range<i64>, log_start: i64) -> Result<BTreeSet<&'static str>, String> {
+        let model = &self.partitions[read.partition as usize];
+        self.check_acknowledged(read.partition, read.values.iter())?;
+        let expired_below = self.expired_below(model, read.time).min(log_start);
+        let mut reasons = BTreeSet::new();
+        for (offset, record) in model.records.range(offsets) {
+            let broken = |rule| {
+                Err(format!(
+                    "{rule}: {record:?} at offset {offset} of partition {}, in {:?}",
+                    read.partition, read.offsets
+                ))
+            };
+            let supersedes = |(_, later): (_, &Record)| later.key == record.key && later.fate == Fate::Committed;
+            let reason = match (read.values.contains_key(offset), record.fate) {
+                (true, Fate::Committed) | (_, Fate::InDoubt | Fate::Unconfirmed) => continue,
+                (true, Fate::RepeatOf(_)) => return broken("rule 1: stored twice"),
+                (true, Fate::Open | Fate::Aborted | Fate::Invalid) => return broken("rule 3: delivered"),
+                (false, Fate::Open | Fate::Aborted) => "aborted",
+                (false, Fate::Invalid) => "dead-lettered",
+                (false, Fate::RepeatOf(_)) => "deduplicated",
+                _ if *offset < model.destroyed_below => "destroyed",
+                _ if *offset < model.purged_below.min(log_start) => "purged",
+                _ if record.is_compactable() && model.records.range(offset + 1..).any(supersedes) => "compacted",
+                _ if record.is_tombstone && self.is_older(record, self.delete_retention_ms, read.time) => {
+                    "removed tombstone"
+                }
+                _ if *offset < expired_below => "expired",
+                _ => return broken("rule 1: lost"),
+            };
+            reasons.insert(reason);
+        }
+        Ok(reasons)
+    }
+
+    /// Producers retry every batch until it is acknowledged, so the log may hold nothing else.
+    fn check_acknowledged<'a>(
+        &self,
+        partition: i32,
+        values: impl Iterator<Item = (&'a i64, &'a String)>,
+    ) -> Result<(), String> {
+        for (offset, value) in values {
+            let acknowledged = self.partitions[partition as usize].records.get(offset);
             if acknowledged.is_none_or(|record| record.value != *value) {
                 return Err(format!(
                     "rule 1: {value} was read at offset {offset} of partition {partition}, and {acknowledged:?} acknowledged"
                 ));
             }
         }
-        let mut reasons = BTreeSet::new();
-        for (offset, record) in &model.records {
-            let broken = |rule| format!("{rule}: {record:?} at offset {offset} of partition {partition}");
-            if !read.contains_key(offset) {
-                reasons.insert(self.reason_for_absence(model, *offset, record).ok_or_else(|| broken("rule 1: lost"))?);
-                continue;
-            }
-            match record.fate {
-                Fate::Committed | Fate::InDoubt => {}
-                // An id is remembered only while its record is in the log.
-                Fate::RepeatOf(original) if original < model.purged_below.max(model.released_below) => {}
-                Fate::RepeatOf(original) if original < model.unknown_ids_below => {}
-                Fate::RepeatOf(original) if model.unloaded_ids.iter().any(|offsets| offsets.contains(&original)) => {}
-                Fate::RepeatOf(_) => return Err(broken("rule 1: stored twice")),
-                Fate::Open | Fate::Aborted | Fate::Invalid => return Err(broken("rule 3: delivered")),
-            }
-        }
-        Ok(reasons)
+        Ok(())
     }
 
-    fn reason_for_absence(&self, model: &PartitionModel, offset: i64, record: &Record) -> Option<&'static str> {
-        let supersedes = |(_, later): (_, &Record)| later.key == record.key && later.fate == Fate::Committed;
-        match record.fate {
-            Fate::Open | Fate::Aborted => Some("aborted"),
-            Fate::InDoubt => Some("compacted"),
-            Fate::Invalid => Some("dead-lettered"),
-            Fate::RepeatOf(_) => Some("deduplicated"),
-            Fate::Committed if offset < model.purged_below => Some("purged"),
-            Fate::Committed if self.is_compacted && model.records.range(offset + 1..).any(supersedes) => {
-                Some("compacted")
-            }
-            Fate::Committed => (offset < model.released_below).then_some("expired"),
-        }
+    /// Retention deletes from the start of the log, and stops at the first record that is too young or held.
+    fn expired_below(&self, model: &PartitionModel, time: i64) -> i64 {
+        let by_hold = self.is_held.then_some(model.released_below);
+        let by_age = self.retention_ms.map(|_| {
+            let mut kept = model
+                .records
+                .range(model.purged_below.max(model.destroyed_below)..)
+                .filter(|(_, it)| it.fate == Fate::Committed && !it.is_compactable());
+            kept.find(|(_, record)| !self.is_older(record, self.retention_ms, time))
+                .map_or(model.end(), |(offset, _)| *offset)
+        });
+        by_hold.into_iter().chain(by_age).min().unwrap_or(0)
+    }
+
+    fn is_older(&self, record: &Record, age_ms: Option<i64>, time: i64) -> bool {
+        age_ms.is_some_and(|age_ms| record.timestamp + age_ms <= time.max(self.latest_clock))
     }
 }
 
 impl PartitionModel {
-    /// The offset for the next DeleteRecords.
-    pub(super) fn purge_a_quarter(&mut self) -> i64 {
-        self.purged_below = self.purged_below.max(self.end() / 4);
-        self.purged_below
-    }
-
     /// The offset after the last acknowledged record.
     pub(super) fn end(&self) -> i64 {
         self.records.last_key_value().map_or(0, |(offset, _)| offset + 1)
+    }
+
+    /// Whether that is further than before.
+    pub(super) fn purge_below(&mut self, offset: i64) -> bool {
+        let is_new = offset > self.purged_below;
+        self.purged_below = self.purged_below.max(offset);
+        is_new
+    }
+
+    fn know_ids_from(&mut self, offset: i64) {
+        self.unknown_ids.iter_mut().for_each(|offsets| offsets.end = offsets.end.min(offset));
+    }
+
+    /// The end before the first open transaction.
+    pub(super) fn stable_end(&self) -> i64 {
+        self.records.iter().find(|(_, record)| record.fate == Fate::Open).map_or(self.end(), |(offset, _)| *offset)
+    }
+}
+
+impl Record {
+    /// Only a compacted topic gets such keys.
+    pub(super) fn is_compactable(&self) -> bool {
+        self.key.starts_with("shared")
     }
 }

@@ -1,158 +1,269 @@
-//! What a seed picks.
-
-use std::collections::BTreeSet;
+//! What a seed picks. Features mask each other, so a plan has few, and there are many plans. Even seeds have one broker.
 
 use stream_sim::random::{Random, Stream};
 
 use self::Feature::*;
+use super::exclusions::{EXCLUDED, Part, REFUSED, forced_parts};
 use super::faults::Fault;
 use super::operator::Action;
+use super::settings::Settings;
+use crate::virtual_host::is_virtual;
 
-/// Features of the one topic that all clients use, and the procedures that it goes through.
+/// Clients, features of the topic that they use, and the procedures that it goes through.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Feature {
+    /// Several producers whose transactions overlap.
     Transactions,
+    /// A group that consumes, transforms and produces in transactions.
+    Aggregator,
+    /// A group with plain commits.
+    Group,
+    Queue,
     Compaction,
+    /// By time.
+    Retention,
+    Holds,
     Tiering,
     Validation,
     Deduplication,
-    Holds,
-    Queue,
-    FollowerFetching,
-    Standby,
-    Acls,
+    /// Each partition has one replica, in a cluster.
+    Unreplicated,
     /// A continuous backup.
     Continuous,
+    Standby,
     /// The topic is deleted by mistake, and comes back with `topics restore`.
     Undo,
     /// The topic is deleted and created again.
     Recreation,
     /// From the object store, after all volumes are lost.
     Restore,
+    /// The same with `--at`.
+    RestoreToTime,
+    /// Every node returns to a snapshot of its volume.
+    Snapshot,
+    UncleanElection,
     /// To the standby, with a demotion and a rejoin.
     Switchover,
     /// To the standby, with a forced promotion and a rejoin.
     Failover,
 }
 
-/// Each possible pair is in dozens of these.
-const CANDIDATE_SEEDS: u64 = 1000;
+/// Any so many consecutive seeds have every possible pair of features, on one broker and on three.
+pub const SEEDS_FOR_ALL_PAIRS: u64 = 2 * FEATURE_COUNT * (FEATURE_COUNT / 2);
+const FEATURE_COUNT: u64 = Feature::ALL.len() as u64;
 
-/// The broker refuses these on one topic.
-const REFUSED: [(Feature, Feature); 2] = [(Compaction, Tiering), (Compaction, Deduplication)];
-
-/// Combinations that are known to break a rule. This is the only such list, and a fix removes its row.
-const EXCLUDED: &[(Feature, Feature)] = &[];
+/// What the standard's deployment uses most, for a plan's third feature.
+const COMMON: [Feature; 8] =
+    [Transactions, Transactions, Transactions, Aggregator, Aggregator, Compaction, Continuous, Queue];
 
 impl Feature {
-    const ALL: [Feature; 16] = [
+    /// Without [`Standby`], which comes with its procedures.
+    pub const ALL: [Feature; 20] = [
         Transactions,
-        Compaction,
-        Tiering,
-        Validation,
-        Deduplication,
-        Holds,
-        Queue,
-        FollowerFetching,
-        Standby,
-        Acls,
-        Continuous,
-        Undo,
-        Recreation,
         Restore,
+        Compaction,
+        Queue,
         Switchover,
+        Deduplication,
+        Snapshot,
+        Aggregator,
+        Tiering,
+        Recreation,
+        Holds,
+        Undo,
+        Group,
+        Unreplicated,
+        Continuous,
+        Retention,
         Failover,
+        Validation,
+        RestoreToTime,
+        UncleanElection,
     ];
 
-    /// With the feature that it needs.
-    fn with_prerequisite(self, random: &mut Random) -> Vec<Feature> {
-        match self {
-            Restore | Undo => vec![*random.pick(&[Tiering, Continuous]), self],
-            Switchover | Failover => vec![Standby, self],
-            _ => vec![self],
-        }
-    }
-
-    /// Whether a plan can have both.
-    fn combines_with(self, other: Feature) -> bool {
-        !REFUSED.iter().chain(EXCLUDED).any(|pair| *pair == (self, other) || *pair == (other, self))
+    fn is_procedure(self) -> bool {
+        matches!(self, Undo | Recreation | Restore | RestoreToTime | Snapshot | UncleanElection | Switchover | Failover)
     }
 }
+
+/// A fault, and perhaps a second one at the same time.
+pub(super) type Step = (Fault, Option<Fault>);
 
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub seed: u64,
     pub features: Vec<Feature>,
-    pub(super) brokers: &'static [i32],
+    pub brokers: &'static [i32],
     pub(super) voters: &'static [i32],
     /// In this order.
-    pub faults: Vec<Fault>,
+    pub(super) steps: Vec<Step>,
     /// Each any number of times.
     pub(super) actions: Vec<Action>,
-    pub(super) flush_policy: &'static str,
-    pub(super) replica_fetch_bytes: u64,
+    pub(super) settings: Settings,
 }
 
 impl Plan {
     pub fn of_seed(seed: u64) -> Plan {
         let mut random = Random::new(seed, Stream::Scheduler);
-        let (brokers, voters): (&[i32], &[i32]) = match random.below(6) {
-            0 => (&[1], &[1]),
-            1 => (&[1, 2, 3], &[4]),
-            _ => (&[1, 2, 3], &[1, 2, 3]),
-        };
-        let mut features = Vec::new();
-        for _ in 0..random.between(2, 20) {
-            let mut added = random.pick(&Feature::ALL).with_prerequisite(&mut random);
-            added.retain(|feature| !features.contains(feature));
-            if added.iter().all(|feature| features.iter().all(|other| feature.combines_with(*other))) {
-                features.extend(added);
-            }
-        }
-        let flush_policy = if random.chance(250) { "always" } else { "auto" };
-        let mut possible = Fault::ALL.to_vec();
-        possible.retain(|fault| fault.is_tolerated(brokers.len(), flush_policy));
-        Plan {
+        let is_lone = seed.is_multiple_of(2);
+        let brokers: &[i32] = if is_lone { &[1] } else { &[1, 2, 3] };
+        let mut plan = Plan {
             seed,
-            features,
+            features: Vec::new(),
             brokers,
-            voters,
-            faults: (0..4).map(|_| *random.pick(&possible)).collect(),
+            voters: brokers,
+            steps: Vec::new(),
             actions: Action::ALL.into_iter().filter(|_| random.chance(500)).collect(),
-            flush_policy,
-            replica_fetch_bytes: *random.pick(&[200, 1_000, 100_000]),
+            settings: Settings::draw(&mut random),
+        };
+        plan.draw_features(&mut random);
+        // Two brokers are down before an unclean election, and the quorum has to work meanwhile.
+        if !is_lone && (plan.has(UncleanElection) || random.chance(250)) {
+            plan.voters = &[4];
         }
-    }
-
-    /// A few plans that together combine every feature with every other feature, fault and action, on every layout of nodes.
-    pub fn covering_all_pairs() -> Vec<Plan> {
-        let candidates: Vec<_> = (0..CANDIDATE_SEEDS).map(Plan::of_seed).map(|plan| (plan.pairs(), plan)).collect();
-        let mut missing: BTreeSet<_> = candidates.iter().flat_map(|(pairs, _)| pairs.clone()).collect();
-        let mut plans = Vec::new();
-        while !missing.is_empty()
-            && let Some((pairs, plan)) = candidates.iter().max_by_key(|(pairs, _)| pairs.intersection(&missing).count())
-        {
-            missing.retain(|pair| !pairs.contains(pair));
-            plans.push(plan.clone());
+        // These act only on closed segments.
+        if [Compaction, Retention, Holds, Tiering].iter().any(|feature| plan.has(*feature)) {
+            plan.settings.segment_ms.get_or_insert(300);
         }
-        plans
+        plan.draw_faults(if is_lone { 12 } else { 5 }, &mut random);
+        plan
     }
 
-    fn pairs(&self) -> BTreeSet<(Feature, String)> {
-        let mut others = vec![format!("{:?}", self.voters)];
-        others.extend(self.features.iter().map(|feature| format!("{feature:?}")));
-        others.extend(self.faults.iter().map(|fault| format!("{fault:?}")));
-        others.extend(self.actions.iter().map(|action| format!("{action:?}")));
-        self.features.iter().flat_map(|feature| others.iter().map(|other| (*feature, other.clone()))).collect()
-    }
-
-    /// In their order, each with the fault of the round after it.
-    pub(super) fn procedures(&self) -> impl Iterator<Item = (Feature, Fault)> {
-        let is_procedure = |feature: &Feature| matches!(feature, Undo | Recreation | Restore | Switchover | Failover);
-        self.features.iter().copied().filter(is_procedure).zip(self.faults.iter().copied().cycle())
+    /// Whether a plan with so many brokers can have both.
+    pub fn can_combine(brokers: &'static [i32], pair: [Feature; 2]) -> bool {
+        let mut plan = Plan { brokers, features: Vec::new(), steps: Vec::new(), ..Plan::of_seed(0) };
+        plan.add(&pair, &mut Random::new(0, Stream::Scheduler))
     }
 
     pub fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
+    }
+
+    pub fn meets(&self, fault: Fault) -> bool {
+        self.steps.iter().any(|(first, second)| *first == fault || *second == Some(fault))
+    }
+
+    pub(super) fn has_store(&self) -> bool {
+        self.has(Tiering) || self.has(Continuous)
+    }
+
+    /// In real time, a busy machine does too.
+    pub(super) fn delays_requests(&self) -> bool {
+        !is_virtual() || Fault::DELAYING.iter().any(|fault| self.meets(*fault))
+    }
+
+    pub(super) fn may_delete_records(&self) -> bool {
+        self.has(Retention) || self.has(Holds) || self.actions.contains(&Action::DeleteRecords)
+    }
+
+    /// In their order, each with the fault of the round after it.
+    pub(super) fn procedures(&self) -> impl Iterator<Item = (Feature, Step)> {
+        let mut procedures: Vec<Feature> = self.features.iter().copied().filter(|it| it.is_procedure()).collect();
+        // It needs three brokers, and the others may leave one.
+        procedures.sort_by_key(|procedure| *procedure != UncleanElection);
+        procedures.into_iter().zip(self.steps.iter().copied().cycle())
+    }
+
+    /// Whether this plan may run on so many brokers.
+    pub(super) fn is_allowed(&self, brokers: usize) -> bool {
+        let mut rows = REFUSED.iter().copied().chain(EXCLUDED.iter().map(|(parts, _)| *parts));
+        !rows.any(|parts| parts != forced_parts(self.seed) && parts.iter().all(|part| self.contains(*part, brokers)))
+    }
+
+    fn contains(&self, part: Part, brokers: usize) -> bool {
+        match part {
+            Part::Has(feature) => self.has(feature),
+            Part::Meets(fault) => self.meets(fault),
+            Part::ThreeBrokers => brokers > 1,
+            Part::SoleReplica => brokers == 1 || self.has(Unreplicated),
+        }
+    }
+
+    fn draw_features(&mut self, random: &mut Random) {
+        for part in forced_parts(self.seed) {
+            match part {
+                Part::Has(feature) => _ = self.add(&[*feature], random),
+                Part::Meets(fault) => {
+                    self.steps.extend([(*fault, None); 3]);
+                    self.settings.segment_ms = Some(300);
+                    // These would hide much of the damage.
+                    self.settings.journal_bytes = 0;
+                    self.actions.retain(|action| *action != Action::DeleteRecords);
+                    if !fault.applies(self, self.brokers.len()) {
+                        self.add(&[Continuous], random);
+                    }
+                }
+                Part::ThreeBrokers => {}
+                Part::SoleReplica => _ = self.add(&[Unreplicated], random),
+            }
+        }
+        if !forced_parts(self.seed).is_empty() {
+            self.add(&[Transactions], random);
+            return;
+        }
+        // The seeds walk through the pairs, so that each feature comes up every few seeds, and each pair in turn.
+        let index = self.seed / 2;
+        let first = index % FEATURE_COUNT;
+        let distance = 1 + (index / FEATURE_COUNT + 2 * first + 5 * (self.seed % 2)) % (FEATURE_COUNT / 2);
+        let pair = [first, (first + distance) % FEATURE_COUNT].map(|it| Feature::ALL[it as usize]);
+        if !self.add(&pair, random) {
+            pair.into_iter().for_each(|feature| _ = self.add(&[feature], random));
+        }
+        if random.chance(if self.features.len() < 3 { 900 } else { 400 }) {
+            self.add(&[*random.pick(&COMMON)], random);
+        }
+        // A mirror has most to decide where its source has gaps.
+        if self.has(Standby) && random.chance(400) {
+            self.add(&[Compaction], random);
+        }
+        // Only a restore shows whether a backup is good.
+        if self.has(Continuous) && !self.features.iter().any(|feature| feature.is_procedure()) {
+            self.add(&[Restore], random);
+        }
+    }
+
+    /// Adds all of them with what they need, or none.
+    fn add(&mut self, features: &[Feature], random: &mut Random) -> bool {
+        let stores = if random.chance(750) { [Continuous, Tiering] } else { [Tiering, Continuous] };
+        let before = self.features.len();
+        for store in stores {
+            features.iter().for_each(|feature| self.insert(*feature));
+            if [Undo, Restore, RestoreToTime].iter().any(|feature| self.has(*feature)) && !self.has_store() {
+                self.insert(store);
+            }
+            if self.has(Switchover) || self.has(Failover) {
+                self.insert(Standby);
+            }
+            if self.is_allowed(self.brokers.len()) && !(self.has(Unreplicated) && self.brokers.len() == 1) {
+                return true;
+            }
+            self.features.truncate(before);
+        }
+        false
+    }
+
+    fn insert(&mut self, feature: Feature) {
+        if !self.has(feature) {
+            self.features.push(feature);
+        }
+    }
+
+    fn draw_faults(&mut self, count: usize, random: &mut Random) {
+        let brokers = self.brokers.len();
+        let mut aimed: Vec<&[Fault]> = self.features.iter().map(|feature| Fault::aimed_at(*feature)).collect();
+        aimed.retain(|faults| !faults.is_empty() && random.chance(700));
+        while self.steps.len() < count {
+            let others: &[Fault] = if random.chance(200) { &Fault::COMMON } else { &Fault::ALL };
+            let first = *random.pick(aimed.pop().unwrap_or(others));
+            let second = Some(*random.pick(&Fault::CONCURRENT));
+            let second =
+                second.filter(|it| Fault::COMMON.contains(&first) && it.applies(self, brokers) && random.chance(300));
+            self.steps.push((first, second));
+            if !first.applies(self, brokers) || !self.is_allowed(brokers) {
+                self.steps.pop();
+            }
+        }
+        // The first steps meet logs that are nearly empty.
+        self.steps.rotate_left(random.between(1, 3) as usize);
     }
 }

@@ -6,38 +6,50 @@ use std::time::Duration;
 
 use stream_client::{ConfigResource, NewSchema, OffsetSpec, Registry, ResourceType, SchemaType};
 use stream_mirror::api::Change;
+use stream_sim::random::{Random, Stream};
 
+use super::clients::{DEAD_LETTERS, SESSION_TIMEOUT_MS, TOTALS, WORKERS};
 use super::model::Model;
-use super::producers::DEAD_LETTERS;
-use super::queue::WORKERS;
+use super::operator::{Action, RING, RING_BATCHES, RING_VALUE};
 use super::{Fault, Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
-use crate::{Cluster, Scratch, retry};
+use crate::{Cluster, Scratch, record, retry};
 
 /// The ids of the clusters, by their first role.
 const PRIMARY: &str = "primary";
 const STANDBY: &str = "standby";
-const QUEUE_CONFIG: &str =
+/// It has no effect here, but must last.
+pub(super) const BROKER_CONFIG: &str = "producer.id.expiration.ms=86400001";
+pub(super) const QUEUE_CONFIG: &str =
     "share.auto.offset.reset=earliest share.isolation.level=read_committed share.delivery.count.limit=10";
 
 impl Run {
     pub(super) async fn start(plan: Plan, bugs: &'static str) -> Run {
         let scratch = Scratch::create();
-        let settings = broker_settings(&plan, PRIMARY, plan.brokers.len(), &scratch);
-        let cluster = Cluster::new(plan.brokers, plan.voters, &settings, bugs);
+        stream_scheduler::set_latency(Duration::from_micros(plan.settings.latency_micros_max));
+        let cluster = new_cluster(&plan, PRIMARY, &scratch, bugs);
         let standby = plan.has(Feature::Standby).then(|| {
-            let standby = Cluster::new(&[1], &[1], &broker_settings(&plan, STANDBY, 1, &scratch), bugs);
+            let standby = lone_broker(&plan, STANDBY, &scratch, bugs);
             scratch.set_source(PRIMARY, &standby);
             scratch.set_source(STANDBY, &cluster);
             standby
         });
         for cluster in [&cluster].into_iter().chain(&standby) {
             cluster.start_all().await;
+            // A standby does not copy this.
+            cluster.alter_config(&all_brokers(), BROKER_CONFIG).await;
         }
-        let workers = ConfigResource { resource_type: ResourceType::Group, name: WORKERS.to_owned() };
-        cluster.alter_config(&workers, QUEUE_CONFIG).await;
+        cluster.alter_config(&workers(), QUEUE_CONFIG).await;
+        // So that backups have their records.
+        let config = if plan.has(Feature::Tiering) { "remote.storage.enable=true" } else { "" };
+        cluster.create_topic(TOTALS, &[plan.brokers], config).await;
+        if plan.actions.contains(&Action::FillRing) {
+            let bytes = RING_BATCHES as usize * record(None, Some(RING_VALUE)).len();
+            cluster
+                .create_topic(RING, &[plan.brokers], &format!("{config} segment.ms=300 retention.bytes={bytes}"))
+                .await;
+        }
         if plan.has(Feature::Validation) {
             register_schema(&cluster).await;
-            let config = if plan.has(Feature::Tiering) { "remote.storage.enable=true" } else { "" };
             cluster.create_topic(DEAD_LETTERS, &[plan.brokers], config).await;
         }
         create_topic(&cluster, &plan).await;
@@ -45,15 +57,19 @@ impl Run {
             standby.change_mirrors(Change::Start(Default::default())).await;
         }
         Run {
-            model: RefCell::new(Model::new(plan.has(Feature::Compaction))),
+            model: RefCell::new(Model::new(&plan)),
+            random: Random::new(plan.seed, Stream::Workload).into(),
             plan,
             bugs,
-            round: 0,
             cluster,
             standby,
             names: [PRIMARY, STANDBY],
             reached: RefCell::default(),
-            is_quiet: false.into(),
+            leader_epochs: RefCell::default(),
+            is_idle: [false; 2].into(),
+            is_before_disaster: false.into(),
+            lost_responses: [false; 2].into(),
+            store_recovers_at: tokio::time::Instant::now().into(),
             reads_the_past: true.into(),
             is_over: false.into(),
             scratch,
@@ -73,66 +89,130 @@ impl Run {
     }
 }
 
-/// One node with an empty disk, in place of the cluster `name`.
-pub(super) fn restored_cluster(plan: &Plan, name: &str, scratch: &Scratch, bugs: &'static str) -> Cluster {
-    Cluster::new(&[1], &[1], &broker_settings(plan, name, 1, scratch), bugs)
+pub(super) fn workers() -> ConfigResource {
+    ConfigResource { resource_type: ResourceType::Group, name: WORKERS.to_owned() }
 }
 
-/// With replicas on every broker.
+pub(super) fn all_brokers() -> ConfigResource {
+    ConfigResource { resource_type: ResourceType::Broker, name: String::new() }
+}
+
+/// One node with an empty disk, as the cluster `name`.
+pub(super) fn lone_broker(plan: &Plan, name: &str, scratch: &Scratch, bugs: &'static str) -> Cluster {
+    new_cluster(&Plan { brokers: &[1], voters: &[1], ..plan.clone() }, name, scratch, bugs)
+}
+
 pub(super) async fn create_topic(cluster: &Cluster, plan: &Plan) {
+    let settings = &plan.settings;
     let workers = if plan.has(Feature::Queue) { format!(",{WORKERS}") } else { String::new() };
-    let mut config = "segment.ms=300".to_owned();
+    let mut config = format!("segment.ms={}", settings.segment_ms.unwrap_or(86_400_000));
     for feature in &plan.features {
         match feature {
-            Feature::Compaction => config += " cleanup.policy=compact,delete min.cleanable.dirty.ratio=0.01",
+            Feature::Compaction => config += " cleanup.policy=compact,delete",
+            Feature::Retention => {
+                config += &format!(" retention.ms={0} hanzo.dedup.window.ms={0}", settings.retention_ms)
+            }
             Feature::Tiering => config += " remote.storage.enable=true local.retention.bytes=1",
             Feature::Validation => config += " hanzo.validation=dead_letter",
             Feature::Deduplication => config += " hanzo.dedup.id=header:id",
-            Feature::Holds => config += &format!(" retention.bytes=1 hanzo.retention.groups={GROUP}{workers}"),
+            Feature::Holds => config += &format!(" hanzo.retention.groups={GROUP}{workers}"),
+            Feature::Unreplicated => config += " min.insync.replicas=1",
             _ => {}
         }
     }
+    if plan.has(Feature::Holds) && !plan.has(Feature::Retention) {
+        config += " retention.bytes=1";
+    }
+    let count = if plan.has(Feature::Unreplicated) { 1 } else { cluster.brokers().len() };
     let reversed: Vec<i32> = cluster.brokers().iter().rev().copied().collect();
-    cluster.create_topic(TOPIC, &[cluster.brokers(), &reversed], &config).await;
+    cluster.create_topic(TOPIC, &[&cluster.brokers()[..count], &reversed[..count]], &config).await;
 }
 
-fn broker_settings(plan: &Plan, name: &str, brokers: usize, scratch: &Scratch) -> String {
-    let mut settings = format!(
-        "hanzo.cluster.id={name} hanzo.flush.policy={} replica.fetch.max.bytes={} replica.fetch.wait.max.ms=50 \
-         replica.lag.time.max.ms=2000 broker.session.timeout.ms=3000 default.replication.factor={brokers} min.insync.replicas={}",
-        plan.flush_policy,
-        plan.replica_fetch_bytes,
-        brokers.min(2),
-    );
-    if plan.faults.iter().any(|fault| matches!(fault, Fault::DamagedReplicas | Fault::DamagedObject)) {
-        // A pass over the logs each second.
-        settings += " hanzo.scrub.bytes.per.second=4294967296";
+fn new_cluster(plan: &Plan, name: &str, scratch: &Scratch, bugs: &'static str) -> Cluster {
+    let settings =
+        format!("hanzo.cluster.id={name} {} {}", drawn_settings(plan), feature_settings(plan, name, scratch));
+    let cluster = Cluster::new(plan.brokers, plan.voters, &settings, bugs);
+    for node in cluster.nodes() {
+        cluster.set_sync_latency(node, Duration::from_millis(plan.settings.sync_ms_max));
     }
-    if plan.has(Feature::Tiering) || plan.has(Feature::Continuous) {
-        let interval_ms = if plan.has(Feature::Continuous) { 2_500 } else { 1_000 };
-        settings += &format!(" {} hanzo.backup.interval.ms={interval_ms}", scratch.store(&format!("{name}-store")));
+    cluster
+}
+
+fn drawn_settings(plan: &Plan) -> String {
+    let settings = &plan.settings;
+    let brokers = plan.brokers.len() as u64;
+    let numbers = [
+        ("default.replication.factor", brokers),
+        ("min.insync.replicas", brokers.min(2)),
+        ("broker.session.timeout.ms", 3_000),
+        ("replica.lag.time.max.ms", 2_000),
+        ("replica.fetch.max.bytes", settings.replica_fetch_bytes),
+        ("replica.fetch.wait.max.ms", settings.replica_fetch_wait_ms),
+        ("hanzo.journal.bytes", settings.journal_bytes),
+        ("log.index.interval.bytes", settings.index_interval_bytes),
+        ("log.flush.offset.checkpoint.interval.ms", settings.recovery_point_interval_ms),
+        ("log.cleaner.delete.retention.ms", settings.delete_retention_ms),
+        ("metadata.log.max.record.bytes.between.snapshots", settings.metadata_snapshot_bytes),
+        ("share.coordinator.write.timeout.ms", 1_000),
+        ("group.min.session.timeout.ms", SESSION_TIMEOUT_MS),
+        ("group.consumer.min.session.timeout.ms", SESSION_TIMEOUT_MS),
+        ("group.consumer.session.timeout.ms", SESSION_TIMEOUT_MS),
+        ("group.consumer.min.heartbeat.interval.ms", 200),
+        ("group.consumer.heartbeat.interval.ms", 200),
+        ("group.consumer.assignment.interval.ms", 0),
+    ];
+    let switches = [
+        (settings.has_two_log_dirs, "log.dirs={dir}/a,{dir}/b"),
+        (
+            settings.compacts_internal_topics,
+            "log.roll.ms=1000 share.coordinator.snapshot.update.records.per.snapshot=5",
+        ),
+        (
+            settings.has_acls,
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS",
+        ),
+        (
+            settings.fetches_from_followers,
+            "broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
+        ),
+        // A pass over the logs each second.
+        (Fault::SILENT.iter().any(|fault| plan.meets(*fault)), "hanzo.scrub.bytes.per.second=4294967296"),
+    ];
+    let mut text = format!("hanzo.flush.policy={} log.cleaner.min.cleanable.ratio=0.01", settings.flush_policy);
+    text.extend(numbers.map(|(key, value)| format!(" {key}={value}")));
+    text.extend(switches.into_iter().filter(|(is_on, _)| *is_on).flat_map(|(_, keys)| [" ", keys]));
+    text
+}
+
+fn feature_settings(plan: &Plan, name: &str, scratch: &Scratch) -> String {
+    let mut text = String::new();
+    if plan.has_store() {
+        text += &format!(
+            "{} hanzo.backup.interval.ms={}",
+            scratch.store(&format!("{name}-store")),
+            plan.settings.backup_interval_ms
+        );
     }
     for feature in &plan.features {
         match feature {
             Feature::Tiering => {
-                settings += " remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200";
+                text += " remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200"
             }
-            Feature::Continuous => settings += " hanzo.backup.continuous=true hanzo.backup.continuous.interval.ms=200",
-            Feature::Validation => settings += " hanzo.registry.listener={address}:3102{id}",
+            Feature::Continuous => {
+                text += &format!(
+                    " hanzo.backup.continuous=true hanzo.backup.continuous.interval.ms={}",
+                    plan.settings.tail_interval_ms
+                )
+            }
+            Feature::Validation => text += " hanzo.registry.listener={address}:3102{id}",
             Feature::Queue => {
-                settings += " group.share.min.record.lock.duration.ms=1000 group.share.record.lock.duration.ms=3000"
+                text += " group.share.min.record.lock.duration.ms=1000 group.share.record.lock.duration.ms=3000"
             }
-            Feature::FollowerFetching => {
-                settings += " broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
-            }
-            Feature::Standby => settings += &format!(" {}", scratch.source_file(name)),
-            Feature::Acls => {
-                settings += " authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer super.users=User:ANONYMOUS"
-            }
+            Feature::Standby => text += &format!(" {}", scratch.source_file(name)),
             _ => {}
         }
     }
-    settings
+    text
 }
 
 async fn register_schema(cluster: &Cluster) {

@@ -6,6 +6,7 @@ use stream_client::{OffsetSpec, Target};
 use stream_embedded::{
     Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record, script_finds,
 };
+use stream_log::disk::memory::Loss;
 use stream_types::ErrorCode;
 use stream_wire::metadata::{MetadataRequest, MetadataResponsePartition};
 use tokio::time::sleep;
@@ -214,5 +215,17 @@ fn a_busy_segment_is_synced_before_the_checkpoint_and_delays_no_acknowledgement(
         produce(8, 40_000).await;
         assert!(sync.is_reached(), "the segment is not written back");
         produce(1, 100).await;
+    });
+}
+
+#[test]
+fn a_log_directory_with_new_parents_survives_a_power_loss() {
+    on_virtual_host(async || {
+        let cluster = crate::repair::one_node("log.dirs={dir}/kafka/data", "").await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.produce("orders", 0, "acknowledged").await;
+        cluster.lose_power_on(&[1], Loss::Everything).await;
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.read("orders", 0).await[&0], "acknowledged");
     });
 }

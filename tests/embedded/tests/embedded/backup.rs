@@ -7,7 +7,7 @@ use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{Batch, BatchBuilder, Marker};
 use stream_embedded::{Cluster, Scratch, eventually, fetch_request, on_virtual_host, retry, script_finds};
 
-use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node, wait_for_problem};
+use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node};
 
 /// Only the tail can have what comes after the first checkpoint.
 pub(crate) const CONTINUOUS: &str =
@@ -99,7 +99,7 @@ fn an_absent_store_blocks_no_producer_and_is_reported() {
         cluster.produce("orders", 0, "during").await;
         tokio::time::sleep(std::time::Duration::from_secs(30)).await;
         assert!(cluster.backed_up_until(&[1]).await < before, "the status claims a record that the store lacks");
-        wait_for_problem(&cluster, "backup-behind").await;
+        cluster.wait_for_problem(&["backup-behind"]).await;
         set_store_down(&scratch, "store", false);
         cluster.wait_until_healthy().await;
         cluster.wait_for_tail(&[1]).await;
@@ -162,5 +162,65 @@ fn a_tiered_transaction_stays_committed_without_its_marker() {
             Some(true),
             "it is aborted for a Fetch that reaches its marker"
         );
+    });
+}
+
+/// One broker with a continuous backup, whose log starts at `log_start`. Its two segments have one batch of three records each.
+async fn with_deleted_records(scratch: &Scratch, log_start: i64) -> Cluster {
+    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+    cluster.create_topic("orders", &[&[1]], "segment.ms=300000").await;
+    for timestamp in [0, SEGMENT_STEP_MS].map(|step| stream_client::wall_millis() + step) {
+        let mut batch = BatchBuilder::new();
+        ["a", "b", "c"].iter().for_each(|value| batch.push(timestamp, None, Some(value.as_bytes()), &[]));
+        cluster.produce_batch("orders", 0, &batch.build().unwrap()).await;
+    }
+    crate::deletion::delete_records(&cluster, 1, "orders", log_start).await;
+    cluster.back_up(&[1]).await;
+    cluster
+}
+
+#[test]
+fn a_lost_segment_is_repaired_when_the_log_starts_within_a_batch() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = with_deleted_records(&scratch, 1).await;
+        let before = values(&cluster, "orders").await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.remove_oldest_segment(1, "orders-0"));
+        for _ in 0..2 {
+            cluster.start(&[1]).await;
+            cluster.wait_until_healthy().await;
+            assert_eq!(values(&cluster, "orders").await, before);
+            assert_eq!(cluster.fetch_from(1, &fetch_request("orders", 0, 1)).await.log_start_offset, 1);
+            cluster.lose_power(1).await;
+        }
+    });
+}
+
+#[test]
+fn a_lost_partition_without_records_continues_at_its_offset() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = with_deleted_records(&scratch, 6).await;
+        cluster.stop(&[1]).await;
+        cluster.remove_partition(1, "orders-0");
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.produce("orders", 0, "next").await, 6);
+    });
+}
+
+#[test]
+fn a_lost_partition_keeps_its_log_start_through_a_crash() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = with_deleted_records(&scratch, 4).await;
+        cluster.stop(&[1]).await;
+        cluster.remove_partition(1, "orders-0");
+        for _ in 0..2 {
+            cluster.start(&[1]).await;
+            cluster.produce("orders", 0, "next").await;
+            assert_eq!(cluster.fetch_from(1, &fetch_request("orders", 0, 6)).await.log_start_offset, 4);
+            cluster.kill(&[1]).await;
+        }
     });
 }

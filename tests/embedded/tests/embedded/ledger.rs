@@ -1,38 +1,48 @@
 //! Seeds of the ledger. `STREAM_LEDGER_SEEDS` is `all` as in CI, or a range such as `100..200`; without it one seed runs on each host.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use stream_embedded::ledger::{self, OUTCOMES, Plan};
+use stream_embedded::ledger::{self, Fault, Feature, Plan, SEEDS_FOR_ALL_PAIRS};
 use stream_embedded::{Report, VirtualHost, on_threaded_host, seeds_in};
 
 const SEEDS_VARIABLE: &str = "STREAM_LEDGER_SEEDS";
+/// Any range that has every fault will do.
+const CI_SEEDS: Range<u64> = 40..96;
+const DEFAULT_SEEDS: Range<u64> = 1..2;
 const REACHED: &str = "reached: ";
 
 #[test]
 #[cfg(target_env = "gnu")]
 fn the_rules_hold_in_virtual_time() {
     let host = virtual_ledger();
-    let (seeds, next) = (seeds(), AtomicUsize::new(0));
+    let seeds = seeds();
+    let next = AtomicU64::new(seeds.start);
     let run_some = || -> Vec<Report> {
-        let seeds = std::iter::from_fn(|| seeds.get(next.fetch_add(1, Ordering::Relaxed)));
-        let summarize = |report: &Report| {
-            println!("{:.0?}: {:?}: {:?}", report.elapsed, Plan::of_seed(report.seed), report.failure)
-        };
-        seeds.map(|seed| host.run(*seed, "")).inspect(summarize).collect()
+        let seeds =
+            std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| seeds.contains(seed));
+        seeds.map(|seed| host.run(seed, "")).collect()
     };
     let reports: Vec<Report> = std::thread::scope(|scope| {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         let threads: Vec<_> = (0..cpus).map(|_| scope.spawn(run_some)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("a run's failure is in its report")).collect()
     });
-    reports.iter().filter(|report| report.failure.is_some()).skip(1).for_each(|report| println!("{}", report.output));
-    reports.iter().for_each(Report::assert_passed);
-    if is_full_run() {
-        let lines = reports.iter().flat_map(|report| report.output.lines());
-        let reached: BTreeSet<&str> = lines.filter_map(|line| line.strip_prefix(REACHED)).collect();
-        assert_eq!(Vec::from_iter(reached), OUTCOMES, "the seeds reach every outcome");
+    let failed: Vec<&Report> = reports.iter().filter(|report| report.failure.is_some()).collect();
+    failed.iter().for_each(|report| println!("{}", report.output));
+    let failures: Vec<_> = failed.iter().map(|report| format!("seed {}: {:?}", report.seed, report.failure)).collect();
+    assert!(failures.is_empty(), "{} of {} seeds failed:\n{}", failures.len(), reports.len(), failures.join("\n"));
+
+    let mut reached: BTreeMap<&str, u64> = ledger::expected_outcomes().map(|outcome| (outcome, 0)).collect();
+    let lines = reports.iter().flat_map(|report| report.output.lines());
+    for (count, outcome) in lines.filter_map(|line| line.strip_prefix(REACHED)?.split_once(' ')) {
+        *reached.get_mut(outcome).expect("the outcome is listed") += count.parse::<u64>().expect("a count");
     }
+    // Past the capture, so that a run that passes shows it too.
+    let summary = format!("\n{} seeds of the ledger {REACHED}{reached:?}\n", reports.len());
+    let _ = std::io::Write::write_all(&mut std::io::stdout(), summary.as_bytes());
+    assert!(seeds != CI_SEEDS || reached.values().all(|count| *count > 0), "CI's seeds reach every outcome");
 }
 
 /// Threads that really run at once meet races that the scheduler cannot, such as between two atomic operations.
@@ -43,20 +53,44 @@ fn the_rules_hold_on_threads() {
     }
 }
 
+#[test]
+fn the_plans_of_ci_are_small_and_have_every_feature_and_fault() {
+    let plans: Vec<Plan> = CI_SEEDS.map(Plan::of_seed).collect();
+    let count = |holds: &dyn Fn(&Plan) -> bool| plans.iter().filter(|plan| holds(plan)).count();
+    assert_eq!(2 * count(&|plan| plan.brokers.len() == 1), plans.len());
+    assert!(2 * count(&|plan| matches!(plan.features.len(), 2 | 3)) > plans.len());
+    for feature in Feature::ALL {
+        assert!(count(&|plan| plan.has(feature)) > 1, "{feature:?}");
+    }
+    for fault in Fault::ALL.into_iter().filter(|fault| !fault.is_excluded()) {
+        assert!(count(&|plan| plan.meets(fault)) > 0, "{fault:?}");
+    }
+}
+
+/// `--long` begins at a random seed.
+#[test]
+fn consecutive_seeds_cover_every_pair_of_features() {
+    let plans: Vec<Plan> = (12_345..12_345 + SEEDS_FOR_ALL_PAIRS).map(Plan::of_seed).collect();
+    for pair in Feature::ALL.into_iter().flat_map(|first| Feature::ALL.map(|second| [first, second])) {
+        for brokers in [&[1][..], &[1, 2, 3]] {
+            let is_covered = plans.iter().any(|plan| plan.brokers == brokers && pair.iter().all(|it| plan.has(*it)));
+            assert_eq!(is_covered, Plan::can_combine(brokers, pair), "{pair:?} on {brokers:?}");
+        }
+    }
+}
+
 /// A host whose seed picks the plan too.
 pub(crate) fn virtual_ledger() -> VirtualHost {
     VirtualHost::new(async |seed, bugs| {
-        ledger::run(Plan::of_seed(seed), bugs).await.iter().for_each(|outcome| println!("{REACHED}{outcome}"));
+        for (outcome, count) in ledger::run(Plan::of_seed(seed), bugs).await {
+            println!("{REACHED}{count} {outcome}");
+        }
     })
 }
 
-fn is_full_run() -> bool {
-    std::env::var(SEEDS_VARIABLE).is_ok_and(|seeds| seeds == "all")
-}
-
-fn seeds() -> Vec<u64> {
-    match is_full_run() {
-        true => Plan::covering_all_pairs().iter().map(|plan| plan.seed).collect(),
-        false => seeds_in(SEEDS_VARIABLE).unwrap_or(1..2).collect(),
+fn seeds() -> Range<u64> {
+    match std::env::var(SEEDS_VARIABLE).as_deref() {
+        Ok("all") => CI_SEEDS,
+        _ => seeds_in(SEEDS_VARIABLE).unwrap_or(DEFAULT_SEEDS),
     }
 }

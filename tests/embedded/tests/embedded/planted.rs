@@ -17,13 +17,13 @@ fn hunt(bug: &str, reason: &str, reaches: impl Fn(&Plan) -> bool) {
 #[test]
 fn the_ledger_finds_an_empty_replica_that_leads() {
     // Only a compacted log is copied whole.
-    hunt(EMPTY_REPLICA, "rule", |plan| plan.has(Feature::Compaction) && plan.faults.contains(&Fault::RemovedSegments));
+    hunt(EMPTY_REPLICA, "rule", |plan| plan.has(Feature::Compaction) && plan.meets(Fault::RemovedSegments));
 }
 
 #[test]
 fn the_ledger_finds_a_released_hold() {
     hunt("an-unreachable-group-holds-nothing", "rule 1: lost", |plan| {
-        plan.has(Feature::Holds) && plan.faults.contains(&Fault::KillAll)
+        plan.has(Feature::Holds) && plan.meets(Fault::KillAll)
     });
 }
 
@@ -39,7 +39,7 @@ fn the_ledger_finds_a_gap_in_a_mirror() {
 
 #[test]
 fn the_ledger_finds_an_early_acknowledgement() {
-    hunt("acks-all-waits-for-the-leader-alone", "rule", |plan| plan.faults.contains(&Fault::PowerLoss));
+    hunt("acks-all-waits-for-the-leader-alone", "rule", |plan| plan.meets(Fault::PowerLoss));
 }
 
 #[test]

@@ -66,14 +66,6 @@ fn lost(first: i64, last: i64) -> Vec<LostOffsets> {
     vec![LostOffsets { first, last, transactions: Vec::new() }]
 }
 
-pub(crate) async fn wait_for_problem(cluster: &Cluster, text: &str) {
-    retry(text, async || {
-        let problems = cluster.problems().await;
-        if problems.iter().any(|problem| problem.contains(text)) { Ok(()) } else { Err(problems) }
-    })
-    .await;
-}
-
 /// Each replica is read as the leader, which finds damage that only it has.
 async fn read_each(cluster: &Cluster, expected: &Values) {
     for node in ALL {
@@ -121,7 +113,7 @@ fn a_beginning_that_every_replica_has_lost_becomes_the_log_start() {
         assert_eq!(cluster.produce("orders", 0, "after").await, 16);
         cluster.stop(&ALL).await;
         cluster.start(&ALL).await;
-        wait_for_problem(&cluster, "records-lost").await;
+        cluster.wait_for_problem(&["records-lost"]).await;
         for node in ALL {
             cluster.elect("orders", 0, node).await;
             cluster.accept_loss("orders", 0, false).await;
@@ -140,7 +132,7 @@ fn a_beginning_is_not_given_up_while_a_replica_is_down() {
         cluster.stop(&[1, 2]).await;
         assert!([1, 2].iter().all(|node| cluster.remove_segment(*node, LOG, 0)));
         cluster.start(&[1, 2]).await;
-        wait_for_problem(&cluster, "broker 3 has not answered").await;
+        cluster.wait_for_problem(&["broker 3 has not answered"]).await;
         assert_eq!(cluster.produce("orders", 0, "16").await, 16, "both damaged replicas are in sync");
         let refusal = cluster.accept_loss("orders", 0, false).await.refusal;
         assert!(refusal.as_ref().is_some_and(|reason| reason.contains("--force")), "{refusal:?}");
@@ -159,7 +151,7 @@ fn one_node_serves_what_is_left_of_its_log() {
         cluster.start(&[1]).await;
         assert_eq!(read_from_start(&cluster, 8).await, without(values, 0..8));
         assert_eq!(cluster.accept_loss("orders", 0, true).await.beginnings, lost(0, 7));
-        wait_for_problem(&cluster, "records-lost").await;
+        cluster.wait_for_problem(&["records-lost"]).await;
         cluster.accept_loss("orders", 0, false).await;
         cluster.wait_until_healthy().await;
     });
@@ -246,7 +238,7 @@ fn a_hole_in_every_replica_waits_for_the_operator() {
         for (offset, error) in [(5, 0), (6, STORAGE_ERROR), (7, 0)] {
             assert_eq!(cluster.fetch_from(leader, &fetch_request("orders", 0, offset)).await.error_code, error);
         }
-        wait_for_problem(&cluster, "accept-loss orders-0").await;
+        cluster.wait_for_problem(&["accept-loss orders-0"]).await;
         assert_eq!(cluster.accept_loss("orders", 0, false).await.refusal, None);
         read_each(&cluster, &without(values, 6..7)).await;
         assert_eq!(cluster.logged(DISCARDED), [""; 0]);
@@ -262,7 +254,7 @@ fn a_lost_tail_blocks_writes_and_its_offsets_are_not_reused() {
         assert!(cluster.remove_segment(1, LOG, 12));
         for _ in 0..2 {
             cluster.start(&[1]).await;
-            wait_for_problem(&cluster, "offsets 12 to 15 are missing").await;
+            cluster.wait_for_problem(&["offsets 12 to 15 are missing"]).await;
             assert_eq!(cluster.fetch_from(1, &fetch_request("orders", 0, 8)).await.error_code, 0);
             let refused =
                 cluster.try_to_produce(1, 12, &produce_request("orders", 0, &record(None, Some("early")))).await;
@@ -492,7 +484,7 @@ fn a_transaction_that_has_lost_its_marker_is_named_and_aborted() {
         cluster.kill(&[1]).await;
         assert!(cluster.flip_bit(1, LOG, 2));
         cluster.start(&[1]).await;
-        wait_for_problem(&cluster, "offsets 2 to 2 are missing").await;
+        cluster.wait_for_problem(&["offsets 2 to 2 are missing"]).await;
         let mut read_committed = fetch_request("orders", 0, 0);
         read_committed.isolation_level = 1;
         let fetched = cluster.fetch_from(1, &read_committed).await;
@@ -512,5 +504,41 @@ fn a_transaction_that_has_lost_its_marker_is_named_and_aborted() {
             cluster.start(&[1]).await;
         }
         cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn a_missing_segment_is_still_reported_after_a_crash_on_a_full_disk() {
+    on_virtual_host(async || {
+        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=100", "").await;
+        write_segments(&cluster, &[1], "").await;
+        cluster.create_topic("other", &[&[1]], "").await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.remove_segment(1, LOG, 4));
+        cluster.start(&[1]).await;
+        cluster.wait_for_problem(&["offsets 4 to 7 are missing"]).await;
+        cluster.produce("other", 0, "moves the recovery point").await;
+        cluster.set_disk_full(1, true);
+        cluster.wait_for_line("cannot write the checkpoint files").await;
+        cluster.kill(&[1]).await;
+        cluster.start(&[1]).await;
+        cluster.wait_for_problem(&["offsets 4 to 7 are missing"]).await;
+    });
+}
+
+#[test]
+fn retention_on_a_full_disk_is_no_loss_after_two_crashes() {
+    on_virtual_host(async || {
+        let cluster = one_node("", "").await;
+        write_segments(&cluster, &[1], "").await;
+        cluster.set_disk_full(1, true);
+        cluster.alter_config(&ConfigResource::topic("orders"), "retention.bytes=1").await;
+        cluster.wait_for_line("the log starts at 12").await;
+        for _ in 0..2 {
+            cluster.kill(&[1]).await;
+            cluster.start(&[1]).await;
+        }
+        cluster.wait_until_healthy().await;
+        assert_eq!(cluster.logged("are missing"), [""; 0]);
     });
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Operation, eventually, never, record, script_finds};
+use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host, record, script_finds};
 use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
 
@@ -128,5 +128,30 @@ fn a_repeated_event_is_not_acknowledged_while_its_original_can_be_truncated() {
         cluster.thaw(2);
         repeated.await;
         assert_every_replica_has(&cluster, &["first", "second"]).await;
+    });
+}
+
+#[test]
+fn an_unclean_election_brings_back_the_values_that_a_follower_had_compacted() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller("", "").await;
+        let config =
+            "cleanup.policy=compact segment.ms=100 min.cleanable.dirty.ratio=0 unclean.leader.election.enable=true";
+        cluster.create_topic("orders", &[&[1, 2]], config).await;
+        for (key, value) in [("price", "old"), ("name", "kept")] {
+            cluster.produce_batch("orders", 0, &record(Some(key), Some(value))).await;
+        }
+        cluster.stop(&[2]).await;
+        eventually("the old value is compacted", async || {
+            cluster.produce_batch("orders", 0, &record(Some("price"), Some("lost"))).await;
+            !cluster.logged("INFO compacted").is_empty() && !cluster.stored(1, "orders-0").contains_key(&0)
+        })
+        .await;
+        cluster.stop(&[1]).await;
+        cluster.start(&[2]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.leader == 2).await;
+        cluster.start(&[1]).await;
+        assert_every_replica_has(&cluster, &["old", "kept"]).await;
+        assert!(cluster.stored_anywhere(1, "orders-0").iter().any(|(_, value)| value == "lost"), "it is set aside");
     });
 }

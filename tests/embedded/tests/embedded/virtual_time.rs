@@ -29,3 +29,21 @@ fn a_seed_repeats_its_trace_and_another_seed_does_not() {
     let fingerprints = BTreeSet::from([first.fingerprint, host.run(2, "").fingerprint]);
     assert_eq!(fingerprints.len(), 2);
 }
+
+/// It starts the test program again, as a developer with another shell would after a failure in CI.
+#[test]
+fn a_seed_of_the_ledger_repeats_in_any_shell() {
+    const EXPECTED: &str = "STREAM_EXPECTED_FINGERPRINT";
+    let report = crate::ledger::virtual_ledger().run(0, "");
+    report.assert_passed();
+    if let Ok(expected) = std::env::var(EXPECTED) {
+        return assert_eq!(report.fingerprint.to_string(), expected);
+    }
+    let mut shell = std::process::Command::new("/bin/sh");
+    shell.args(["-c", r#"ulimit -s "$(ulimit -Hs)"; exec "$0" --exact "$1""#]);
+    shell.arg(std::env::current_exe().unwrap()).arg(std::thread::current().name().unwrap());
+    shell.env("PATH", "/another/bin:".repeat(50)).env("LANG", "de_DE.UTF-8").env("TMPDIR", "/var/tmp");
+    shell.env("MALLOC_ARENA_MAX", "1").env(EXPECTED, report.fingerprint.to_string());
+    let output = String::from_utf8(shell.output().unwrap().stdout).unwrap();
+    assert!(output.contains("ok. 1 passed"), "{output}");
+}

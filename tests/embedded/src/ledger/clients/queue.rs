@@ -1,26 +1,31 @@
-//! A worker of a share group. It gets every committed record, and none again after its acceptance was confirmed.
+//! Competing workers of a share group. They get every committed record, and none again after its acceptance was confirmed.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stream_client::{Client, ClientError, Target};
-use stream_sim::random::{Random, Stream};
+use stream_types::Uuid;
 use stream_wire::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
 use stream_wire::share_fetch::{FetchPartition, FetchTopic, PartitionData, ShareFetchRequest};
 use stream_wire::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
-use super::{Feature, PARTITIONS, Run, TOPIC};
-use crate::requests::{BYTES_MAX, batches, describe, values_of};
+use super::link::Link;
+use crate::ledger::model::Read;
+use crate::ledger::{Feature, PARTITIONS, Run, TOPIC};
+use crate::requests::{BYTES_MAX, Values, batches, values_of};
 use crate::retry;
 
-pub(super) const WORKERS: &str = "workers";
-const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
+pub(in crate::ledger) const WORKERS: &str = "workers";
+const MEMBER_IDS: [&str; 3] = ["AAAAAAAAAAAAAAAAAAAAAg", "AAAAAAAAAAAAAAAAAAAAAw", "AAAAAAAAAAAAAAAAAAAABA"];
 const ACCEPT: i8 = 1;
 const RELEASE: i8 = 2;
 const BAD_HABITS: [Habit; 4] = [Habit::Releases, Habit::Releases, Habit::Stalls, Habit::Crashes];
 /// Long enough for an election or a restart to happen meanwhile.
 const STALL: Duration = Duration::from_millis(700);
+
+/// Longer than the leader tries to store the state, so that the worker learns how that has ended.
+const ACKNOWLEDGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the worker does with a first delivery. It accepts every other one, so that no record reaches the delivery limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,45 +38,60 @@ enum Habit {
     Crashes,
 }
 
+struct Worker<'a> {
+    id: &'static str,
+    link: Link<'a>,
+    topic_id: Uuid,
+}
+
 impl Run {
-    pub(super) async fn work(&self) {
-        if !self.plan.has(Feature::Queue) {
-            return;
+    pub(super) async fn work(&self, instance: u64) {
+        let mut random = self.new_random();
+        let mut worker = self.new_worker(instance).await;
+        if instance == 0 {
+            let client = self.cluster.new_client();
+            retry("rule 4: the worker gets its assignment", async || join(&client, worker.id).await).await;
         }
-        let mut random = Random::new(self.seed(), Stream::Machines);
-        let mut client = self.cluster.new_client();
-        retry("rule 4: the worker gets its assignment", async || join(&client).await).await;
-        while self.next_turn(&mut random, 60).await {
+        while self.next_turn(&mut random, 300).await {
             // What a failed request leaves locked is delivered again.
             let habit = if random.chance(300) { *random.pick(&BAD_HABITS) } else { Habit::Accepts };
-            let _ = self.poll(&client, *random.pick(&PARTITIONS), habit).await;
+            let _ = self.poll(&mut worker, *random.pick(&PARTITIONS), habit).await;
             if habit == Habit::Crashes {
-                client = self.cluster.new_client();
+                worker.link = Link::new(self);
             }
         }
     }
 
-    pub(super) async fn drain_queue(&self) {
-        let client = self.cluster.new_client();
+    pub(in crate::ledger) async fn drain_queue(&self) {
         for partition in PARTITIONS.into_iter().filter(|_| self.plan.has(Feature::Queue)) {
+            let mut worker = self.new_worker(0).await;
             retry("the queue delivers every record", async || {
-                self.poll(&client, partition, Habit::Accepts).await.map_err(|error| error.to_string())?;
-                let delivered = self.model.borrow_mut().partition(partition).delivered.clone();
-                let absent = self.check(partition, &delivered)?;
-                // Retention waits for the workers too.
-                if absent.contains("expired") { Err("rule 1: lost before its delivery".to_owned()) } else { Ok(()) }
+                self.poll(&mut worker, partition, Habit::Accepts).await.map_err(|error| error.to_string())?;
+                let values = self.model.borrow_mut().partition(partition).delivered.clone();
+                let read = Read { partition, offsets: 0..i64::MAX, values, time: stream_client::wall_millis() };
+                let absent = self.model.borrow().check_read(&read)?;
+                // A hold waits for the workers too.
+                let is_lost = self.plan.has(Feature::Holds) && absent.contains("expired");
+                if is_lost { Err("rule 1: lost before its delivery".to_owned()) } else { Ok(()) }
             })
             .await;
         }
     }
 
+    async fn new_worker(&self, instance: u64) -> Worker<'_> {
+        let topic_id = retry("the topic exists", async || self.cluster.client.topic(TOPIC).await).await.id;
+        Worker { id: MEMBER_IDS[instance as usize], link: Link::new(self), topic_id }
+    }
+
     /// One share session: a fetch, and the acknowledgement that closes it.
-    async fn poll(&self, client: &Client, partition_index: i32, habit: Habit) -> Result<(), ClientError> {
-        let leader = Target::Node(describe(client, TOPIC, partition_index).await?.leader);
-        let topic_id = client.known_topic(TOPIC).await?.id;
+    async fn poll(&self, worker: &mut Worker<'_>, partition_index: i32, habit: Habit) -> Result<(), ClientError> {
+        let requested = Instant::now();
+        worker.link.forget_former_leaders();
+        let leader = worker.link.locate((TOPIC, partition_index)).await?.leader;
+        let topic_id = worker.topic_id;
         let fetch = ShareFetchRequest {
             group_id: Some(WORKERS.into()),
-            member_id: Some(MEMBER.into()),
+            member_id: Some(worker.id.into()),
             max_wait_ms: 20,
             min_bytes: 1,
             max_bytes: BYTES_MAX,
@@ -83,11 +103,12 @@ impl Run {
             }],
             ..Default::default()
         };
-        let response = client.call(leader, &fetch).await?;
+        let response = worker.link.send(leader, 1, &fetch).await?;
         ClientError::check("ShareFetch", response.error_code, response.error_message.as_deref())?;
         let Some(data) = response.responses.iter().flat_map(|topic| &topic.partitions).next() else { return Ok(()) };
+        worker.link.classify(data.error_code)?;
         ClientError::check("ShareFetch", data.error_code, data.error_message.as_deref())?;
-        let acknowledgements = self.receive(data, matches!(habit, Habit::Releases | Habit::Crashes));
+        let acknowledgements = self.receive(data, requested, matches!(habit, Habit::Releases | Habit::Crashes));
         match habit {
             Habit::Crashes if data.acquired_records.iter().all(|acquired| acquired.delivery_count == 1) => {
                 return Ok(());
@@ -104,26 +125,27 @@ impl Run {
             topics: vec![AcknowledgeTopic { topic_id, partitions }],
             ..Default::default()
         };
-        let response = client.call(leader, &acknowledge).await?;
+        let response = worker.link.connect(leader).await?.call(&acknowledge, 1, ACKNOWLEDGE_TIMEOUT).await?;
         if response.responses.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.error_code == 0) {
             let accepted = acknowledgements.iter().filter(|batch| batch.acknowledge_types == [ACCEPT]);
-            self.model
-                .borrow_mut()
-                .partition(partition_index)
-                .accepted
-                .extend(accepted.flat_map(|batch| batch.first_offset..=batch.last_offset));
+            for offset in accepted.flat_map(|batch| batch.first_offset..=batch.last_offset) {
+                self.model.borrow_mut().partition(partition_index).accepted.entry(offset).or_insert_with(Instant::now);
+            }
         }
         Ok(())
     }
 
     /// A released record does not count as delivered, so it has to come again.
-    fn receive(&self, data: &PartitionData, releases: bool) -> Vec<AcknowledgementBatch> {
+    fn receive(&self, data: &PartitionData, requested: Instant, releases: bool) -> Vec<AcknowledgementBatch> {
         let mut model = self.model.borrow_mut();
-        let model = model.partition(data.partition_index);
         let mut acknowledgements = Vec::new();
         for acquired in &data.acquired_records {
             let offsets = acquired.first_offset..=acquired.last_offset;
-            let repeated = model.accepted.range(offsets.clone()).next();
+            let repeated = model
+                .partition(data.partition_index)
+                .accepted
+                .range(offsets.clone())
+                .find(|(_, time)| **time < requested);
             assert_eq!(
                 repeated, None,
                 "rule 3: an accepted record of partition {} is delivered again",
@@ -134,7 +156,9 @@ impl Run {
             }
             let is_released = releases && acquired.delivery_count == 1;
             let values = batches(&data.records).flat_map(|batch| values_of(&batch));
-            model.delivered.extend(values.filter(|(offset, _)| !is_released && offsets.contains(offset)));
+            let values: Values = values.filter(|(offset, _)| !is_released && offsets.contains(offset)).collect();
+            model.observed(data.partition_index, &values);
+            model.partition(data.partition_index).delivered.extend(values);
             acknowledgements.push(AcknowledgementBatch {
                 first_offset: acquired.first_offset,
                 last_offset: acquired.last_offset,
@@ -147,10 +171,10 @@ impl Run {
 
 /// The coordinator assigns a partition once it has initialized its state. The worker then leaves: leaders do not ask for membership, and a
 /// promotion would wait for its session to expire.
-async fn join(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
+async fn join(client: &Client, member_id: &str) -> Result<(), Box<dyn std::error::Error>> {
     let request = ShareGroupHeartbeatRequest {
         group_id: WORKERS.into(),
-        member_id: MEMBER.into(),
+        member_id: member_id.into(),
         subscribed_topic_names: Some(vec![TOPIC.into()]),
         ..Default::default()
     };

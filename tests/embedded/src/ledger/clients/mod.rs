@@ -1,0 +1,58 @@
+//! The clients of a run. They speak Kafka's protocol as real clients do, and tell the model what they were told.
+
+mod aggregator;
+mod commits;
+mod consumers;
+mod fetch_session;
+mod link;
+mod member;
+mod producers;
+mod queue;
+mod transactional;
+mod transactions;
+
+use futures_util::future::join_all;
+
+use self::aggregator::MEMBERS;
+pub(super) use self::aggregator::TOTALS;
+pub(super) use self::consumers::read_log;
+pub(super) use self::link::Route;
+pub(super) use self::member::SESSION_TIMEOUT_MS;
+pub(super) use self::producers::DEAD_LETTERS;
+pub(super) use self::queue::WORKERS;
+use super::{Feature, PARTITIONS, Run};
+
+impl Run {
+    /// The clients that write to the topic, until the round is over.
+    pub(super) async fn write(&self) {
+        tokio::join!(
+            join_all(PARTITIONS.map(|partition| self.produce(partition))),
+            Box::pin(self.produce_unconfirmed()),
+            join_all(self.instances(Feature::Transactions).map(|instance| self.produce_transactions(instance))),
+        );
+    }
+
+    /// Those that read it.
+    pub(super) async fn read(&self) {
+        tokio::join!(
+            Box::pin(self.sample()),
+            Box::pin(self.follow()),
+            Box::pin(self.commit_offsets()),
+            Box::pin(self.process())
+        );
+    }
+
+    /// Those that read it as members of groups.
+    pub(super) async fn process(&self) {
+        let group = if self.plan.has(Feature::Aggregator) { Feature::Aggregator } else { Feature::Group };
+        tokio::join!(
+            join_all(self.instances(group).map(|instance| self.run_member(instance))),
+            join_all(self.instances(Feature::Queue).map(|instance| self.work(instance))),
+        );
+    }
+
+    /// Two or three, if the plan has this kind of client.
+    fn instances(&self, client: Feature) -> std::ops::Range<u64> {
+        0..if self.plan.has(client) { self.new_random().between(2, 3) } else { 0 }
+    }
+}

@@ -1,0 +1,66 @@
+//! What no plan combines.
+
+use std::ops::Range;
+
+use self::Part::{Has, Meets, SoleReplica, ThreeBrokers};
+use super::Fault::{self, *};
+use super::Feature::{self, *};
+
+/// One part of a combination.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Part {
+    Has(Feature),
+    Meets(Fault),
+    /// One broker, or an unreplicated topic.
+    SoleReplica,
+    ThreeBrokers,
+}
+
+/// The broker refuses these, or the manual says that they do not work together.
+pub(super) const REFUSED: &[&[Part]] = &[
+    &[Has(Compaction), Has(Tiering)],
+    &[Has(Compaction), Has(Deduplication)],
+    &[Has(UncleanElection), SoleReplica],
+    // `--at` refuses a time that a clock has shown twice.
+    &[Has(RestoreToTime), Meets(WrongClock)],
+];
+
+/// Combinations that are known to break a rule, and how. This is the only such list, and a fix removes its row.
+pub const EXCLUDED: &[(&[Part], &str)] = &[
+    (&[Meets(DamagedFiles)], "a log with a hole does not verify its leader epochs and aborted transactions"),
+    (&[Meets(DamagedEpoch)], "a leader epoch that was never issued is not taken for damage"),
+    (
+        &[SoleReplica, Meets(DamageAfterCrash)],
+        "the log is truncated without a look at the backup, and offsets are reused",
+    ),
+    (&[SoleReplica, Has(Compaction), Meets(DamagedSegment)], COMPACTED),
+    (&[SoleReplica, Has(Compaction), Meets(RemovedSegments)], COMPACTED),
+    (
+        &[SoleReplica, Has(Standby), Meets(LostSegment)],
+        "a standby takes its source's loss for retention, and deletes the last copy",
+    ),
+    (&[ThreeBrokers, Has(Standby), Has(Snapshot)], "a standby follows its source back to an earlier configuration"),
+];
+
+const COMPACTED: &str = "a compacted range is not repaired from the backup";
+
+const FIRST_EXCLUDED_SEED: u64 = 9_000_000_000;
+const SEEDS_PER_ROW: u64 = 1_000;
+
+/// The seeds whose plans have this row of [`EXCLUDED`], for working on its fix.
+pub fn excluded_seeds(row: usize) -> Range<u64> {
+    let first = FIRST_EXCLUDED_SEED + row as u64 * SEEDS_PER_ROW;
+    first..first + SEEDS_PER_ROW
+}
+
+/// Nothing for any other seed.
+pub(super) fn forced_parts(seed: u64) -> &'static [Part] {
+    (0..EXCLUDED.len()).find(|row| excluded_seeds(*row).contains(&seed)).map_or(&[], |row| EXCLUDED[row].0)
+}
+
+impl Fault {
+    /// Whether no plan has it.
+    pub fn is_excluded(self) -> bool {
+        EXCLUDED.iter().any(|(parts, _)| *parts == [Meets(self)])
+    }
+}

@@ -1,0 +1,72 @@
+//! The operator changes the voters, or turns a feature off and on.
+
+use stream_client::ConfigResource;
+use stream_sim::random::Random;
+use stream_types::ErrorCode;
+
+use crate::ledger::{Feature, Run, TOPIC, sleep_ms};
+use crate::requests::unless;
+use crate::retry;
+
+pub(super) const TOGGLED: [Feature; 4] =
+    [Feature::Compaction, Feature::Tiering, Feature::Deduplication, Feature::Continuous];
+
+impl Run {
+    /// A node loses its vote, may restart without it, and gets it back.
+    pub(super) async fn change_voters(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        let client = cluster.new_client();
+        cluster.wait_for_quorum().await;
+        let quorum = retry("rule 4: the quorum is described", async || client.describe_quorum().await).await;
+        let voter = random.pick(&quorum.voters);
+        cluster.note(format_args!("remove voter {}", voter.id));
+        let remove = async || unless(ErrorCode::VoterNotFound, client.remove_voter(voter.id, voter.directory_id).await);
+        retry("rule 4: a voter is removed", remove).await;
+        self.wait_for_progress().await;
+        if random.chance(500) {
+            let down = [*random.pick(cluster.voters())];
+            cluster.kill(&down).await;
+            cluster.start(&down).await;
+        }
+        let add = async || unless(ErrorCode::DuplicateVoter, client.add_voter(voter.id, voter.directory_id).await);
+        retry("rule 4: a voter is added", add).await;
+    }
+
+    pub(super) async fn toggle_feature(&self, random: &mut Random) {
+        let features: Vec<Feature> = TOGGLED.into_iter().filter(|feature| self.plan.has(*feature)).collect();
+        let feature = *random.pick(&features);
+        let configs = match feature {
+            Feature::Compaction => ["cleanup.policy=delete", "cleanup.policy=compact,delete"],
+            Feature::Tiering => [
+                "remote.log.copy.disable=true local.retention.bytes=-2 local.retention.ms=-2",
+                "remote.log.copy.disable=false local.retention.bytes=1",
+            ],
+            Feature::Deduplication => ["hanzo.dedup.id=", "hanzo.dedup.id=header:id"],
+            _ => ["hanzo.backup.continuous=false", "hanzo.backup.continuous=true"],
+        };
+        if feature == Feature::Deduplication {
+            self.model.borrow_mut().suspend_event_ids();
+        }
+        for config in configs {
+            self.wait_for_progress().await;
+            if feature == Feature::Continuous {
+                self.cluster.change_settings(config);
+                self.cluster.stop(self.cluster.brokers()).await;
+                self.cluster.start(self.cluster.brokers()).await;
+            } else {
+                self.cluster.note(config);
+                self.cluster.alter_config(&ConfigResource::topic(TOPIC), config).await;
+            }
+        }
+        self.resume_event_ids().await;
+    }
+
+    /// Once every replica has the change, and the batches that were in flight are acknowledged.
+    pub(super) async fn resume_event_ids(&self) {
+        if self.plan.has(Feature::Deduplication) {
+            self.cluster.wait_until_healthy().await;
+            sleep_ms(1_000).await;
+            self.model.borrow_mut().resume_event_ids();
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! What happens to the machines, the network and the object store. Only [`Fault::LostSegment`] destroys the last copy of a record.
+
+mod crashes;
+mod damage;
+mod maintenance;
+mod outages;
+
+use std::time::Duration;
+
+use stream_sim::random::Random;
+
+use self::Fault::*;
+use super::plan::Step;
+use super::{Feature, Plan, Run, sleep_ms};
+use crate::disk::Jitter;
+use crate::eventually;
+use crate::virtual_host::is_virtual;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fault {
+    Restart,
+    RestartAll,
+    Kill,
+    KillTwo,
+    KillAll,
+    PowerLoss,
+    PowerLossAll,
+    /// A leader dies with records that its followers have not fetched.
+    OrphanedLeader,
+    /// Two brokers that cannot replicate from each other lead in turn.
+    RivalLeaders,
+    /// The replicas of a partition fail one after the other, one of them with a loss, and the first returns first.
+    ShrinkingIsr,
+    /// A replica or the standby is down for so long that compaction and retention pass it.
+    LongOutage,
+    /// The broker is killed before it has room again.
+    FullDiskCrash,
+    FailedSync,
+
+    /// Writes to the topic hang for long enough that a follower leaves the ISR.
+    StalledDisk,
+    SlowDisk,
+    FullDisk,
+    /// SIGSTOP. This and the next three can outlast a broker's session.
+    Freeze,
+    /// The other nodes do not reach it, but clients do.
+    Isolation,
+    OneWayCut,
+    SilentPort,
+    /// It jumps ahead, and later back.
+    WrongClock,
+    FailingStore,
+    HangingStore,
+
+    LostDisk,
+    /// An operator frees space by hand, and wants the broker to lead again while it is repaired.
+    RemovedSegments,
+    RemovedPartition,
+    /// A broker returns with an earlier copy of its volume.
+    OldSnapshot,
+    /// A flipped bit in each replica.
+    DamagedReplicas,
+    /// A flipped bit in a record or in a header field, or a zeroed block, in a closed segment.
+    DamagedSegment,
+    /// Several indexes, snapshots and checkpoints of one replica.
+    DamagedDerivedFiles,
+    /// Those files and a segment at once.
+    DamagedFiles,
+    /// In the active segment, right after kill -9.
+    DamageAfterCrash,
+    /// The leader epoch of a recent batch, right after kill -9 of all nodes.
+    DamagedEpoch,
+    DamagedTieredIndex,
+    DamagedBackup,
+    /// The oldest segment of a partition that has no other replica and no backup. The operator accepts the loss.
+    LostSegment,
+
+    /// This and the next are the operator's, but must not overlap with a fault.
+    VoterChange,
+    /// One of the plan's features is turned off, and on again.
+    Toggle,
+}
+
+impl Fault {
+    pub const ALL: [Fault; 38] = [
+        ShrinkingIsr,
+        LongOutage,
+        FullDiskCrash,
+        RivalLeaders,
+        Restart,
+        RestartAll,
+        Kill,
+        KillTwo,
+        KillAll,
+        PowerLoss,
+        PowerLossAll,
+        OrphanedLeader,
+        FailedSync,
+        StalledDisk,
+        SlowDisk,
+        FullDisk,
+        Freeze,
+        Isolation,
+        OneWayCut,
+        SilentPort,
+        WrongClock,
+        FailingStore,
+        HangingStore,
+        LostDisk,
+        RemovedSegments,
+        RemovedPartition,
+        OldSnapshot,
+        DamagedReplicas,
+        DamagedSegment,
+        DamagedDerivedFiles,
+        DamagedFiles,
+        DamageAfterCrash,
+        DamagedEpoch,
+        DamagedTieredIndex,
+        DamagedBackup,
+        LostSegment,
+        VoterChange,
+        Toggle,
+    ];
+    /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
+    pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
+    pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
+    /// These deliver a request long after its sender has given up.
+    pub(super) const DELAYING: [Fault; 5] = [RivalLeaders, Freeze, Isolation, OneWayCut, SilentPort];
+    /// Only the scrub finds these.
+    pub(super) const SILENT: [Fault; 7] = [
+        DamagedReplicas,
+        DamagedSegment,
+        DamagedFiles,
+        DamageAfterCrash,
+        DamagedEpoch,
+        DamagedTieredIndex,
+        DamagedBackup,
+    ];
+
+    /// The faults that a feature's own code has to handle. Most of its plans have one.
+    pub(super) fn aimed_at(feature: Feature) -> &'static [Fault] {
+        match feature {
+            Feature::Compaction | Feature::Standby => &[LongOutage],
+            Feature::Retention | Feature::Holds => &[LongOutage, WrongClock, KillAll],
+            Feature::Tiering => &[LongOutage, FailingStore, HangingStore, DamagedTieredIndex],
+            Feature::Continuous => &[FailingStore, HangingStore, DamagedBackup, DamagedSegment],
+            Feature::Queue | Feature::Validation => &[FullDiskCrash],
+            Feature::Transactions | Feature::Aggregator | Feature::Group | Feature::Deduplication => {
+                &[ShrinkingIsr, RivalLeaders]
+            }
+            _ => &[],
+        }
+    }
+
+    /// Whether it can happen to this plan on so many brokers, and the manual promises that nothing else is lost by it.
+    pub(super) fn applies(self, plan: &Plan, brokers: usize) -> bool {
+        let is_replicated = brokers > 1 && !plan.has(Feature::Unreplicated);
+        let has_other_copy = is_replicated || plan.has(Feature::Continuous);
+        let has_closed_segments = plan.settings.segment_ms.is_some();
+        match self {
+            Restart | Kill | PowerLoss | FailedSync | StalledDisk | SlowDisk | FullDisk | FullDiskCrash | Freeze
+            | WrongClock | DamagedDerivedFiles => true,
+            PowerLossAll => brokers == 1 || plan.settings.flush_policy == "always",
+            RestartAll | KillTwo | KillAll | OrphanedLeader | Isolation | OneWayCut | SilentPort => brokers > 1,
+            FailingStore | HangingStore | DamagedBackup => plan.has_store(),
+            LostDisk => brokers > 1 && has_other_copy,
+            RemovedPartition | DamageAfterCrash | DamagedEpoch => has_other_copy,
+            RemovedSegments | DamagedSegment | DamagedFiles => has_other_copy && has_closed_segments,
+            OldSnapshot | RivalLeaders | ShrinkingIsr => is_replicated,
+            LongOutage => is_replicated || plan.has(Feature::Standby),
+            DamagedReplicas => is_replicated && has_closed_segments,
+            DamagedTieredIndex => plan.has(Feature::Tiering),
+            LostSegment => !is_replicated && !plan.has_store() && has_closed_segments,
+            VoterChange => brokers > 1 && plan.voters.len() > 1,
+            Toggle => maintenance::TOGGLED.iter().any(|feature| plan.has(*feature)),
+        }
+    }
+
+    fn destroys_a_copy(self) -> bool {
+        matches!(
+            self,
+            LostDisk
+                | RemovedSegments
+                | RemovedPartition
+                | OldSnapshot
+                | DamagedReplicas
+                | DamagedSegment
+                | DamagedFiles
+                | DamageAfterCrash
+                | DamagedEpoch
+                | LostSegment
+        )
+    }
+
+    fn needs_virtual_host(self) -> bool {
+        matches!(
+            self,
+            OrphanedLeader
+                | RivalLeaders
+                | Freeze
+                | Isolation
+                | OneWayCut
+                | SilentPort
+                | WrongClock
+                | FailingStore
+                | HangingStore
+        )
+    }
+}
+
+impl Run {
+    pub(super) async fn inject_faults(&self, steps: &[Step]) {
+        let mut random = self.new_random();
+        self.wait_for_progress().await;
+        for (first, second) in steps {
+            let first = if self.is_possible(*first) { *first } else { Kill };
+            let second = second.filter(|fault| self.is_possible(*fault));
+            for node in self.cluster.nodes() {
+                self.cluster.set_jitter(
+                    node,
+                    Some(Jitter { random: self.new_random(), path: "", per_mille: 15, millis_max: 30 }),
+                );
+            }
+            self.is_idle.set([false, self.plan.settings.has_idle_partition]);
+            self.wait_for_progress().await;
+            self.prepare_for(first, &mut random).await;
+            self.cluster.note(format_args!("{first:?} and {second:?}; idle: {:?}", self.is_idle.get()));
+            // The second begins first.
+            let faults = second.into_iter().chain([first]).map(|fault| self.inject(fault));
+            futures_util::future::join_all(faults).await;
+            // A batch that is retried after a restore may be stored twice.
+            let is_restored = self.has_sole_replicas() && matches!(first, LostDisk | RemovedPartition);
+            self.lost_responses.set([!is_restored; 2]);
+            if is_restored {
+                self.is_idle.take();
+                self.wait_for_progress().await;
+            }
+            if let Some(standby) = self.standby.as_ref().filter(|_| random.chance(300)) {
+                standby.lose_power(1).await;
+                standby.start(&[1]).await;
+            }
+        }
+        self.cluster.nodes().into_iter().for_each(|node| self.cluster.set_jitter(node, None));
+        self.is_idle.take();
+        self.wait_for_progress().await;
+    }
+
+    /// A procedure may have left a smaller cluster than the plan's.
+    fn is_possible(&self, fault: Fault) -> bool {
+        let brokers = self.cluster.brokers().len();
+        fault.applies(&self.plan, brokers)
+            && (self.plan.is_allowed(brokers) || !fault.destroys_a_copy())
+            && (is_virtual() || !fault.needs_virtual_host())
+    }
+
+    async fn prepare_for(&self, fault: Fault, random: &mut Random) {
+        // Durability is promised for one loss at a time.
+        let loses_writes = matches!(fault, PowerLoss | FailedSync | ShrinkingIsr) && self.cluster.brokers().len() > 1;
+        if fault.destroys_a_copy() || loses_writes {
+            self.cluster.wait_until_healthy().await;
+        }
+        if fault.destroys_a_copy() && self.has_sole_replicas() && fault != LostSegment {
+            self.is_idle.set([true; 2]);
+            self.wait_for_backup().await;
+            self.model.borrow_mut().forget_event_ids();
+        } else if random.chance(500) {
+            let idle = *random.pick(&[[true, false], [false, true], [true, true]]);
+            self.is_idle.set([idle[0], idle[1] || self.plan.settings.has_idle_partition]);
+            sleep_ms(random.below(800)).await;
+        }
+    }
+
+    async fn inject(&self, fault: Fault) {
+        let random = &mut self.new_random();
+        match fault {
+            Restart | RestartAll | Kill | KillTwo | KillAll | PowerLoss | PowerLossAll | OrphanedLeader
+            | FailedSync | FullDiskCrash => Box::pin(self.crash(fault, random)).await,
+            StalledDisk | SlowDisk | FullDisk | Freeze | Isolation | OneWayCut | SilentPort | WrongClock => {
+                Box::pin(self.disturb(fault, random)).await
+            }
+            FailingStore | HangingStore => Box::pin(self.disturb_store(fault, random)).await,
+            LostDisk | RemovedPartition | OldSnapshot => Box::pin(self.lose_replica(fault, random)).await,
+            ShrinkingIsr => Box::pin(self.shrink_isr(random)).await,
+            LongOutage => Box::pin(self.stay_down(random)).await,
+            RivalLeaders => Box::pin(self.alternate_leaders(random)).await,
+            RemovedSegments => Box::pin(self.remove_segments(random)).await,
+            DamagedReplicas => Box::pin(self.damage_replicas(random)).await,
+            DamagedSegment | DamagedDerivedFiles | DamagedFiles | DamageAfterCrash | DamagedEpoch => {
+                Box::pin(self.damage_files(fault, random)).await
+            }
+            DamagedTieredIndex => Box::pin(self.damage_tiered_index(random)).await,
+            DamagedBackup => self.damage_backup(random),
+            LostSegment => Box::pin(self.lose_segment(random)).await,
+            VoterChange => Box::pin(self.change_voters(random)).await,
+            Toggle => Box::pin(self.toggle_feature(random)).await,
+        }
+    }
+
+    pub(super) fn has_sole_replicas(&self) -> bool {
+        self.cluster.brokers().len() == 1 || self.plan.has(Feature::Unreplicated)
+    }
+
+    /// In the partitions that are not idle.
+    async fn wait_for_progress(&self) {
+        let wanted = self.ends().map(|end| end + self.plan.settings.records_per_fault);
+        let has_progress = |index: usize| self.is_idle.get()[index] || self.ends()[index] >= wanted[index];
+        eventually("rule 4: writes resume", async || has_progress(0) && has_progress(1)).await;
+    }
+}
+
+/// Gives up without an error.
+async fn for_at_most(millis: u64, work: impl Future) {
+    let _ = tokio::time::timeout(Duration::from_millis(millis), Box::pin(work)).await;
+}

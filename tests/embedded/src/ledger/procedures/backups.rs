@@ -1,0 +1,154 @@
+//! Restores from the object store, and how much they may lose.
+//!
+//! The bounds follow from the plan's intervals alone. `cluster status` may promise more, and is then held to that too (rule 5).
+
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use stream_client::OffsetSpec;
+use stream_mirror::api::Change;
+use stream_sim::random::Random;
+use stream_types::WallMillis;
+
+use super::delete_topic;
+use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, setup, sleep_ms};
+use crate::retry;
+use crate::virtual_host::is_virtual;
+
+/// For markers, replication and an upload, while there is no fault.
+const SLACK_MS: u64 = 700;
+
+impl Run {
+    /// The object store of the cluster that clients use.
+    pub(in crate::ledger) fn store(&self) -> PathBuf {
+        self.scratch.path(&format!("{}-store", self.names[0]))
+    }
+
+    /// Afterwards a restore must return everything that was acknowledged before the call.
+    pub(in crate::ledger) async fn wait_for_backup(&self) {
+        // Real time has no bound on a busy machine.
+        if !is_virtual() {
+            for cluster in self.clusters() {
+                cluster.back_up(cluster.brokers()).await;
+            }
+            return;
+        }
+        tokio::time::sleep_until(self.store_recovers_at.get()).await;
+        // A new leader's records are safe with its first checkpoint.
+        sleep_ms(self.plan.settings.backup_interval_ms + 2 * SLACK_MS).await;
+    }
+
+    /// Every volume of a cluster is lost, and one node is restored from the object store.
+    pub(super) async fn restore(&mut self, random: &mut Random) {
+        if self.plan.has(Feature::Continuous) && self.standby.is_none() && random.chance(300) {
+            self.cluster.back_up(self.cluster.brokers()).await;
+        } else {
+            self.wait_for_backup().await;
+        }
+        if self.standby.is_some() {
+            return Box::pin(self.restore_one_of_two(random)).await;
+        }
+        // Otherwise the manual lists how a transaction can be partial.
+        let is_atomic = self.cluster.brokers().len() == 1 && !self.plan.has(Feature::Tiering);
+        let safe_ends = Cell::new(self.ends());
+        if self.plan.has(Feature::Continuous) && is_virtual() && random.chance(350) {
+            self.delete_before_disaster().await;
+        } else {
+            self.load_until_disaster(random, self.watch_backup(&safe_ends)).await;
+        }
+        self.restore_cluster(None).await;
+        self.take_stock(safe_ends.get(), is_atomic).await;
+    }
+
+    /// Replaces the cluster that clients use.
+    pub(super) async fn restore_cluster(&mut self, at: Option<WallMillis>) {
+        self.count_branches(&self.cluster);
+        self.cluster = setup::lone_broker(&self.plan, self.names[0], &self.scratch, self.bugs);
+        self.scratch.set_source(self.names[1], &self.cluster);
+        self.cluster.restore_and_start(&self.scratch, false, at).await;
+        self.model.borrow_mut().forget_event_ids();
+    }
+
+    /// Deletes records and an ACL of an idle cluster right after a checkpoint, so that only the tail can know it.
+    async fn delete_before_disaster(&self) {
+        let settings = &self.plan.settings;
+        sleep_ms(settings.backup_interval_ms - stream_client::wall_millis() as u64 % settings.backup_interval_ms + 100)
+            .await;
+        for (partition, end) in PARTITIONS.into_iter().zip(self.ends()) {
+            self.delete_records(&self.cluster.client, partition, end / 3).await;
+        }
+        if settings.has_acls {
+            self.replace_acl().await;
+        }
+        sleep_ms(settings.tail_interval_ms + SLACK_MS).await;
+        self.cluster.kill(&self.cluster.nodes()).await;
+    }
+
+    /// Keeps raising `safe_ends` to what the backup must have by now.
+    async fn watch_backup(&self, safe_ends: &Cell<[i64; 2]>) {
+        let settings = &self.plan.settings;
+        let is_continuous = self.plan.has(Feature::Continuous);
+        let interval_ms = if is_continuous { settings.tail_interval_ms } else { settings.backup_interval_ms };
+        let raise = |ends: &[i64; 2]| safe_ends.set([0, 1].map(|index| safe_ends.get()[index].max(ends[index])));
+        let client = self.cluster.new_client();
+        let mut acknowledged = Vec::new();
+        let mut visible = Vec::new();
+        loop {
+            let ends = PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).stable_end());
+            acknowledged.push((Instant::now() + Duration::from_millis(interval_ms + SLACK_MS), ends));
+            let now = Instant::now();
+            acknowledged.iter().filter(|(due, _)| is_virtual() && *due < now).for_each(|(_, ends)| raise(ends));
+            if is_continuous
+                && let Ok(found) = client.list_offsets(TOPIC, &PARTITIONS.map(|it| (it, OffsetSpec::LastStable))).await
+            {
+                visible.push((Instant::now(), PARTITIONS.map(|it| found[&it].offset.min(ends[it as usize]))));
+                let promised = self.cluster.backed_up_until(self.cluster.brokers()).await;
+                visible.iter().filter(|(time, _)| *time < promised).for_each(|(_, ends)| raise(ends));
+            }
+            sleep_ms(100).await;
+        }
+    }
+
+    /// The cluster that was not lost keeps all its records, and is the primary afterwards.
+    async fn restore_one_of_two(&mut self, random: &mut Random) {
+        let story = random.below(3);
+        if story == 0 {
+            self.swap_clusters();
+            self.cluster.kill(&self.cluster.nodes()).await;
+            self.restore_cluster(None).await;
+            self.complete_restored_standby().await;
+            return self.swap_clusters();
+        }
+        let safe_ends = self.ends();
+        self.load_until_disaster(random, async {}).await;
+        if story == 1 {
+            self.restore_cluster(None).await;
+            self.standby.as_ref().expect("there are two clusters").wait_for_mirror_problem("mirror-failed").await;
+            self.promote_standby(Change::Force).await;
+        } else {
+            self.standby.as_ref().expect("there are two clusters").promote(Change::Force).await;
+            self.restore_cluster(None).await;
+            self.swap_clusters();
+        }
+        self.take_stock(safe_ends, false).await;
+        self.old_primary().rejoin().await;
+    }
+
+    /// A retention group keeps it from copying an empty partition again. It must say so, and the operator then deletes the topic there.
+    async fn complete_restored_standby(&self) {
+        if !self.plan.has(Feature::Holds) {
+            return;
+        }
+        retry("rule 5: the restored standby has every record, or reports that it is incomplete", async || {
+            let status = self.cluster.mirror_status().await?;
+            let partition = format!("{TOPIC}-");
+            if status.problems.iter().any(|it| it.kind == "mirror-incomplete" && it.message.starts_with(&partition)) {
+                delete_topic(&self.cluster).await;
+                return Ok(());
+            }
+            self.audit_records(&self.cluster).await
+        })
+        .await;
+    }
+}
