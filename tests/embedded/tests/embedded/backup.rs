@@ -172,7 +172,7 @@ async fn with_deleted_records(scratch: &Scratch, log_start: i64) -> Cluster {
     for timestamp in [0, SEGMENT_STEP_MS].map(|step| stream_client::wall_millis() + step) {
         let mut batch = BatchBuilder::new();
         ["a", "b", "c"].iter().for_each(|value| batch.push(timestamp, None, Some(value.as_bytes()), &[]));
-        cluster.produce_batch("orders", 0, &batch.build().unwrap()).await;
+        cluster.produce_batch("orders", 0, &batch.build().expect("three records make a batch")).await;
     }
     crate::deletion::delete_records(&cluster, 1, "orders", log_start).await;
     cluster.back_up(&[1]).await;
