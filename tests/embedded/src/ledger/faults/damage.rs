@@ -157,7 +157,9 @@ impl Run {
             Some((self.damage_segment(fault, is_crash, broker, &segment, random)?, segment))
         });
         if matches!(fault, Fault::DamagedDerivedFiles | Fault::DamagedFiles) {
-            self.damage_derived_files(broker, partition, random);
+            // A wrong epoch after a crash has its own fault.
+            let spares_epochs = is_crash && !self.plan.meets(Fault::DamagedEpoch);
+            self.damage_derived_files(broker, partition, spares_epochs, random);
         }
         cluster.start(&down).await;
         for_at_most(1_000, self.insist_on_leader(broker, partition)).await;
@@ -247,11 +249,12 @@ impl Run {
         Some((header.base_offset.get(), content))
     }
 
-    fn damage_derived_files(&self, broker: i32, partition: i32, random: &mut Random) {
+    fn damage_derived_files(&self, broker: i32, partition: i32, spares_epochs: bool, random: &mut Random) {
         let disk = self.cluster.disk(broker);
         let dir = self.cluster.partition_dir(broker, &log_name(partition));
-        let kinds: Vec<&str> = DERIVED_FILES.into_iter().filter(|_| random.chance(500)).collect();
+        let mut kinds: Vec<&str> = DERIVED_FILES.into_iter().filter(|_| random.chance(500)).collect();
         let is_removed = random.chance(500);
+        kinds.retain(|kind| *kind != EPOCHS || is_removed || !spares_epochs);
         if self.plan.has(Feature::Tiering) && kinds.contains(&EPOCHS) {
             // The saved ids of tiered records count only with their leader epochs.
             self.model.borrow_mut().forget_event_ids();

@@ -68,7 +68,7 @@ pub enum Fault {
     DamagedFiles,
     /// In the active segment, right after kill -9.
     DamageAfterCrash,
-    /// The leader epoch of a recent batch, right after kill -9 of all nodes.
+    /// The leader epoch of a recent batch, right after kill -9 of all nodes. Its plans also damage the epoch checkpoint after a crash.
     DamagedEpoch,
     DamagedTieredIndex,
     DamagedBackup,
