@@ -9,10 +9,13 @@ mod net;
 
 mod controller;
 mod coordinators;
+mod cordon;
+mod maintenance;
 mod replication;
 mod storage;
 
 mod console;
+mod exporter;
 mod features;
 mod http;
 mod monitoring;
@@ -21,6 +24,7 @@ mod security;
 mod broker;
 mod context;
 mod tasks;
+mod telemetry;
 
 pub mod offline;
 #[cfg(test)]
@@ -29,6 +33,6 @@ mod released_messages;
 use stream_client::clock;
 use stream_rpc::stopping;
 
-pub use monitoring::telemetry::logging;
 pub use net::client_warnings;
 pub use node::{Node, NodeError, NodeFuture, check_data, linux_host, load_config, missing_log_dirs, serve_capture};
+pub use telemetry::logging;

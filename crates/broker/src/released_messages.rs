@@ -18,12 +18,12 @@ use stream_wire::node_message::{MessageKind, NodeMessageRequest, NodeMessageResp
 
 use crate::context::TakePlanRequest;
 use crate::coordinators::{internal_topics, share_state, transactions};
+use crate::features::lag;
 use crate::features::registry::ForwardedRequest;
 use crate::features::store::ArchiveGroupRequest;
 use crate::features::topic_restore::RestorePeerRequest;
 use crate::features::{mirror, registry, retention_groups, share};
 use crate::monitoring::health::duplicate_broker::DuplicateBrokerRequest;
-use crate::monitoring::lag;
 use crate::monitoring::reports;
 use crate::replication::leader_logs::LeaderLogsRequest;
 use crate::replication::log_ranges::{LogRange, LogRangeRequest};

@@ -4,7 +4,7 @@ use stream_metadata::controller::ConfigOperation;
 use stream_metadata::{ApiError, Command, ConfigResource, ConfigResourceType, Reply};
 use stream_types::ErrorCode;
 
-use crate::monitoring::client_metrics::check_selectors;
+use crate::features::client_metrics::check_selectors;
 
 /// The controller rejects a longer value.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;

@@ -11,7 +11,7 @@ use stream_types::{InFlight, Offset, PartitionIndex, Uuid};
 
 use super::Pages;
 use crate::coordinators::shards::{Committed, OFFSETS_TOPIC};
-use crate::monitoring::lag::{GroupLag, Retention};
+use crate::features::lag::{GroupLag, Retention};
 use crate::monitoring::reports::gather::{Gaps, Reports, gather};
 use crate::monitoring::reports::group_rows::{
     add, begin_measurement, empty_row, lags, missing_coordinators, missing_lags, positions, reported, rows_of,

@@ -5,9 +5,9 @@ use stream_types::NodeId;
 
 use super::Pages;
 use crate::coordinators::shards::OFFSETS_TOPIC;
-use crate::monitoring::history::{DISK_TRACK, Range, TRACKS};
 use crate::monitoring::reports::gather::{Gaps, gather, gather_from};
 use crate::monitoring::reports::{HistoryOf, Query};
+use crate::telemetry::history::{DISK_TRACK, Range, TRACKS};
 
 impl History for Pages {
     fn past(&self, subject: PastOf<'_>, hours: u32) -> Past {

@@ -13,8 +13,8 @@ use stream_types::{NodeId, PartitionIndex};
 use super::decoder::Part;
 use super::schemas::subject_of_topic;
 use super::{Pages, archive, topic_list};
+use crate::features::lag::GroupLag;
 use crate::monitoring::health::min_isr::is_under_min_isr;
-use crate::monitoring::lag::GroupLag;
 use crate::monitoring::reports::gather::{Gaps, Reports, gather};
 use crate::monitoring::reports::{GroupScope, HoldScope, LedPartition, Query, Report, TopicScope, group_rows};
 

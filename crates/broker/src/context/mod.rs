@@ -19,10 +19,10 @@ use stream_types::{ErrorCode, NodeId, PartitionIndex};
 
 use crate::clock::Clock;
 use crate::controller::ControllerHandle;
-use crate::monitoring::large_work::LargeWork;
 use crate::stopping::Stopping;
 use crate::storage::partitions::{DiskSpace, LogDirs, Partition, PartitionTable};
 use crate::tasks;
+use crate::telemetry::large_work::LargeWork;
 
 pub(crate) use metadata::Metadata;
 pub(crate) use permits::{PermitPool, Permits};

@@ -22,8 +22,8 @@ use stream_wire::alter_replica_log_dirs::{
 
 use super::request::Request;
 use crate::broker::Broker;
+use crate::cordon::Cordon;
 use crate::net::Pending;
-use crate::storage::cordon::Cordon;
 use crate::storage::partitions::Partition;
 
 /// Begins to move partitions.

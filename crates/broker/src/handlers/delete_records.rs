@@ -28,8 +28,8 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use super::request::Request;
 use crate::broker::Broker;
+use crate::maintenance;
 use crate::net::{Pending, ResponseAction, Session};
-use crate::storage::maintenance;
 use crate::storage::partitions::{Partition, error_map};
 
 /// Where a partition's log starts.

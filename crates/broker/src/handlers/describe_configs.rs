@@ -23,8 +23,8 @@ use stream_wire::describe_configs::{
 use super::list_answer::{EncodedList, ListAnswer};
 use super::request::Request;
 use crate::broker::Broker;
-use crate::monitoring::telemetry::levels;
 use crate::net::Pending;
+use crate::telemetry::levels;
 
 /// Describes configuration.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {

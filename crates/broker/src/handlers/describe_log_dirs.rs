@@ -22,9 +22,9 @@ use stream_wire::describe_log_dirs::{
 
 use super::request::Request;
 use crate::broker::Broker;
+use crate::cordon::Cordon;
 use crate::features::store::TieredSize;
 use crate::net::{Pending, ResponseAction};
-use crate::storage::cordon::Cordon;
 use crate::storage::partitions::Partition;
 
 /// Describes the log directories of this broker.

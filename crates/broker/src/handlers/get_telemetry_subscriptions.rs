@@ -14,7 +14,7 @@ use stream_wire::get_telemetry_subscriptions::{GetTelemetrySubscriptionsRequest,
 use super::request::Request;
 use crate::broker::Broker;
 use crate::clock;
-use crate::monitoring::client_metrics::Sender;
+use crate::features::client_metrics::Sender;
 use crate::net::Pending;
 
 /// In order of preference.

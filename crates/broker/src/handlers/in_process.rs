@@ -21,10 +21,10 @@ use tokio::task::spawn_blocking;
 use super::request::{Request, Responder};
 use super::{answer_and_charge, long};
 use crate::broker::Broker;
-use crate::monitoring::large_work::START_BYTES;
 use crate::monitoring::reports::{self, GroupScope, Query};
 use crate::net::{ListenerInfo, OutputSegment, Pending, ResponseAction, Session};
 use crate::security::forwarding::{self, Envelope};
+use crate::telemetry::large_work::START_BYTES;
 
 /// What one side may have written before the other one reads it (bytes).
 const BUFFER_BYTES: usize = 64 * 1024;

@@ -30,8 +30,8 @@ use stream_wire::incremental_alter_configs::{
 use super::alter_configs::refuse_redirections;
 use super::request::Request;
 use crate::broker::{Broker, OtherKeys};
-use crate::monitoring::telemetry::levels;
 use crate::net::{Pending, Session};
+use crate::telemetry::levels;
 
 /// Set on a broker, it gives up the missing log directory that is its value.
 const FORGET_LOG_DIR: &str = "hanzo.log.dirs.forget";

@@ -112,10 +112,10 @@ use tokio::sync::Notify;
 
 use crate::broker::Broker;
 use crate::clock::{self, Clock};
-use crate::monitoring::clients::Clients;
-use crate::monitoring::telemetry::metrics::Metrics;
 use crate::net::{Authentication, ConnectionQuotas, Frame, Memory, Pending, ResponseAction, Service, Session};
 use crate::stopping::Stopping;
+use crate::telemetry::clients::Clients;
+use crate::telemetry::metrics::Metrics;
 use request::{Request, Responder};
 
 pub(crate) use in_process::client;

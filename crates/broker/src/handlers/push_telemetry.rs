@@ -11,7 +11,7 @@ use stream_wire::push_telemetry::{PushTelemetryRequest, PushTelemetryResponse};
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::monitoring::client_metrics::Sender;
+use crate::features::client_metrics::Sender;
 use crate::net::Pending;
 
 /// Takes a client's metrics.

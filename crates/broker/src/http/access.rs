@@ -22,8 +22,8 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
-use crate::monitoring::clients::Visit;
 use crate::net::{ChannelThrottle, Closer, ListenerInfo, ListenerTls, Session};
+use crate::telemetry::clients::Visit;
 
 /// Passwords that are checked at the same time, for metrics and for health each: a probe waits for no scrape.
 const CHECKS_MAX: usize = 1;

@@ -32,7 +32,7 @@ use super::service::Service;
 use super::throttle::ChannelThrottle;
 use super::tls::{self, ListenerTls};
 use super::transport::{self, Layer, Transport};
-use crate::monitoring::clients::{Identity, Presence, Visit};
+use crate::telemetry::clients::{Identity, Presence, Visit};
 
 /// How often a connection checks whether it is idle or stalled.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

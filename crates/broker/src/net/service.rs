@@ -15,9 +15,9 @@ use super::frame_reader::Frame;
 use super::memory::Memory;
 use super::response_queue::Pending;
 use crate::clock::Clock;
-use crate::monitoring::clients::Clients;
-use crate::monitoring::telemetry::metrics::Metrics;
 use crate::stopping::Stopping;
+use crate::telemetry::clients::Clients;
+use crate::telemetry::metrics::Metrics;
 
 /// Handles the requests of all connections.
 pub(crate) trait Service: Send + Sync + 'static {

@@ -9,8 +9,8 @@ use stream_replica::{IsrDecision, IsrEffects, IsrProposal, IsrProposer, Partitio
 use tokio::sync::mpsc;
 
 use crate::broker::Broker;
-use crate::monitoring::telemetry::partition_log::PartitionNames;
 use crate::storage::partitions::Partition;
+use crate::telemetry::partition_log::PartitionNames;
 
 /// Maintains the ISRs of the partitions that this broker leads, until it stops.
 pub(super) async fn run(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<Partition>>) {

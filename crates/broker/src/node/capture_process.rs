@@ -11,7 +11,7 @@ use stream_http::{Sockets, Tls};
 
 use super::{NodeError, NodeFuture};
 use crate::clock::Clock;
-use crate::monitoring::exporter::capture::process_text;
+use crate::exporter::capture::process_text;
 use crate::net::{self, ListenerTls};
 use crate::stopping::Stopping;
 use crate::tasks;

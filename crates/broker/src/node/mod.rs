@@ -40,9 +40,9 @@ use stream_metadata::controller::RegisterBroker;
 use tokio::task::JoinHandle;
 
 use crate::broker::Broker;
-use crate::monitoring::exporter::http::Health;
+use crate::exporter::http::Health;
+use crate::maintenance::Maintenance;
 use crate::storage::data_dir::DataDir;
-use crate::storage::maintenance::Maintenance;
 
 pub use capture_process::serve_capture;
 pub use check::{check_data, missing_log_dirs};

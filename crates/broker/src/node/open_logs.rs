@@ -60,7 +60,7 @@ impl Publisher {
         partition: Arc<Partition>,
         with_many: bool,
     ) -> Option<Opening> {
-        let cordon = crate::storage::cordon::Cordon::of(&self.broker, image);
+        let cordon = crate::cordon::Cordon::of(&self.broker, image);
         self.broker.log_dirs.cordon(|dir| cordon.has(dir));
         let place = match self.broker.log_dirs.place(&partition.id, partition.topic_id) {
             Ok(place) => place,

@@ -21,9 +21,9 @@ use super::open_logs::Opening;
 use super::remote_ranges;
 use crate::broker::Broker;
 use crate::controller::Published;
-use crate::monitoring::telemetry::partition_changes::Roles;
-use crate::monitoring::telemetry::partition_log;
 use crate::storage::partitions::{Partition, TopicPartitions, TopicSettings, WorkerEvent};
+use crate::telemetry::partition_changes::Roles;
+use crate::telemetry::partition_log;
 
 /// The task that applies committed images.
 #[derive(Debug)]

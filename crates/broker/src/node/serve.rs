@@ -9,11 +9,11 @@ use tokio::sync::mpsc;
 use super::{Node, NodeError, NodeFuture, cluster, expired_tokens, redundant_credentials, register};
 use crate::broker::Broker;
 use crate::http::{capture, registry, rest};
+use crate::maintenance::Maintenance;
 use crate::net::BoundListener;
 use crate::security::audit;
 use crate::security::unsecured;
 use crate::storage::data_dir::DataDir;
-use crate::storage::maintenance::Maintenance;
 use crate::storage::partitions::Partition;
 
 /// What the start has opened, and nothing serves yet.

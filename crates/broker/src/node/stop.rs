@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use super::publish::Publisher;
 use super::{Node, NodeError, NodeFuture, membership};
 use crate::broker::Broker;
-use crate::storage::maintenance::Maintenance;
+use crate::maintenance::Maintenance;
 
 /// How long connections may take to send their last responses.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
@@ -103,7 +103,7 @@ async fn stop(
         }
     });
     let result = stopped.await.unwrap_or(Ok(()));
-    crate::monitoring::telemetry::logging::say_what_was_left_out();
+    crate::telemetry::logging::say_what_was_left_out();
     if result.is_ok() {
         tracing::info!("stopped");
     }

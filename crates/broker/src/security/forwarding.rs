@@ -22,8 +22,8 @@ use stream_wire::node_message::{MessageKind, NodeMessageResponse};
 use tokio::time::timeout;
 
 use crate::context::Context;
-use crate::monitoring::clients::Visit;
 use crate::net::{ChannelThrottle, Closer, ListenerInfo, Session};
+use crate::telemetry::clients::Visit;
 
 /// How long a request waits for metadata that its sender already has.
 const CATCH_UP_MAX: Duration = Duration::from_millis(500);

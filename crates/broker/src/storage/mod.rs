@@ -1,7 +1,5 @@
-//! The log directories, the partitions in them, and their background work.
+//! The log directories, and the partitions in them.
 
-pub(crate) mod cordon;
 pub mod data_dir;
 pub(crate) mod disk_watch;
-pub(crate) mod maintenance;
 pub(crate) mod partitions;

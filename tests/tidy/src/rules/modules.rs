@@ -6,17 +6,23 @@ use crate::repository::{Offence, Repository};
 use crate::source::words;
 
 const ROOT: &str = "crates/broker/src/";
-/// Folders that only gather modules by subject. The layers are the modules in them.
+/// Folders that gather modules by subject. Those modules are layers too.
 const GROUPS: [&str; 5] = ["coordinators", "features", "monitoring", "security", "storage"];
 
 type Imports<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 /// Each circle of modules that import each other, once.
 pub fn check(repository: &Repository) -> Vec<Offence> {
+    let among_folders = circles(repository, &[]);
+    if among_folders.is_empty() { circles(repository, &GROUPS) } else { among_folders }
+}
+
+/// The modules in `groups` count one by one.
+fn circles(repository: &Repository, groups: &[&str]) -> Vec<Offence> {
     let mut imports = Imports::new();
-    let modules: BTreeSet<&str> = repository.files.iter().filter_map(|file| module_of(&file.path)).collect();
+    let modules: BTreeSet<&str> = repository.files.iter().filter_map(|file| module_of(&file.path, groups)).collect();
     for (file, rust) in repository.rust() {
-        let Some(module) = module_of(&file.path) else { continue };
+        let Some(module) = module_of(&file.path, groups) else { continue };
         let imported = imports.entry(module).or_default();
         for other in modules.iter().filter(|other| **other != module) {
             if imports_module(&rust.production, other) {
@@ -37,11 +43,11 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
     offences
 }
 
-/// The first folder or file below the root of the crate or below one of its [`GROUPS`]. `lib` and `main` know every module.
-fn module_of(path: &str) -> Option<&str> {
+/// The first folder or file below the root of the crate or below one of these `groups`. `lib` and `main` know every module.
+fn module_of<'a>(path: &'a str, groups: &[&str]) -> Option<&'a str> {
     let path = path.strip_prefix(ROOT)?;
     let length = path.split('/').next()?.len();
-    let length = if GROUPS.contains(&&path[..length]) { length + 1 + path.split('/').nth(1)?.len() } else { length };
+    let length = if groups.contains(&&path[..length]) { length + 1 + path.split('/').nth(1)?.len() } else { length };
     let module = path[..length].trim_end_matches(".rs");
     (!matches!(module, "lib" | "main")).then_some(module)
 }
@@ -92,8 +98,23 @@ mod tests {
             ("crates/broker/src/storage/dirs/load.rs", "fn f() { crate::net::check(); }"),
             ("crates/broker/src/clock.rs", ""),
         ];
-        assert_eq!(offences(&files), ["broker imports storage/dirs imports net imports broker"]);
+        assert_eq!(offences(&files), ["broker imports storage imports net imports broker"]);
         assert_eq!(offences(&files[..2]), [""; 0]);
+    }
+
+    #[test]
+    fn a_folder_hides_no_circle() {
+        let through_a_folder = [
+            ("crates/broker/src/broker.rs", "use crate::storage::table;"),
+            ("crates/broker/src/storage/table.rs", ""),
+            ("crates/broker/src/storage/cordon.rs", "use crate::broker::Broker;"),
+        ];
+        assert_eq!(offences(&through_a_folder), ["broker imports storage imports broker"]);
+        let within_a_folder = [
+            ("crates/broker/src/storage/table.rs", "use crate::storage::dirs::Key;"),
+            ("crates/broker/src/storage/dirs.rs", "use crate::storage::table::Row;"),
+        ];
+        assert_eq!(offences(&within_a_folder), ["storage/dirs imports storage/table imports storage/dirs"]);
     }
 
     #[test]

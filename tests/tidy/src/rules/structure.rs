@@ -10,7 +10,6 @@ const FEATURES: &[&str] = &[
     "coordinators/share_state/",
     "coordinators/transactions/",
     "features/",
-    "monitoring/lag/",
     "security/audit/",
 ];
 /// They work on a client's input, where a panic must not end the process.
@@ -71,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_feature_does_not_know_the_broker() {
-        assert_eq!(count("monitoring/lag/mod.rs", "use crate::broker::Broker; const A: Kind = Kind::Broker;"), 1);
+        assert_eq!(count("features/lag/mod.rs", "use crate::broker::Broker; const A: Kind = Kind::Broker;"), 1);
         assert_eq!(count("console/mod.rs", "use crate::broker::Broker;"), 0);
     }
 

@@ -20,10 +20,10 @@ use tokio::sync::oneshot;
 use super::owner::Event;
 use super::{GroupCoordinator, OFFSETS_TOPIC, PendingReply};
 use crate::clock::Clock;
-use crate::monitoring::telemetry::metrics::Metrics;
 use crate::storage::partitions::{
     FlushSettings, Flusher, Partition, ThrottledReplicas, TopicSettings, WorkerContext, WorkerEvent, Workers,
 };
+use crate::telemetry::metrics::Metrics;
 
 /// One owner over a `__consumer_offsets` of one partition.
 struct Running {

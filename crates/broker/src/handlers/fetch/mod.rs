@@ -54,9 +54,9 @@ use crate::broker::Broker;
 use crate::clock;
 use crate::features::store::read_partition::ReadRecords;
 use crate::fetch_sessions::{RequestedPartition, SessionContext};
-use crate::monitoring::clients::Visit;
 use crate::net::{ListenerInfo, Pending, ResponseAction, Session};
 use crate::storage::partitions::{ChangedPartitions, Partition, error_map};
+use crate::telemetry::clients::Visit;
 
 /// The first version with leader hints.
 const HINTS_VERSION: i16 = 16;

@@ -17,9 +17,9 @@ use super::rejected::TransactionalBatches;
 use crate::broker::Broker;
 use crate::handlers::leaders::{LeaderEndpoint, Leaders};
 use crate::handlers::request::{Request, Responder};
-use crate::monitoring::clients::Visit;
 use crate::net::{ChannelThrottle, ListenerInfo, Pending, ResponseAction};
 use crate::storage::partitions::{AppendOutcome, OtherReplicas};
+use crate::telemetry::clients::Visit;
 
 /// The first version with leader hints.
 const HINTS_VERSION: i16 = 10;

@@ -66,7 +66,7 @@ const SOURCES: &[Source] = &[
     mirror::findings,
     capture::findings,
     credentials::findings,
-    crate::storage::cordon::findings,
+    crate::cordon::findings,
     feature_level::findings,
 ];
 

@@ -8,7 +8,7 @@ use stream_metadata::config_def::{self, ConfigSource};
 use stream_security::acl::{Operation, ResourceType};
 
 use super::{Report, Reporter};
-use crate::monitoring::history::{DISK_TRACK, Range};
+use crate::telemetry::history::{DISK_TRACK, Range};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

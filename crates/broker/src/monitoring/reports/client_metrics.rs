@@ -4,7 +4,7 @@ use stream_http::console::{ClientInstance, ClientMetric};
 use stream_security::acl::ResourceType;
 
 use super::Reporter;
-use crate::monitoring::client_metrics::Pushed;
+use crate::features::client_metrics::Pushed;
 
 impl Reporter<'_> {
     /// Only the instance `selected` comes with its values.

@@ -9,7 +9,7 @@ use stream_http::console::{GroupRow, Missing, OpenTransaction, Partial, Position
 use super::gather::{Gaps, Reports};
 use super::{GroupReport, Viewer};
 use crate::coordinators::shards::{Committed, OFFSETS_TOPIC, PAGE_OFFSETS};
-use crate::monitoring::lag::{GroupLag, Measurement};
+use crate::features::lag::{GroupLag, Measurement};
 
 /// A row for each group, by name, from reports with [`GroupScope::All`]. `inspect` sees the lags, a page at a time.
 pub(crate) fn rows_of(viewer: &Viewer, reports: &Reports, mut inspect: impl FnMut(&[GroupLag])) -> Partial<GroupRow> {

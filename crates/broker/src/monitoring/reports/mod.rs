@@ -32,8 +32,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::broker::Broker;
 use crate::coordinators::shards::PendingReply;
-use crate::monitoring::history::Range;
 use crate::net::Session;
+use crate::telemetry::history::Range;
 
 pub(crate) use broker::BrokerReport;
 pub(crate) use groups::GroupReport;

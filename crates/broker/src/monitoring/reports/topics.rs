@@ -9,7 +9,7 @@ use super::{Report, Reporter, TopicScope};
 use crate::features::store::TieredSize;
 use crate::features::validation::REDACTED;
 use crate::monitoring::health::min_isr::is_under_min_isr;
-use crate::monitoring::telemetry::metrics::RateValues;
+use crate::telemetry::metrics::RateValues;
 
 /// Invalid records count as recent for this long (milliseconds).
 const RECENT_MILLIS: i64 = 5 * 60_000;

@@ -19,7 +19,7 @@ use stream_types::Monotonic;
 use super::journal_writer::{JournalWriter, Maintenance};
 use super::partition::Partition;
 use crate::clock::Clock;
-use crate::monitoring::telemetry::metrics::Latency;
+use crate::telemetry::metrics::Latency;
 
 const SYNC_THREADS_MAX: usize = 8;
 

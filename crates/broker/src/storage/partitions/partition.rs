@@ -23,7 +23,7 @@ use super::log_dirs::LogDirs;
 use super::topic_settings::{FlushSettings, TopicSettings, TopicValidation};
 use super::unopened::Unopened;
 use super::worker::{LogWork, WorkerContext, WorkerEvent, WorkerHandle};
-use crate::monitoring::telemetry::metrics::TopicTraffic;
+use crate::telemetry::metrics::TopicTraffic;
 
 /// A partition: its replica, the thread that writes, and the Fetches that wait.
 #[derive(Debug)]

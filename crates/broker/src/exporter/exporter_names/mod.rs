@@ -19,7 +19,7 @@ use super::scrape::{ClusterState, PartitionState};
 use super::series::Series;
 use crate::broker::Broker;
 use crate::monitoring::health::min_isr::{is_at_min_isr, is_under_min_isr};
-use crate::monitoring::telemetry::metrics::Metrics;
+use crate::telemetry::metrics::Metrics;
 
 /// What only these names need.
 #[derive(Clone, PartialEq, Eq, Debug)]

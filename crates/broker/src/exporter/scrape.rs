@@ -18,11 +18,11 @@ use super::scrub::ScrubMetrics;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
 use super::{entities, process, remote_reads};
+use crate::features::client_metrics::ClientMetricsSnapshot;
 use crate::fetch_sessions::FetchSessionStats;
-use crate::monitoring::client_metrics::ClientMetricsSnapshot;
 use crate::monitoring::health::open_transactions::Blocker;
-use crate::monitoring::telemetry::metrics::{LATENCY_BOUNDS, Metrics};
 use crate::security::audit::AuditCount;
+use crate::telemetry::metrics::{LATENCY_BOUNDS, Metrics};
 
 /// What a scrape asks of the broker, apart from its counters: computed at that moment from what is in memory.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -384,7 +384,7 @@ mod tests {
     use stream_wire::api::ApiKey;
 
     use super::*;
-    use crate::monitoring::lag::{Backlog, GroupLag};
+    use crate::features::lag::{Backlog, GroupLag};
 
     fn scrape() -> String {
         scrape_with(MetricsSettings { partition_labels: true, series_max: 100, exporter_names: false })
@@ -503,7 +503,7 @@ mod tests {
 
     #[test]
     fn every_family_is_documented_and_every_documented_family_exists() {
-        let document = include_str!("../../../../../docs/metrics.md");
+        let document = include_str!("../../../../docs/metrics.md");
         let text = scrape();
         let written: Vec<&str> =
             text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use prometheus::TextEncoder;
 use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
 
-use crate::monitoring::large_work::START_BYTES;
+use crate::telemetry::large_work::START_BYTES;
 
 /// What a family's values mean.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,7 +7,7 @@ use super::families::Families;
 use super::scrape::PartitionState;
 use crate::broker::Broker;
 use crate::monitoring::health::min_isr::is_at_min_isr;
-use crate::monitoring::telemetry::partition_changes::PartitionChanges;
+use crate::telemetry::partition_changes::PartitionChanges;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ReplicationGauges {

@@ -8,8 +8,8 @@ use stream_config::MetricsSettings;
 
 use super::families::Kind;
 use super::series::Series;
-use crate::monitoring::lag::{self, Backlog, GroupLag};
-use crate::monitoring::large_work::START_BYTES;
+use crate::features::lag::{self, Backlog, GroupLag};
+use crate::telemetry::large_work::START_BYTES;
 
 /// A family's name and help, and its value for a row.
 type LagFamily = (&'static str, &'static str, fn(Backlog) -> Option<f64>);

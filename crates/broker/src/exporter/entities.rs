@@ -11,7 +11,7 @@ use super::scrape::{ClusterState, PartitionState};
 use super::series::Series;
 use super::state::partitions_by_topic;
 use crate::monitoring::health::open_transactions::Blocker;
-use crate::monitoring::telemetry::metrics::{Metrics, RateValues, TrafficCount};
+use crate::telemetry::metrics::{Metrics, RateValues, TrafficCount};
 
 pub(super) fn write(families: &mut Families, metrics: &Metrics, state: &ClusterState, settings: MetricsSettings) {
     let mut series = Series::new(families, settings.series_max);

@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use stream_store::Task;
 
 use super::{ExporterState, Leadership};
-use crate::monitoring::exporter::families::{Families, Family, Kind};
-use crate::monitoring::exporter::process;
-use crate::monitoring::exporter::sampler::percentile;
-use crate::monitoring::exporter::scrape::{ClusterState, PartitionState};
-use crate::monitoring::exporter::series::Series;
-use crate::monitoring::exporter::tiering::TopicFigures;
-use crate::monitoring::telemetry::metrics::{LatencyCount, Metrics, TrafficCount};
+use crate::exporter::families::{Families, Family, Kind};
+use crate::exporter::process;
+use crate::exporter::sampler::percentile;
+use crate::exporter::scrape::{ClusterState, PartitionState};
+use crate::exporter::series::Series;
+use crate::exporter::tiering::TopicFigures;
+use crate::telemetry::metrics::{LatencyCount, Metrics, TrafficCount};
 
 const HELP: &str = "As in the JMX exporter (hanzo.metrics.exporter.names).";
 const QUANTILES: [(&str, f64); 6] =

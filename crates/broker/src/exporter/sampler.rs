@@ -7,9 +7,9 @@ use stream_types::Monotonic;
 use tokio::time::MissedTickBehavior;
 
 use crate::broker::Broker;
-use crate::monitoring::history::{STEP, Sample};
-use crate::monitoring::lag::{self, Backlog};
-use crate::monitoring::telemetry::metrics::{LATENCY_BOUNDS, TrafficCount};
+use crate::features::lag::{self, Backlog};
+use crate::telemetry::history::{STEP, Sample};
+use crate::telemetry::metrics::{LATENCY_BOUNDS, TrafficCount};
 
 /// Looking at the groups may take one part in so many of the time: with very many offsets it is done less often.
 const GROUPS_PART: u32 = 500;

@@ -31,9 +31,12 @@ const LOGGERS: [&str; 11] = [
     "stream_store",
 ];
 /// The beginning of a module's path, and what users know it as. The first match counts.
-const RELEASED_NAMES: [(&str, &str); 9] = [
+const RELEASED_NAMES: [(&str, &str); 12] = [
     ("stream_broker::coordinators::shards", "stream_server::coordinator"),
-    ("stream_broker::monitoring::exporter", "stream_server::monitoring"),
+    ("stream_broker::exporter", "stream_server::monitoring"),
+    ("stream_broker::telemetry::clients", "stream_server::clients"),
+    ("stream_broker::telemetry::history", "stream_server::history"),
+    ("stream_broker::telemetry::large_work", "stream_server::large_work"),
     ("stream_broker::coordinators", "stream_server"),
     ("stream_broker::features", "stream_server"),
     ("stream_broker::monitoring", "stream_server"),
@@ -173,6 +176,8 @@ mod tests {
         assert_eq!(released_name(module_path!()), "stream_server::telemetry::levels::tests");
         assert_eq!(released_name("stream_broker::net::connection"), "stream_server::net::connection");
         assert_eq!(released_name("stream_broker::coordinators::shards::owner"), "stream_server::coordinator::owner");
+        assert_eq!(released_name("stream_broker::telemetry::clients::visit"), "stream_server::clients::visit");
+        assert_eq!(released_name("stream_broker::exporter::http"), "stream_server::monitoring::http");
         assert_eq!(released_name("audit"), "audit");
     }
 

@@ -1,9 +1,9 @@
 //! The names of kafka_exporter. `kafka_brokers` and `kafka_topic_partitions` are ours too.
 
 use super::{ExporterState, Leadership};
-use crate::monitoring::exporter::families::Kind;
-use crate::monitoring::exporter::lag::LagMetrics;
-use crate::monitoring::exporter::series::Series;
+use crate::exporter::families::Kind;
+use crate::exporter::lag::LagMetrics;
+use crate::exporter::series::Series;
 
 const HELP: &str = "As in kafka_exporter (hanzo.metrics.exporter.names).";
 

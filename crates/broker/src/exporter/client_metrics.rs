@@ -2,7 +2,7 @@
 
 use super::families::Kind;
 use super::series::Series;
-use crate::monitoring::client_metrics::ClientMetricsSnapshot;
+use crate::features::client_metrics::ClientMetricsSnapshot;
 
 pub(super) fn write(series: &mut Series<'_>, snapshot: &ClientMetricsSnapshot) {
     let help = "Client instances whose pushed metrics this broker holds.";
