@@ -108,6 +108,11 @@ impl Epochs {
         });
     }
 
+    /// Drops entries that other evidence contradicts.
+    pub(crate) fn retain(&mut self, is_kept: impl FnMut(&EpochStart) -> bool) {
+        self.0.retain(is_kept);
+    }
+
     /// The epoch that wrote `offset`, and where the next begins.
     pub(crate) fn span_of(&self, offset: Offset) -> (Option<LeaderEpoch>, Offset) {
         let next = self.0.get(self.0.partition_point(|entry| entry.start_offset <= offset));

@@ -24,7 +24,7 @@ use crate::journal::Journal;
 use crate::memory::MemoryBudget;
 use crate::name;
 use crate::offset_file::OffsetFile;
-use crate::open::Cut;
+use crate::open::{Cut, UnconfirmedEpoch};
 use crate::partition_metadata;
 use crate::producer::Producers;
 use crate::reader::{LogReader, Mark, Place, View};
@@ -61,6 +61,8 @@ pub struct Log {
     pub(crate) cut: Option<Cut>,
     /// See [`Log::take_rebuilt`].
     pub(crate) rebuilt: Vec<PathBuf>,
+    /// See [`Log::reject_unissued_epoch`].
+    pub(crate) unconfirmed_epoch: Option<UnconfirmedEpoch>,
     /// Not reported yet.
     pub(crate) set_aside: Vec<SetAside>,
     /// See `gaps.rs`.
@@ -238,6 +240,7 @@ impl Log {
             producers: Mutex::new(parts.producers),
             hints: Mutex::new(VecDeque::new()),
             suspects: Mutex::default(),
+            unfit_repair: Mutex::default(),
             dedup: OnceLock::new(),
             empty_runs: Mutex::default(),
         });
@@ -256,6 +259,7 @@ impl Log {
             memory: None,
             cut: None,
             rebuilt: Vec::new(),
+            unconfirmed_epoch: None,
             set_aside: Vec::new(),
             compacted_end: OffsetFile::new(name::COMPACTED_END),
             journal: None,

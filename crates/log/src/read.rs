@@ -203,8 +203,10 @@ impl LogReader {
         let mut limit = view.bound(bound);
         // Without the marker in the hole, the records of an aborted transaction would pass for committed ones.
         if bound == ReadBound::LastStable
-            && let Some(hole) = view.holes().find(|hole| hole.offsets.start > offset)
-            && let Some(undecided) = hole.undecided_from.filter(|undecided| *undecided < limit.offset())
+            && let later = view.holes().filter(|hole| hole.offsets.start > offset)
+            && let Some((undecided, hole)) =
+                later.filter_map(|hole| Some((hole.undecided_from?, hole))).min_by_key(|(undecided, _)| *undecided)
+            && undecided < limit.offset()
         {
             if offset >= undecided {
                 return Err(ReadError::Missing { offsets: hole.offsets.clone() });

@@ -141,6 +141,8 @@ pub struct LogReader {
     pub(crate) hints: Mutex<VecDeque<Hint>>,
     /// Base offsets of segments in which a read has met damage.
     pub(crate) suspects: Mutex<BTreeSet<Offset>>,
+    /// The staged file for which the disk had no room, and how large it is at least: see `repair/room.rs`.
+    pub(crate) unfit_repair: Mutex<Option<(Offset, u64)>>,
     /// Set when the log first deduplicates.
     pub(crate) dedup: OnceLock<Box<Mutex<Published>>>,
     /// Runs of empty batches, the newest first, each with the log's generation.

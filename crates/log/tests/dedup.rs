@@ -300,6 +300,20 @@ fn a_missing_first_segment_costs_only_its_own_ids() {
 }
 
 #[test]
+fn a_missing_first_segment_is_not_taken_for_a_tiered_one() {
+    let mut it = Fixture::new();
+    it.send(&numbers(0..10_000));
+    it.log.roll_now(it.now.wall).expect("rolled");
+    it.send("last");
+    it.log.sync_now().expect("synced");
+    let known = Recovery { extent: Some(it.log.reader().extent()), ..recovery(true, 10_001) };
+    it.log.close().expect("closed");
+    it.disk.remove(&Path::new(DIR).join("00000000000000000000.log")).expect("removed");
+    it.log = open(&(Arc::new(it.disk.clone()) as _), Path::new(DIR), config(), known);
+    assert_eq!(it.enable().send("0 9999 last"), "0 9999");
+}
+
+#[test]
 fn a_snapshot_of_other_settings_or_with_damage_is_ignored() {
     let mut it = restarted_with_snapshot().enable_for("key");
     assert!(it.log.has_unloaded_ids(it.now.monotonic));

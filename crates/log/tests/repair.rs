@@ -5,10 +5,12 @@ mod support;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{
-    FillError, Isolation, Log, LogError, LogReader, ReadBound, Recovery, RepairPlan, SetAsideReason, TransactionFate,
+    AbortedTransaction, FillError, Isolation, Log, LogConfig, LogError, LogReader, ReadBound, Recovery, RepairPlan,
+    SetAsideReason, TransactionFate,
 };
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMillis};
 use support::transactional::{Record, Workload, consume, end, write};
@@ -191,6 +193,79 @@ fn a_disk_that_fills_up_at_any_step_only_delays_a_repair() {
         replica.memory.set_capacity(None);
         replica.fill_from(&intact.log.reader()).expect("fills");
         replica.assert_same_as(&intact.log.reader(), &format!("{room} bytes"));
+    }
+}
+
+#[test]
+fn a_repair_without_room_waits_and_does_not_fill_the_disk_again() {
+    const LARGE: u64 = 1 << 30;
+    const MIB: u64 = 1 << 20;
+    let config = LogConfig { segment_bytes_max: LARGE, disk_reserve_bytes: MIB, ..config() };
+    let [mut replica, intact] = [0, 1].map(|seed| {
+        let mut replica = Replica::new(seed);
+        replica.log.set_config(config.clone());
+        for _ in 0..8 {
+            let mut batch = BatchBuilder::new();
+            batch.push(1000, None, Some(&vec![7; MIB as usize / 2]), &[]);
+            append(&mut replica.log, batch.build().expect("builds"));
+        }
+        replica.log.roll_now(WallMillis(0)).expect("rolls");
+        append(&mut replica.log, records("last", 1, 1000));
+        replica.commit();
+        replica
+    });
+    let recovery = replica.recovery(true);
+    replica.disk.remove(&replica.log.reader().segment_paths()[0]).expect("removes");
+    replica.restart(recovery).expect("opens");
+    replica.log.set_config(config);
+    replica.memory.set_capacity(Some(LARGE));
+    let used = LARGE - replica.disk.free_bytes(Path::new(DIR)).expect("it has a capacity");
+    replica.memory.set_capacity(Some(used + 3 * MIB));
+    let attempt = |replica: &Replica| {
+        let mut fill = replica.log.begin_fill(Offset::ZERO).expect("begins");
+        let refusal = (0..8).map(Offset).find_map(|offset| {
+            fill.append(&intact.log.reader().read_for_repair(offset..offset.plus(1), 1).expect("reads")).err()
+        });
+        (fill.offsets().end, replica.disk.free_bytes(Path::new(DIR)), refusal.map(|error| error.to_string()))
+    };
+    let (staged, free, refusal) = attempt(&replica);
+    assert!(staged > Offset::ZERO && free >= Some(MIB), "the reserve stays free: {free:?}");
+    assert!(refusal.as_ref().is_some_and(|text| text.contains("it waits until at least")), "{refusal:?}");
+    let (staged, _, repeated) = attempt(&replica);
+    assert_eq!((staged, repeated), (Offset::ZERO, refusal), "nothing is written until there is more room");
+    replica.memory.set_capacity(Some(used + 16 * MIB));
+    assert_eq!(attempt(&replica).0, Offset(8));
+}
+
+#[test]
+fn without_any_index_a_hole_shows_no_aborted_record() {
+    for seed in 0..60 * seeds() {
+        let (intact, _) = Replica::with_workload(seed);
+        let (mut replica, mut random) = Replica::with_workload(seed);
+        let (reader, end) = (replica.log.reader(), replica.log.reader().log_end());
+        let recovery = replica.recovery(true);
+        let second = &reader.segment_paths()[1];
+        match seed % 2 {
+            0 => replica.disk.remove(second).expect("removes"),
+            _ => replica.flip(random.below(end.0 as u64 - 1) as i64, 1),
+        }
+        for file in replica.disk.list(Path::new(DIR)).expect("lists") {
+            if file.name.ends_with("index") || (seed % 3 == 0 && file.name.ends_with(".snapshot")) {
+                replica.disk.remove(&Path::new(DIR).join(file.name)).expect("removes");
+            }
+        }
+        replica.restart(recovery).and_then(|()| replica.isolate()).expect("opens");
+        let (reader, intact_reader) = (replica.log.reader(), intact.log.reader());
+        for offset in (0..intact_reader.last_stable_offset().0).map(Offset) {
+            let Ok((slice, aborted)) = reader.read_committed(offset, 1, true) else { continue };
+            let Some(Ok(batch)) = BatchIter::new(slice.to_bytes().expect("reads")).next() else { continue };
+            let is_in = |aborted: &[AbortedTransaction]| aborted.iter().any(|it| it.contains(batch.header()));
+            let is_aborted = is_in(&intact_reader.aborted_between(offset, offset.plus(1)));
+            let is_right = is_in(&aborted) == is_aborted || batch.header().attributes.is_control();
+            assert!(is_right, "seed {seed}: offset {offset} is aborted: {is_aborted}; {:?}", reader.holes());
+        }
+        replica.fill_from(&intact_reader).expect("fills");
+        replica.assert_same_as(&intact_reader, &format!("seed {seed}"));
     }
 }
 

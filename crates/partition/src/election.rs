@@ -1,10 +1,28 @@
 //! What replicas do after an election by log comparison, whose winner may differ from the others at both ends of its log.
 
-use stream_log::Log;
+use stream_log::{EpochStart, Log, LogError};
 use stream_replica::FetchPosition;
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
-use crate::role::ReplicaState;
+use crate::replica::Writer;
+use crate::role::{ReplicaState, Role, end_of};
+
+impl<Token> Writer<'_, Token> {
+    /// See [`Log::reject_unissued_epoch`]. Call it with current metadata, before the log is reported for an election.
+    ///
+    /// # Errors
+    /// When the disk refuses.
+    pub fn reject_unissued_epoch(&mut self, issued: LeaderEpoch) -> Result<Option<EpochStart>, LogError> {
+        let Some(log) = self.log.as_mut() else { return Ok(None) };
+        let rejected = log.reject_unissued_epoch(issued);
+        if let Role::Following(follower) = &mut self.replica.state.lock().role
+            && !matches!(rejected, Ok(None))
+        {
+            follower.truncated(end_of(&log.reader()));
+        }
+        rejected
+    }
+}
 
 impl<Token> ReplicaState<Token> {
     /// Before `node` leads, it deletes the records that were deleted while it was away. The metadata keeps the offset over a crash.

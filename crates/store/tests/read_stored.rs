@@ -248,7 +248,10 @@ async fn only_the_damaged_batches_are_absent() {
     fs::remove_file(log).expect("removes");
     assert_eq!(fixture.read(KEY, 0..200).await.expect("answers"), ["absent 0..100", "tier 100..200"]);
     change(&fixture.object("backup/data/0/1", "-1"), |bytes| bytes[100] ^= 1);
-    assert_eq!(fixture.read(KEY, 200..250).await.expect("answers"), ["absent 200..230", "backup 230..250"]);
+    assert_eq!(
+        fixture.read(KEY, 200..250).await.expect("answers"),
+        ["absent 200..210", "backup 210..230", "backup 230..250"]
+    );
 }
 
 #[tokio::test]

@@ -13,6 +13,8 @@ use crate::{Cluster, Files, retry, values_of};
 
 /// The status rounds the lag to a tenth of a second.
 const LAG_ROUNDING: Duration = Duration::from_millis(50);
+const RESTORE: RestoreOptions =
+    RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force: false };
 
 /// A real directory that is removed at the end. Create it before the clusters that use it.
 #[derive(Debug)]
@@ -105,6 +107,11 @@ impl Cluster {
         self.restore_and_start(scratch, true, None).await;
     }
 
+    /// The same with `--force --skip-damaged`.
+    pub async fn start_from_store_skipping_damage(&self, scratch: &Scratch) {
+        self.restore_with(scratch, RestoreOptions { skip_damaged: true, force: true, ..RESTORE }).await;
+    }
+
     /// `restore --in-place` on the disk of node 1, which is stopped and the whole cluster.
     pub async fn restore_in_place(&self, scratch: &Scratch) {
         let dir = scratch.path("restored");
@@ -125,10 +132,13 @@ impl Cluster {
     }
 
     pub(crate) async fn restore_and_start(&self, scratch: &Scratch, force: bool, at: Option<WallMillis>) {
+        self.restore_with(scratch, RestoreOptions { at, force, ..RESTORE }).await;
+    }
+
+    async fn restore_with(&self, scratch: &Scratch, options: RestoreOptions) {
         let dir = scratch.path("restored");
         let _ = std::fs::remove_dir_all(&dir);
         let config = self.config_in(1, &dir);
-        let options = RestoreOptions { dry_run: false, skip_damaged: false, at, clone: false, force };
         let restored = tokio::task::spawn_blocking(move || restore_from_store(&config, options)).await;
         restored.expect("it does not panic").expect("rule 4: the backup is restored");
         self.restore_files(1, &Files::read(&FileDisk, &dir));

@@ -112,12 +112,26 @@ impl Refill {
         } else {
             self.write(move |_, log| Ok(log.truncate_fully(first, now.wall)?)).await?;
         }
-        let cache = backups.tail_cache();
+        let reader = backups.reader();
         let appended = async {
             for piece in pieces {
-                let bytes = self.read(|| cache.read_blob(store, manifest.writer, &piece.blob)).await?;
-                let until = piece.end;
-                self.write(move |partition, log| append_piece(log, &partition.id, &bytes, until, now)).await?;
+                let stored = self.read(|| reader.read(id, manifest.writer, piece)).await?;
+                let (until, damage) = (piece.end, stored.damage.clone());
+                let append = move |partition: &Partition, log: &mut Log| {
+                    // First, so that no crash leaves a loss that nothing reports.
+                    for absent in stored.absent.iter().filter(|absent| absent.end > from) {
+                        log.note_loss(absent.start.max(from)..absent.end)?;
+                    }
+                    append_piece(log, &partition.id, &stored, until, now)
+                };
+                let can_continue = self.write(append).await?;
+                match damage {
+                    Some(damage) if !can_continue => return Err(damage.into()),
+                    Some(damage) => {
+                        tracing::warn!(partition = %self.partition.id, "{damage}; every intact batch is restored")
+                    }
+                    None => {}
+                }
             }
             Ok(())
         }
@@ -156,10 +170,10 @@ impl Refill {
     }
 
     /// Runs on the log's thread, between two syncs, and only while the replica has no role.
-    async fn write(
+    async fn write<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Partition, &mut Log) -> Result<(), RestoreError> + Clone + Send + 'static,
-    ) -> Result<(), RestoreError> {
+        work: impl FnOnce(&Partition, &mut Log) -> Result<T, RestoreError> + Clone + Send + 'static,
+    ) -> Result<T, RestoreError> {
         loop {
             let ((sender, result), work) = (oneshot::channel(), work.clone());
             self.partition.with_log(move |partition, log| {

@@ -73,6 +73,8 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
                     .map_err(NodeError::storage)?;
             }
             boot_id::note(&*broker.host, &data_dir.metadata_dir());
+            // Before any replica fetches, or is reported for an election.
+            reject_unissued_epochs(broker).await?;
             broker.replication.set_registered(epoch);
             set_unknown_aside(broker).await?;
             report_missing_dirs(broker);
@@ -90,6 +92,20 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         )),
         Err(error) => Err(NodeError::storage(format!("the controller did not register this broker: {error}"))),
     }
+}
+
+/// Only now does the image have every leader epoch that this broker can have written in.
+async fn reject_unissued_epochs(broker: &Broker) -> Result<(), NodeError> {
+    let (image, partitions) = (broker.image(), broker.partitions.all());
+    let reject = move || {
+        for partition in partitions {
+            let topic = image.topics().by_id(partition.topic_id);
+            if let Some(assigned) = topic.and_then(|topic| topic.partition(partition.id.partition)) {
+                partition.reject_unissued_epoch(assigned.leader_epoch);
+            }
+        }
+    };
+    tokio::task::spawn_blocking(reject).await.map_err(NodeError::storage)
 }
 
 /// Delays the client listeners, as Kafka does. After a restart of the whole cluster, Metadata would otherwise list no broker at all, and

@@ -28,13 +28,17 @@ impl Log {
     /// Loads the ids of about `bytes` of batches, or returns the memory of expired ids if all are loaded. Also for a timer of a second.
     ///
     /// # Errors
-    /// When a segment cannot be read. The rest of it is skipped, so its repeats will be stored.
+    /// When a segment cannot be read. The rest of it is skipped, so its repeats are stored until it is repaired.
     pub fn load_ids(&mut self, now: Now, bytes: usize) -> Result<(), ReadError> {
         let is_loading = self.has_unloaded_ids(now.monotonic);
         self.save_samples(now, &[]);
         let Some(dedup) = &mut self.dedup else { return Ok(()) };
         let mut result = Ok(());
-        if is_loading {
+        // A hole is reported as such, and its ids are loaded when it is filled.
+        if let Some(hole) = self.reader.view.read().missing().find(|hole| hole.contains(&dedup.indexed_to)) {
+            dedup.indexed_to = hole.end;
+        }
+        if is_loading && dedup.indexed_to < self.reader.log_end() {
             let from = dedup.indexed_to;
             let batches = self.reader.read_intact(from, bytes, ReadBound::LogEnd);
             result = batches.map(|batches| batches.iter().for_each(|batch| dedup.add(batch)));

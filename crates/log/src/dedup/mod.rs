@@ -99,7 +99,7 @@ pub(crate) struct Dedup {
 
 impl Dedup {
     /// Forgets the ids from `offset` on. Those that the log still has are loaded again.
-    fn rewind(&mut self, offset: Offset) {
+    pub(crate) fn rewind(&mut self, offset: Offset) {
         self.index.truncate(offset);
         self.indexed_to = self.indexed_to.min(offset);
         self.complete_from = self.complete_from.min(offset);

@@ -148,7 +148,8 @@ impl Log {
                 && now.end.cmp(&saved.end) == now.bytes.cmp(&saved.bytes)
                 && now.end >= saved.end
         };
-        let is_kept = saved.end <= self.reader.local_start() || current.iter().skip(1).any(is_same);
+        let has_hole = self.reader.holes().iter().any(|hole| hole.overlaps(&(saved.base_offset..saved.end)));
+        let is_kept = !has_hole && (saved.end <= self.reader.local_start() || current.iter().skip(1).any(is_same));
         is_kept && saved.epoch != LeaderEpoch::NONE && self.epoch_before(saved.end) == saved.epoch
     }
 }

@@ -7,8 +7,10 @@
 
 mod covered;
 mod derived;
+mod rebuild;
 mod recover;
 mod verify;
+mod walked_epochs;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,6 +33,8 @@ use crate::segment::Segment;
 use crate::set_aside::SetAside;
 use crate::transaction::{load_indexes, rebuild_indexes};
 use derived::TopicIdFile;
+pub(crate) use walked_epochs::UnconfirmedEpoch;
+use walked_epochs::WalkedEpochs;
 
 /// What a directory holds, by name.
 struct Contents {
@@ -75,6 +79,8 @@ struct Opening<'a> {
     txn_indexes: Vec<Offset>,
     segments: Vec<Arc<Segment>>,
     epochs: Epochs,
+    walked_epochs: WalkedEpochs,
+    unconfirmed_epoch: Option<UnconfirmedEpoch>,
     replay: Replay,
     tombstone_horizon: Offset,
     /// Files to sync, because what was read of them may be in memory only.
@@ -169,6 +175,8 @@ impl Log {
             txn_indexes: contents.txn_indexes,
             segments,
             epochs,
+            walked_epochs: WalkedEpochs::default(),
+            unconfirmed_epoch: None,
             replay: Replay::new(now),
             tombstone_horizon: contents.tombstone_horizon,
             dirty: Vec::new(),
@@ -219,7 +227,11 @@ impl Opening<'_> {
     fn finish(mut self, restored_at: Offset) -> Result<Log, LogError> {
         self.set_covered_aside()?;
         let stored_holes = self.listed.holes.clone();
-        self.listed.holes = self.confirm_holes()?;
+        let mut holes = self.confirm_holes()?;
+        // Before any replay, which would otherwise have a later marker decide a transaction that has ended in a hole. Above the
+        // recovery point, a gap is a lost unsynced tail.
+        self.add_unlisted_holes(&mut holes, self.recovery.recovery_point)?;
+        self.listed.holes = holes;
         let is_rebuilt = self.rebuild_txn_indexes()?;
         let Recovery { clean, abandons_transactions, .. } = self.recovery;
         // Read now, because recovery removes the newest snapshots.
@@ -277,7 +289,9 @@ impl Opening<'_> {
         );
         log.reader.view.write().continuity = continuity;
         (log.cut, log.rebuilt) = (self.cut, self.rebuilt);
+        log.unconfirmed_epoch = self.unconfirmed_epoch;
         log.set_aside.extend(self.set_aside);
+        log.reader.suspect_cut_segments();
         if let Some(active) = active {
             log.resume_recovered(active, self.dirty);
         }

@@ -91,6 +91,9 @@ impl Opening<'_> {
                 break;
             }
         }
+        let verified_end = self.recovery.extent.map_or(name::OFFSET_MAX, |extent| extent.end.max(first_base));
+        let walked = std::mem::take(&mut self.walked_epochs);
+        self.unconfirmed_epoch = walked.merge_into(&mut self.epochs, verified_end, &self.listed.holes);
         // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.
         let is_all_deleted = next_offset > Offset::ZERO && next_offset == self.log_start();
         self.epochs.truncate_end(next_offset.plus(i64::from(is_all_deleted)));
@@ -125,7 +128,7 @@ impl Opening<'_> {
                     }
                     active.index(&header, position, self.config.index_interval_bytes);
                     self.replay.apply(&mut scanner, &header).context("read", &path)?;
-                    self.assign_epoch(&header);
+                    self.note_epoch(&header);
                     next_offset = header.next_offset();
                     if next_offset > self.recovery.recovery_point {
                         rewrite.push(position, scanner.batch(&header).context("read", &path)?);
@@ -159,9 +162,9 @@ impl Opening<'_> {
     }
 
     /// A damaged epoch that is too high would hide all later ones. A Fetch reports the batch.
-    fn assign_epoch(&mut self, header: &BatchHeader) {
+    fn note_epoch(&mut self, header: &BatchHeader) {
         if !self.recovery.extent.is_some_and(|extent| extent.contradicts_epoch(header)) {
-            self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+            self.walked_epochs.add(header, &self.epochs);
         }
     }
 

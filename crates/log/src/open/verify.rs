@@ -1,27 +1,24 @@
-//! Compares a log with its [`Extent`] when it is opened, and with its batches where the two differ.
+//! Compares a log with its [`Extent`](crate::Extent) when it is opened, and with its batches where the two differ.
 //!
 //! - A segment that does not end where the next begins has lost records. The log opens, refuses to read those offsets, and keeps its start.
-//! - Epochs and aborted transactions are derived from the batches, so they are built again.
+//! - Epochs and aborted transactions are derived from the batches, so they are built again (`rebuild.rs`).
 //! - A log without an extent comes from an earlier release or from Apache Kafka. Its gaps are accepted, and its files believed.
 
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use stream_codec::batch::BatchHeader;
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{Offset, planted};
 
 use super::Opening;
 use crate::delete;
 use crate::disk::Disk;
-use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError};
-use crate::extent::{Continuity, Extent};
+use crate::extent::Continuity;
 use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
 use crate::repair::{Hole, HolesFile};
-use crate::transaction::encode;
 
 impl Opening<'_> {
     /// Whether the last segment is as a clean shutdown left it.
@@ -38,23 +35,39 @@ impl Opening<'_> {
             let gaps_end = self.gaps(Offset::ZERO..log_end)?.last().map_or(Offset::ZERO, |gap| gap.end);
             return Ok(Continuity { missing, lost, gaps_end, ..Continuity::default() });
         };
+        self.add_unlisted_holes(&mut missing, log_end)?;
+        let has_same_epochs = extent.crc_of_epochs(&self.epochs, self.recovery.log_start) == extent.epochs_crc;
+        for hole in &mut missing {
+            hole.lacks_epochs |= !has_same_epochs || hole.offsets.end > extent.end;
+        }
+        let is_skipped = !missing.is_empty() && planted::is("a-log-with-a-hole-is-not-verified");
+        if !has_same_epochs && !is_skipped {
+            self.rebuild_epochs(&extent, log_end, &missing)?;
+        }
+        if extent.crc_of_aborted(&self.replay.transactions.aborted) != extent.aborted_crc && !is_skipped {
+            self.rebuild_aborted(log_end, &missing)?;
+        }
+        Ok(Continuity { missing, lost, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
+    }
+
+    /// Adds the gaps that the extent contradicts, and that begin below `end`.
+    pub(super) fn add_unlisted_holes(&self, holes: &mut Vec<Hole>, end: Offset) -> Result<(), LogError> {
+        let Some(extent) = self.recovery.extent.filter(|_| !planted::is("a-log-starts-at-its-first-segment")) else {
+            return Ok(());
+        };
         let is_same = extent.crc_of_segments(&self.segments) == extent.segments_crc;
         let from = if is_same { extent.last_segment } else { extent.start };
         let mut gaps = Vec::from_iter(extent.missing_before(self.segments[0].base_offset, self.recovery.log_start));
         gaps.extend(self.gaps(from..self.recovery.recovery_point)?.into_iter().filter(|gap| gap.end > extent.gaps_end));
-        gaps.retain(|gap| gap.end > self.accepted_gaps_end && missing.iter().all(|hole| hole.offsets != *gap));
-        missing.retain(|hole| !gaps.iter().any(|gap| hole.overlaps(gap)));
-        missing.extend(gaps.into_iter().map(Hole::at));
-        missing.sort_by_key(|hole| hole.offsets.start);
-        if missing.is_empty() {
-            if extent.crc_of_epochs(&self.epochs, self.recovery.log_start) != extent.epochs_crc {
-                self.rebuild_epochs(&extent, log_end)?;
-            }
-            if extent.crc_of_aborted(&self.replay.transactions.aborted) != extent.aborted_crc {
-                self.rebuild_aborted(log_end)?;
-            }
+        gaps.retain(|gap| gap.start < end && gap.end > self.accepted_gaps_end);
+        gaps.retain(|gap| holes.iter().all(|hole| hole.offsets != *gap));
+        for gap in gaps {
+            let lacks_epochs = holes.iter().any(|hole| hole.overlaps(&gap) && hole.lacks_epochs);
+            holes.retain(|hole| !hole.overlaps(&gap));
+            holes.push(Hole { lacks_epochs, ..Hole::at(gap) });
         }
-        Ok(Continuity { missing, lost, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
+        holes.sort_by_key(|hole| hole.offsets.start);
+        Ok(())
     }
 
     /// A full disk removes the checkpoint with the extent. The next start would then accept a hole that only the extent has revealed.
@@ -77,7 +90,8 @@ impl Opening<'_> {
             for gap in before_first.into_iter().chain(self.gaps(base..end)?).filter(|gap| listed.overlaps(gap)) {
                 // More may have been lost since.
                 let is_known = start <= gap.start && gap.end <= end;
-                holes.push(if is_known { Hole { offsets: gap, ..listed.clone() } } else { Hole::at(gap) });
+                let hole = if is_known { Hole { offsets: gap, ..listed.clone() } } else { Hole::at(gap) };
+                holes.push(Hole { lacks_epochs: listed.lacks_epochs, ..hole });
             }
         }
         holes.dedup_by_key(|hole| hole.offsets.end);
@@ -99,79 +113,6 @@ impl Opening<'_> {
             segment.close_files();
         }
         Ok(gaps)
-    }
-
-    /// Epochs ascend, so their first batches are found by bisection.
-    fn rebuild_epochs(&mut self, extent: &Extent, log_end: Offset) -> Result<(), LogError> {
-        let start = self.segments[0].base_offset.max(self.recovery.log_start);
-        let mut epochs = self.epochs.clone();
-        epochs.truncate_end(start);
-        let mut offset = start;
-        while let Some(first) = self.batch_at(offset)? {
-            let epoch = first.partition_leader_epoch;
-            if extent.contradicts_epoch(&first) {
-                // The batch is what is damaged. A Fetch reports it.
-                return Ok(());
-            }
-            epochs.assign_over(epoch, first.base_offset.max(start));
-            offset = self.end_of_epoch(epoch, first.next_offset()..log_end)?;
-        }
-        self.segments.iter().for_each(|segment| segment.close_files());
-        let local = |epochs: &Epochs| Extent { start, end: log_end, ..*extent }.crc_of_epochs(epochs, start);
-        if offset >= log_end && start < log_end && local(&epochs) != local(&self.epochs) {
-            self.rebuild(&self.dir.join(name::EPOCH_CHECKPOINT), epochs.to_text().as_bytes())?;
-            self.epochs = epochs;
-        }
-        Ok(())
-    }
-
-    /// The first of `offsets` from which on the batches have a later epoch.
-    fn end_of_epoch(&self, epoch: LeaderEpoch, mut offsets: Range<Offset>) -> Result<Offset, LogError> {
-        while offsets.start < offsets.end {
-            let middle = offsets.start.plus((offsets.end.0 - offsets.start.0) / 2);
-            match self.batch_at(middle)? {
-                Some(batch) if batch.partition_leader_epoch <= epoch => offsets.start = batch.next_offset(),
-                _ => offsets.end = middle,
-            }
-        }
-        Ok(offsets.start)
-    }
-
-    /// The first batch that reaches `offset`; `None` also if it is damaged.
-    fn batch_at(&self, offset: Offset) -> Result<Option<BatchHeader>, LogError> {
-        let first = self.segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1);
-        for segment in &self.segments[first..] {
-            match segment.locate(offset, segment.size()).context("read", &segment.log_path()) {
-                Ok(None) => {}
-                Ok(located) => return Ok(located.map(|located| located.header)),
-                Err(error) if error.is_damage() => break,
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(None)
-    }
-
-    fn rebuild_aborted(&mut self, log_end: Offset) -> Result<(), LogError> {
-        let mut replay = self.snapshots().load(&self.segments, self.segments[0].base_offset, self.now)?;
-        for segment in &self.segments {
-            replay.walk(segment, segment.base_offset..log_end)?;
-            segment.close_files();
-        }
-        let found = replay.transactions.aborted;
-        let bases: Vec<Offset> = self.segments.iter().map(|segment| segment.base_offset).chain([log_end]).collect();
-        for pair in bases.windows(2) {
-            let entries = found.get(pair[0]..pair[1]);
-            if entries != self.replay.transactions.aborted.get(pair[0]..pair[1]) {
-                self.rebuild(&name::path(self.dir, pair[0], name::TXN_INDEX), &encode(entries))?;
-            }
-        }
-        self.replay.transactions.aborted = found;
-        Ok(())
-    }
-
-    fn rebuild(&mut self, path: &Path, content: &[u8]) -> Result<(), DiskError> {
-        self.rebuilt.push(path.to_owned());
-        restore(&**self.disk, path, content)
     }
 }
 

@@ -94,6 +94,11 @@ impl Snapshots<'_> {
         Ok(is_there.then(|| self.read(offset)).transpose()?.flatten().map(|snapshot| snapshot.producers))
     }
 
+    /// The same, unless compaction may have removed the markers of its open transactions.
+    pub(crate) fn usable_at(&self, offset: Offset) -> Result<Option<Producers>, LogError> {
+        Ok(self.producers_at(offset)?.filter(|producers| offset >= self.tombstone_horizon || producers.open.is_empty()))
+    }
+
     /// Whether the newest snapshot is from a version that writes `.txnindex` files.
     pub(crate) fn vouch_for_txn_indexes(&self) -> Result<bool, LogError> {
         let Some(newest) = self.offsets.last() else { return Ok(false) };

@@ -122,6 +122,8 @@ impl Log {
 
     /// Fills the hole with a marker for each of `lost` that is aborted, and with empty batches. `false` as for [`Log::install`].
     pub fn accept_loss(&mut self, hole: &Hole, lost: &[LostTransaction], now: WallMillis) -> Result<bool, LogError> {
+        // The records that did not fit are no longer wanted.
+        self.reader.unfit_repair.lock().take();
         let mut aborted = lost.iter().filter(|lost| lost.fate != TransactionFate::LeftOpen);
         let (epochs, neighbour) = {
             let view = self.reader.view.read();

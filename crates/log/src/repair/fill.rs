@@ -10,6 +10,7 @@ use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::Hole;
 use super::isolate::{staged_name, write_indexes};
+use super::room::Room;
 use crate::damage::SegmentFile;
 use crate::delete::Cause;
 use crate::disk::DiskFile;
@@ -44,6 +45,9 @@ pub struct Fill {
     epochs: Epochs,
     /// Where each of the latter begins.
     new_epochs: Vec<(LeaderEpoch, Offset)>,
+    /// See [`Hole::lacks_epochs`].
+    lacks_epochs: bool,
+    room: Room,
 }
 
 /// Why batches were not staged.
@@ -85,6 +89,7 @@ impl Fill {
                 Err(_) => break,
             }
         }
+        self.room.check(self.size, len as u64)?;
         self.file.write_at(&records[..len], self.size).context("write", &self.dir.path(&self.name))?;
         (self.offsets, self.size) = (offsets, self.size + len as u64);
         Ok(())
@@ -107,7 +112,9 @@ impl Fill {
         if known.is_none() || check_epoch(&header, known).is_err() {
             // After a crash, an epoch that began in the hole is known only from its later batches. One leader wrote those and this one.
             let later = [self.bounds.end.plus(-1), self.bounds.end].map(|offset| self.epochs.epoch_of(offset));
-            if known.is_some_and(|known| epoch < known || !later.contains(&Some(epoch))) {
+            // Where the log knows no epochs, any between those of its neighbours may have begun.
+            let is_between = (self.lacks_epochs || known.is_none()) && later[1].is_none_or(|next| epoch < next);
+            if known.is_some_and(|known| epoch < known) || !(is_between || later.contains(&Some(epoch))) {
                 return Err(format!(
                     "the batch at offset {base} has the leader epoch {epoch}, which this log has not there"
                 ));
@@ -154,6 +161,7 @@ impl Log {
         // earlier segment can overlap that batch.
         let is_first = bounds.start < self.reader.view.read().segments[0].base_offset;
         let floor = if is_first && bounds.start <= self.reader.log_start() { Offset::ZERO } else { bounds.start };
+        let lacks_epochs = self.reader.holes().iter().any(|hole| hole.offsets == bounds && hole.lacks_epochs);
         let (dir, name) = (HeldDir::open(&**self.disk(), self.dir())?, staged_name(offset));
         let file = dir.create(&name)?;
         Ok(Fill {
@@ -168,6 +176,8 @@ impl Log {
             is_returned: false,
             epochs,
             new_epochs: Vec::new(),
+            lacks_epochs,
+            room: Room::new(self, offset),
         })
     }
 
@@ -222,7 +232,9 @@ impl Log {
         // again, and nothing else would make a start look at the segments behind it.
         self.rebuild_state(&segment, offsets.end, now)?;
         self.trim_txn_index_before(&fill.dir, offsets.start)?;
-        self.save_new_epochs(fill)?;
+        if !fill.new_epochs.is_empty() {
+            self.change_epochs(|epochs| fill.new_epochs.iter().for_each(|(epoch, at)| epochs.insert(*epoch, *at)))?;
+        }
         if let Some(unreadable) = &fill.unreadable {
             let base = unreadable.base_offset;
             let mut writer =
@@ -250,18 +262,19 @@ impl Log {
         Ok(true)
     }
 
-    fn save_new_epochs(&mut self, fill: &Fill) -> Result<(), DiskError> {
-        if fill.new_epochs.is_empty() {
-            return Ok(());
-        }
+    /// Changes the leader epochs of batches that are written already.
+    pub(crate) fn change_epochs(&mut self, change: impl FnOnce(&mut Epochs)) -> Result<(), DiskError> {
         let text = {
             let mut view = self.reader.view.write();
-            fill.new_epochs.iter().for_each(|(epoch, offset)| view.epochs.insert(*epoch, *offset));
+            change(&mut view.epochs);
             view.epochs.to_text()
         };
         // A sync under way may write the file too, with the old epochs. The next one corrects that.
         self.dirty.epochs = true;
-        if self.is_syncing() { Ok(()) } else { fill.dir.replace(name::EPOCH_CHECKPOINT, text.as_bytes()) }
+        if self.is_syncing() {
+            return Ok(());
+        }
+        HeldDir::open(&**self.disk(), self.dir())?.replace(name::EPOCH_CHECKPOINT, text.as_bytes())
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! hole 40 42 inner 7,9     offsets 40 and 41, which held markers of the producers 7 and 9; `-` for none, `?` if unknown
+//! epochs 40 42             the leader epochs of that hole are lost too
 //! lost 0 10                a beginning that the log start has passed, until the operator acknowledges it
 //! ```
 //! The file is written before a segment is split, and lets recovery tell a hole from a lost unsynced tail. A listed hole counts only as
@@ -12,7 +13,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use stream_types::{Offset, ProducerId};
+use stream_types::{Offset, ProducerId, planted};
 
 use crate::delete::remove_auxiliary;
 use crate::disk::Disk;
@@ -35,6 +36,8 @@ pub struct Hole {
     pub is_tail: bool,
     /// The producers whose transaction markers it held, if the headers of the damaged batches told.
     pub(crate) markers: Option<Vec<ProducerId>>,
+    /// The log does not know which leader epochs began in it.
+    pub(crate) lacks_epochs: bool,
     /// The first record of a transaction whose outcome may be lost with it. `read_committed` stops there.
     pub(crate) undecided_from: Option<Offset>,
 }
@@ -49,7 +52,7 @@ pub(crate) struct HolesFile {
 impl Hole {
     /// One of which nothing else is known.
     pub(crate) fn at(offsets: Range<Offset>) -> Hole {
-        Hole { offsets, is_tail: false, markers: None, undecided_from: None }
+        Hole { offsets, is_tail: false, markers: None, lacks_epochs: false, undecided_from: None }
     }
 
     pub(crate) fn overlaps(&self, offsets: &Range<Offset>) -> bool {
@@ -90,6 +93,7 @@ impl HolesFile {
         let offsets = Some(offset(1)?..offset(2)?).filter(|offsets| !offsets.is_empty())?;
         match words[..] {
             ["lost", _, _] => self.lost.push(offsets),
+            ["epochs", _, _] => self.holes.iter_mut().find(|hole| hole.offsets == offsets)?.lacks_epochs = true,
             ["hole", _, _, place, markers] => {
                 let ids = markers.split(',').filter(|id| *id != "-").map(|id| id.parse().ok().map(ProducerId));
                 self.holes.push(Hole { is_tail: place == "tail", markers: ids.collect(), ..Hole::at(offsets) });
@@ -101,7 +105,7 @@ impl HolesFile {
 
     pub(crate) fn to_text(&self) -> String {
         let mut text = String::new();
-        for Hole { offsets, is_tail, markers, .. } in &self.holes {
+        for Hole { offsets, is_tail, markers, lacks_epochs, .. } in &self.holes {
             let markers = match markers.as_deref() {
                 None => "?".to_owned(),
                 Some([]) => "-".to_owned(),
@@ -109,6 +113,10 @@ impl HolesFile {
             };
             let place = if *is_tail { "tail" } else { "inner" };
             let _ = writeln!(text, "hole {} {} {place} {markers}", offsets.start, offsets.end);
+            if *lacks_epochs {
+                // A line of its own, which 0.5.0 ignores.
+                let _ = writeln!(text, "epochs {} {}", offsets.start, offsets.end);
+            }
         }
         for offsets in &self.lost {
             let _ = writeln!(text, "lost {} {}", offsets.start, offsets.end);
@@ -121,6 +129,7 @@ impl HolesFile {
         assert!(!hole.offsets.is_empty(), "a hole has at least one offset");
         for earlier in self.holes.extract_if(.., |earlier| earlier.overlaps(&hole.offsets)).collect::<Vec<_>>() {
             hole.is_tail |= earlier.is_tail;
+            hole.lacks_epochs |= earlier.lacks_epochs;
         }
         self.holes.push(hole);
         self.holes.sort_by_key(|hole| hole.offsets.start);
@@ -162,6 +171,16 @@ impl LogReader {
     /// Whether a read or a survey has met damage that is neither a hole yet, nor repaired.
     pub fn has_suspects(&self) -> bool {
         !self.suspects.lock().is_empty()
+    }
+
+    /// Suspects the segments that end within a batch where a hole begins. No read gets there, and those bytes would keep a repair out.
+    pub(crate) fn suspect_cut_segments(&self) {
+        for hole in self.holes().into_iter().filter(|_| !planted::is("a-cut-segment-is-not-suspected")) {
+            let before = self.view.read().segments.iter().rfind(|it| it.base_offset <= hole.offsets.start).cloned();
+            if let Some(segment) = before.filter(|segment| segment.scan_end().is_ok_and(|(_, is_whole)| !is_whole)) {
+                self.suspect(segment.base_offset);
+            }
+        }
     }
 
     /// Has the next survey begin with the segment of this offset.

@@ -9,8 +9,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::EPOCH_AT;
-use stream_types::{Offset, Uuid, WallMillis};
+use stream_types::{Offset, Uuid, WallMillis, planted};
 
+use super::room::check_room;
 use super::survey::{IntactBatches, Loss, RepairPlan, WrongEpoch};
 use crate::append::Undo;
 use crate::damage::SegmentFile;
@@ -79,6 +80,8 @@ impl RepairPlan {
         for base in &self.damaged {
             let path = name::path(&self.dir, *base, name::LOG);
             let original = self.open(*base).context("open", &path)?;
+            // Without the reserve: retention frees nothing of a log that does not open.
+            self.check_room(0, &original)?;
             let split = self.stage(&dir, &original, (topic_id, reason), &mut set_aside)?;
             self.commit(&dir, &original, &split)?;
         }
@@ -91,6 +94,13 @@ impl RepairPlan {
         let deletion = Cause::Accepted.permit(batch.offset..batch.offset, &self.dir)?;
         let written = deletion.overwrite(&*file, &batch.expected.get().to_be_bytes(), batch.position + EPOCH_AT as u64);
         written.and_then(|()| file.sync_data()).context("write", &path)
+    }
+
+    /// A split copies everything from the first damaged byte on.
+    fn check_room(&self, reserve_bytes: u64, original: &SegmentFile) -> Result<(), DiskError> {
+        let first = self.losses_in(original.base_offset).find(|loss| !loss.bytes.is_empty());
+        let bytes = first.map_or(0, |loss| original.size - loss.bytes.start);
+        check_room(&*self.disk, &self.dir, reserve_bytes, 0, bytes)
     }
 
     /// Does everything that needs space, and changes no segment.
@@ -274,6 +284,7 @@ impl Log {
             let error = io::Error::other("its size has changed while it was being repaired");
             return Err(DiskError::new("repair", &path, error).into());
         }
+        plan.check_room(self.config.disk_reserve_bytes, &original)?;
         let mut file = self.reader.view.read().holes_file();
         for hole in plan.losses_in(base).filter_map(Loss::hole) {
             file.insert(super::Hole { is_tail: hole.offsets.end == self.log_end(), ..hole });
@@ -313,6 +324,10 @@ impl Log {
             view.continuity.missing = holes;
             view.forget_places();
             view.compactions += 1;
+        }
+        // An id must not outlive its record, or the event would be dropped when it is sent again.
+        if let Some(dedup) = self.dedup.as_mut().filter(|_| !planted::is("ids-outlive-their-records")) {
+            dedup.rewind(base);
         }
         self.reader.forget_hints();
         self.reader.suspects.lock().remove(&base);

@@ -18,6 +18,7 @@ mod fill;
 mod holes;
 mod isolate;
 mod rebuild;
+mod room;
 mod staged;
 mod survey;
 

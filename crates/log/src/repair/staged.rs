@@ -10,7 +10,8 @@ use stream_types::Offset;
 
 use super::FillError;
 use super::isolate::staged_name;
-use crate::disk::{Disk, DiskFile};
+use super::room::Room;
+use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::Log;
@@ -20,10 +21,9 @@ use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 /// The file is removed when this is dropped, or else when the log is opened.
 #[derive(Debug)]
 pub struct StagedLog {
-    disk: Arc<dyn Disk>,
     dir: HeldDir,
     file: Arc<dyn DiskFile>,
-    reserve_bytes: u64,
+    room: Room,
     size: u64,
     /// The position of the next batch for [`StagedLog::read`].
     position: u64,
@@ -37,10 +37,9 @@ impl Log {
         self.check_online()?;
         let dir = HeldDir::open(&**self.disk(), self.dir())?;
         Ok(StagedLog {
-            disk: Arc::clone(self.disk()),
             file: dir.create(&file_name())?,
             dir,
-            reserve_bytes: self.config.disk_reserve_bytes,
+            room: Room::new(self, name::OFFSET_MAX),
             size: 0,
             position: 0,
             offsets: log_start..log_start,
@@ -84,9 +83,7 @@ impl StagedLog {
             (offsets.end, len) = (header.next_offset(), len + header.size());
         }
         let path = self.dir.path(&file_name());
-        if self.disk.free_bytes(&self.dir.path("")).is_some_and(|free| free < self.reserve_bytes + len as u64) {
-            return Err(DiskError::new("write", &path, io::ErrorKind::StorageFull.into()).into());
-        }
+        self.room.check(self.size, len as u64)?;
         self.file.write_at(&records[..len], self.size).context("write", &path)?;
         (self.offsets, self.size, self.tombstone_horizon) = (offsets, self.size + len as u64, tombstone_horizon);
         Ok(())

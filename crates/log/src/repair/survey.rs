@@ -15,6 +15,7 @@ use crate::damage::SegmentFile;
 use crate::disk::{Disk, read_up_to};
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError, is_unreadable};
+use crate::extent::Extent;
 use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
@@ -41,6 +42,7 @@ pub struct Loss {
     pub transactions: Vec<LostTransaction>,
     pub(super) is_tail: bool,
     markers: Option<Vec<ProducerId>>,
+    lacks_epochs: bool,
     /// The segment that it is in, or follows.
     base: Option<Offset>,
 }
@@ -100,7 +102,8 @@ impl Loss {
     }
 
     pub(super) fn hole(&self) -> Option<Hole> {
-        let hole = Hole { is_tail: self.is_tail, markers: self.markers.clone(), ..Hole::at(self.offsets.clone()) };
+        let Loss { is_tail, markers, lacks_epochs, offsets, .. } = self.clone();
+        let hole = Hole { is_tail, markers, lacks_epochs, ..Hole::at(offsets) };
         (!self.offsets.is_empty()).then_some(hole)
     }
 }
@@ -145,8 +148,9 @@ impl RepairPlan {
                 plan.lose(next_base, None, 0..0);
             }
         }
-        // Batches that agree with each other outweigh the checkpoint.
-        if plan.wrong_epochs.len() > 1 && plan.do_epochs_ascend {
+        // Batches that agree with each other outweigh the checkpoint, and so does one if the extent contradicts that too.
+        let is_doubted = |it: Extent| it.crc_of_epochs(&plan.stored_epochs, recovery.log_start) != it.epochs_crc;
+        if plan.wrong_epochs.len() > usize::from(!recovery.extent.is_some_and(is_doubted)) && plan.do_epochs_ascend {
             (plan.rebuilds_epochs, plan.wrong_epochs, plan.stored_epochs) = (true, Vec::new(), plan.epochs.clone());
         }
         if recovery.recovery_point > plan.log_end.max(gaps_end) {
@@ -221,6 +225,7 @@ impl RepairPlan {
         assert!(segment.is_none_or(|segment| bytes.end <= segment.size), "damaged bytes are within the surveyed size");
         let offsets = self.log_end..end.max(self.log_end);
         self.log_end = offsets.end;
+        let lacks_epochs = self.listed.holes.iter().any(|hole| hole.lacks_epochs && hole.overlaps(&offsets));
         let listed = self.listed_before(offsets.end).filter(|hole| hole.offsets.start <= offsets.start);
         let markers = segment.and_then(|segment| {
             markers_in(segment, bytes.clone(), offsets.clone()).or_else(|| lone_marker(segment, &bytes, &offsets))
@@ -233,6 +238,7 @@ impl RepairPlan {
             transactions: Vec::new(),
             is_tail: listed.as_ref().is_some_and(|hole| hole.is_tail),
             markers: markers.or(listed.and_then(|hole| hole.markers)),
+            lacks_epochs,
             base,
         });
         if let Some(segment) = segment {

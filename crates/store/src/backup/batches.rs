@@ -7,7 +7,7 @@ use stream_remote::backup::{PartitionId, Piece, Writer};
 use stream_remote::tier::PartitionKey;
 use stream_types::Offset;
 
-use super::{Backups, read_blob};
+use super::{Backups, StoredPiece};
 use crate::read::{Stored, StoredBatches, StoredIn};
 use crate::{Owner, Store, StoreError};
 
@@ -21,16 +21,13 @@ pub(crate) async fn read_batches(
     let id = PartitionId { topic_id: key.topic_id, index: key.partition };
     let checkpoints = Backups::checkpoints(store).await?;
     let has_tails = checkpoints.found().any(|found| found.manifest.tail.is_some());
-    match read_from(store, checkpoints, owner, id, offsets).await? {
-        Stored::Absent { .. } if has_tails => {
-            read_from(store, Backups::find(store, None).await?, owner, id, offsets).await
-        }
+    match read_from(checkpoints, owner, id, offsets).await? {
+        Stored::Absent { .. } if has_tails => read_from(Backups::find(store, None).await?, owner, id, offsets).await,
         stored => Ok(stored),
     }
 }
 
 async fn read_from(
-    store: &Store,
     mut backups: Backups,
     owner: &Owner,
     id: PartitionId,
@@ -44,12 +41,17 @@ async fn read_from(
         let Some((writer, piece)) = pieces.into_iter().find(|(_, piece)| piece.from <= offsets.start) else {
             return Ok(Stored::Absent { until });
         };
-        match read_blob(store, writer, &piece.blob).await {
-            Ok(bytes) => {
-                return Ok(Stored::Batches(StoredBatches::within(&bytes, piece.end, offsets, StoredIn::Backup)));
+        let StoredPiece { bytes, absent, damage } = backups.reader().read(id, writer, &piece).await?;
+        match absent.into_iter().find(|absent| absent.end > offsets.start).zip(damage) {
+            // The log compares leader epochs, so it can also use an earlier backup that the reader cannot prove to be the same.
+            Some((absent, damage)) if absent.start <= offsets.start => {
+                until = until.min(absent.end);
+                backups.reject(writer, damage).await?;
             }
-            Err(error) if error.is_damage() => backups.reject(writer, error).await?,
-            Err(error) => return Err(error),
+            later => {
+                let wanted = offsets.start..later.map_or(piece.end, |(absent, _)| absent.start).min(offsets.end);
+                return Ok(Stored::Batches(StoredBatches::within(&bytes, wanted.end, &wanted, StoredIn::Backup)));
+            }
         }
     }
 }

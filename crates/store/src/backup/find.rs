@@ -7,6 +7,7 @@ use stream_remote::backup::{BackupId, Blob, Heartbeat, Key, Latest, MANIFESTS, M
 use stream_types::WallMillis;
 
 use super::catalog::PointInTime;
+use super::reader::PieceReader;
 use super::replay::{Replayed, TailCache, read_heartbeat};
 use crate::{Store, StoreError};
 
@@ -91,9 +92,9 @@ impl Backups {
         Ok(Backups { store: store.clone(), brokers, tails })
     }
 
-    /// The objects of the tails that were read.
-    pub fn tail_cache(&self) -> TailCache {
-        self.tails.as_ref().map(|tails| tails.cache.clone()).unwrap_or_default()
+    /// Reads their pieces. It has the objects of the tails that were read.
+    pub fn reader(&self) -> PieceReader {
+        PieceReader::with_tails(&self.store, self.tails.as_ref().map(|tails| tails.cache.clone()).unwrap_or_default())
     }
 
     /// Forgets the generations above that of the `cluster` object, if its own has the newest backup: their restore was undone by hand.

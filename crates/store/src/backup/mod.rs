@@ -3,6 +3,7 @@
 mod batches;
 mod catalog;
 mod find;
+mod reader;
 mod replay;
 mod status;
 mod tail;
@@ -11,6 +12,7 @@ mod task;
 pub(crate) use batches::read_batches;
 pub use catalog::{Catalog, Change, Moment, PointInTime, Summary};
 pub use find::{Backups, Found, SignOfLife, read_blob, read_manifest, signs_of_life};
-pub use replay::{TailCache, seal_tails};
+pub use reader::{PieceReader, StoredPiece};
+pub use replay::seal_tails;
 pub use status::BackupStatus;
 pub use task::{Host, Schedule, Scope, run};

@@ -22,7 +22,7 @@ const SEALS_MAX: usize = 64;
 
 /// The objects of the tail that were read and verified. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct TailCache(Arc<Mutex<Cached>>);
+pub(super) struct TailCache(Arc<Mutex<Cached>>);
 
 #[derive(Debug, Default)]
 struct Cached {
@@ -47,12 +47,12 @@ enum Read {
 
 impl TailCache {
     /// Whether the object was verified as a whole.
-    pub fn is_verified(&self, key: Key) -> bool {
+    pub(super) fn is_verified(&self, key: Key) -> bool {
         self.0.lock().objects.contains_key(&key)
     }
 
     /// As [`read_blob`].
-    pub async fn read_blob(&self, store: &Store, writer: Writer, blob: &Blob) -> Result<Bytes, StoreError> {
+    pub(super) async fn read_blob(&self, store: &Store, writer: Writer, blob: &Blob) -> Result<Bytes, StoreError> {
         let object = self.0.lock().objects.get(&blob.key(writer)).cloned().flatten();
         match object.filter(|bytes| blob.range().end <= bytes.len() as u64) {
             Some(bytes) => Ok(bytes.slice(blob.range().start as usize..blob.range().end as usize)),

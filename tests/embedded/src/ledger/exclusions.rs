@@ -27,8 +27,6 @@ pub(super) const REFUSED: &[&[Part]] = &[
 
 /// Combinations that are known to break a rule, and how. This is the only such list, and a fix removes its row.
 pub const EXCLUDED: &[(&[Part], &str)] = &[
-    (&[Meets(DamagedFiles)], "a log with a hole does not verify its leader epochs and aborted transactions"),
-    (&[Meets(DamagedEpoch)], "a leader epoch that was never issued is not taken for damage"),
     (
         &[SoleReplica, Meets(DamageAfterCrash)],
         "the log is truncated without a look at the backup, and offsets are reused",

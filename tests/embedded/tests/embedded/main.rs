@@ -13,6 +13,7 @@ mod migration;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
 mod queues;
+mod recovery;
 mod repair;
 mod replication;
 mod standby;

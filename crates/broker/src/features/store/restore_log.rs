@@ -1,10 +1,11 @@
 //! The steps that fill a log from the object store, for `restore` and for a broker that has lost a disk.
 
 use bytes::Bytes;
-use stream_codec::batch::{Batch, BatchHeader, BatchIter, Marker};
+use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, BatchIter, Marker};
 use stream_log::{AbortedTransaction, EpochStart, Log, LogError, LogState, OpenTransaction};
 use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
+use stream_store::backup::StoredPiece;
 use stream_store::tier::Manifests;
 use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition, planted};
 
@@ -22,20 +23,51 @@ pub enum RestoreError {
     Write(String),
 }
 
-/// Appends the batches of a piece that are not tiered, and that begin below `until`.
+/// Appends the batches of a piece that are not tiered, and that begin below `until`. Absent offsets become an empty batch. `false` if
+/// the log has to end at those.
 pub fn append_piece(
     log: &mut Log,
     name: &TopicPartition,
-    piece: &Bytes,
+    piece: &StoredPiece,
     until: Offset,
     now: Now,
-) -> Result<(), RestoreError> {
+) -> Result<bool, RestoreError> {
     let size_below = |offset: Offset| -> usize {
-        let batches = BatchIter::new(piece.clone()).map_while(Result::ok);
+        let batches = BatchIter::new(piece.bytes.clone()).map_while(Result::ok);
         batches.take_while(|batch| batch.header().base_offset < offset).map(|batch| batch.bytes().len()).sum()
     };
-    let skipped = size_below(log.reader().log_end());
-    append(log, name, &piece.slice(skipped..size_below(until).max(skipped)), now)
+    let append_below = |log: &mut Log, end: Offset| {
+        let skipped = size_below(log.reader().log_end());
+        append(log, name, &piece.bytes.slice(skipped..size_below(end).max(skipped)), now)
+    };
+    for absent in &piece.absent {
+        append_below(log, absent.start)?;
+        if !skip_absent(log, name, absent.end, now)? {
+            return Ok(false);
+        }
+    }
+    append_below(log, until).map(|()| true)
+}
+
+/// Continues the log at `end`. Open transactions are aborted first: their markers may be absent, and their producers' next ones would
+/// decide them. `false` if the offsets are too few for that, or the tier has decided one.
+fn skip_absent(log: &mut Log, name: &TopicPartition, end: Offset, now: Now) -> Result<bool, RestoreError> {
+    let reader = log.reader();
+    if reader.log_end() >= end {
+        return Ok(true);
+    }
+    while let Some(open) = reader.oldest_open_transaction() {
+        if reader.log_end() == end || open.first_offset < reader.local_start() {
+            return Ok(false);
+        }
+        append_marker(log, name, &open, false, now)?;
+    }
+    if reader.log_end() < end {
+        let start = reader.log_end().max(end.plus(-i64::from(i32::MAX)));
+        let empty = BatchBuilder::new().last_offset_delta((end.get() - start.get() - 1) as i32).build();
+        append_at(log, name, &empty.map_err(|error| RestoreError::Write(error.to_string()))?, start, now)?;
+    }
+    Ok(true)
 }
 
 /// How the transactions ended that were open at the end of the tiered records.
@@ -76,13 +108,24 @@ pub fn end_open_transactions(
 ) -> Result<(), RestoreError> {
     let reader = log.reader();
     while let Some(open) = reader.oldest_open_transaction() {
-        let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = open;
         let is_commit =
             is_commit(&open, tiered.is_commit(&open).filter(|_| !planted::is("a-restore-aborts-a-tiered-transaction")));
-        let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
-        append_at(log, name, &marker.to_batch(now.wall), reader.log_end(), now)?;
+        append_marker(log, name, &open, is_commit, now)?;
     }
     Ok(())
+}
+
+fn append_marker(
+    log: &mut Log,
+    name: &TopicPartition,
+    open: &OpenTransaction,
+    is_commit: bool,
+    now: Now,
+) -> Result<(), RestoreError> {
+    let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = *open;
+    let marker = Marker { producer_id, producer_epoch, is_commit, coordinator_epoch: coordinator_epoch.max(0) };
+    let end = log.reader().log_end();
+    append_at(log, name, &marker.to_batch(now.wall), end, now)
 }
 
 /// Appends a batch at `offset`, in the log's latest leader epoch.

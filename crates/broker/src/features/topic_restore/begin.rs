@@ -89,7 +89,7 @@ impl TopicRestores {
         let (store, image) = (self.client()?, self.context.image());
         let (config, now) = (&self.context.static_config, self.context.clock.wall());
         let source = Search { store, config, generation: image.store_generation(), now }.find(request).await?;
-        let commits = commits::read(store, &image, &source, &request.name).await.map_err(refusal)?;
+        let commits = commits::read(&image, &source, &request.name).await.map_err(refusal)?;
         let Source { topic, time, cause, partitions, other_changes, .. } = source;
         assert_eq!(partitions.len(), topic.partition_count, "each partition has a plan, also one that no backup has");
         warnings.extend(source.warnings);

@@ -12,7 +12,7 @@ use stream_coordinator::Machine;
 use stream_coordinator::share_state::ShareStates;
 use stream_metadata::MetadataImage;
 use stream_remote::backup::{PartitionId, Piece, Writer};
-use stream_store::{Concurrent, Store, StoreError};
+use stream_store::{Concurrent, StoreError};
 use stream_types::mirror::{GroupOffset, OffsetChange, OffsetCopy};
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, WallMillis, limits, planted};
 
@@ -36,23 +36,16 @@ struct Read {
 }
 
 /// The commits, for a topic called `name`. None is ahead of its partition's records.
-pub(super) async fn read(
-    store: &Store,
-    image: &MetadataImage,
-    source: &Source,
-    name: &str,
-) -> Result<Vec<OffsetCopy>, StoreError> {
+pub(super) async fn read(image: &MetadataImage, source: &Source, name: &str) -> Result<Vec<OffsetCopy>, StoreError> {
     let mut commits = Commits::new();
-    replay(store, image, &source.around, OFFSETS_TOPIC, |_, (key, value)| {
-        note_commit(&mut commits, source, key, value)
-    })
-    .await?;
+    replay(image, &source.around, OFFSETS_TOPIC, |_, (key, value)| note_commit(&mut commits, source, key, value))
+        .await?;
     let mut shards = BTreeMap::<PartitionIndex, ShareStates<()>>::new();
     // As the coordinator's own load, it skips what it cannot read.
     let note_state = |shard, (key, value): Record| {
         let _ = shards.entry(shard).or_insert_with(|| ShareStates::new(0)).replay(Offset::ZERO, &key, value.as_ref());
     };
-    replay(store, image, &source.around, SHARE_STATE_TOPIC, note_state).await?;
+    replay(image, &source.around, SHARE_STATE_TOPIC, note_state).await?;
     for (key, state) in shards.values().flat_map(ShareStates::states) {
         if key.topic_id == source.topic.id && state.start_offset >= Offset::ZERO {
             let offset = GroupOffset { offset: state.start_offset, metadata: String::new() };
@@ -96,7 +89,6 @@ fn note_commit(commits: &mut Commits, source: &Source, key: Bytes, value: Option
 
 /// Hands out the committed records of each partition of a coordinator's topic, in order.
 async fn replay(
-    store: &Store,
     image: &MetadataImage,
     around: &Around,
     topic: &str,
@@ -106,8 +98,8 @@ async fn replay(
     let logs = topic.partitions.keys().map(|index| PartitionId { topic_id: topic.id, index: *index });
     let reads: Vec<Read> = logs.flat_map(|log| reads_of(around, log)).collect();
     let download = |read: &Read| {
-        let (store, cache, Read { writer, piece, .. }) = (store.clone(), around.tail_cache.clone(), *read);
-        async move { cache.read_blob(&store, writer, &piece.blob).await }
+        let (reader, Read { log, writer, piece, .. }) = (around.reader.clone(), *read);
+        async move { Ok(reader.read(log, writer, &piece).await?.complete()?.bytes) }
     };
     let mut downloads = Concurrent::new(reads.iter().map(download).collect::<Vec<_>>().into_iter());
     let mut open = HashMap::<(PartitionIndex, ProducerId), Vec<Record>>::new();

@@ -9,8 +9,9 @@ use stream_codec::batch::{Batch, BatchIter};
 use stream_log::LogReader;
 use stream_mirror::{abort_markers, placeholder};
 use stream_partition::MirrorAppend;
+use stream_remote::backup::PartitionId;
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::read_blob;
+use stream_store::backup::PieceReader;
 use stream_store::{StoreError, backoff};
 use stream_types::{LeaderEpoch, Offset, Uuid};
 
@@ -108,7 +109,10 @@ impl Fill {
         let read = store.clone().spawn(async move {
             match (tiered, piece) {
                 (Some(range), _) => tier.read_tiered_batches(key, range, from).await,
-                (None, Some((writer, piece))) => Ok((read_blob(&store, writer, &piece.blob).await?, piece.end)),
+                (None, Some((writer, piece))) => {
+                    let id = PartitionId { topic_id: key.topic_id, index: key.partition };
+                    Ok((PieceReader::new(&store).read(id, writer, &piece).await?.complete()?.bytes, piece.end))
+                }
                 (None, None) => Ok((Bytes::new(), end)),
             }
         });

@@ -13,7 +13,7 @@ use stream_remote::backup::{
     AmbiguousTime, Contents, Entry, Manifest, PartitionId, TopicState, UndoCause, UndoPartition, Writer, select,
 };
 use stream_store::Store;
-use stream_store::backup::{Backups, Catalog, Change, Summary, TailCache, read_manifest};
+use stream_store::backup::{Backups, Catalog, Change, PieceReader, Summary, read_manifest};
 use stream_types::{PartitionIndex, WallMillis};
 
 use super::plan::PartitionPlan;
@@ -42,13 +42,13 @@ pub(super) struct Source {
 }
 
 /// The backups on both sides of that time.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Around {
     /// The last of each broker, with its tail, and when it was current.
     pub(super) before: Vec<(Manifest, WallMillis)>,
     /// The first of each broker after a change, and when that broker saw the change.
     pub(super) after: Vec<(Manifest, WallMillis)>,
-    pub(super) tail_cache: TailCache,
+    pub(super) reader: PieceReader,
 }
 
 /// Reads one cluster's backups.
@@ -117,7 +117,7 @@ impl Search<'_> {
         // Where the clock makes the time ambiguous, the change's own entries have to do.
         let mut around = match catalog.at(chosen.time) {
             Ok(point) => self.around(&Backups::find(self.store, Some(&point)).await.map_err(refusal)?),
-            Err(_) => Around::default(),
+            Err(_) => Around { before: Vec::new(), after: Vec::new(), reader: PieceReader::new(self.store) },
         };
         around.before.retain(|(manifest, _)| manifest.writer.generation == generation);
         let mut undos = Vec::new();
@@ -210,7 +210,7 @@ impl Search<'_> {
         Around {
             before: own.map(|found| (found.manifest.clone(), found.time)).collect(),
             after: Vec::new(),
-            tail_cache: backups.tail_cache(),
+            reader: backups.reader(),
         }
     }
 

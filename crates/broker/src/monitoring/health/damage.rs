@@ -16,7 +16,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             let ranges: Vec<String> =
                 lost.iter().map(|lost| format!("{} to {}", lost.start, lost.end.plus(-1))).collect();
             let message = format!(
-                "{id} has lost its records at offsets {}: no copy had them, so the log starts behind them; acknowledge it with \
+                "{id} has lost its records at offsets {}: no copy had them, so consumers skip them; acknowledge it with \
                  'hanzo-stream cluster accept-loss {id}'",
                 ranges.join(", ")
             );

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::DiskFile;
-use stream_log::{EmptyControlBatches, ReadError};
+use stream_log::{EmptyControlBatches, EpochStart, ReadError};
 use stream_partition::FollowError;
-use stream_types::{Monotonic, Offset};
+use stream_types::{LeaderEpoch, Monotonic, Offset};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -119,11 +119,28 @@ impl Partition {
     }
 
     /// Reports the offsets that a log lacks which was just opened. That damage ends when the log start passes them.
-    pub(super) fn report_missing(&self, log: Option<&mut stream_log::Log>) {
-        if let Some(offsets) = log.and_then(|log| log.reader().missing_offsets()) {
-            tracing::error!(partition = %self.id,
-                "{}; the damaged records are fetched from another copy, if there is one", ReadError::Missing { offsets });
-            self.worker.unopened.note_damaged();
+    pub(super) fn report_missing(&self) {
+        // A log that waits for its first sync has no published reader yet.
+        let Some(reader) = self.writer().log().map(|log| log.reader()) else { return };
+        let Some(offsets) = reader.missing_offsets() else { return };
+        let missing = ReadError::Missing { offsets }.to_string();
+        tracing::error!(partition = %self.id, "{missing}; the damaged records are fetched from another copy, if there is one");
+        if reader.has_suspects() {
+            // A segment ends within a batch, whose bytes have to go before the hole can be filled.
+            self.note_damaged(&missing);
+        }
+        self.worker.unopened.note_damaged();
+    }
+
+    /// Reports a recovered batch whose leader epoch is above `issued`. May wait for the disk.
+    pub(crate) fn reject_unissued_epoch(&self, issued: LeaderEpoch) {
+        let rejected = self.writer().reject_unissued_epoch(issued);
+        match rejected {
+            Ok(None) => {}
+            Ok(Some(EpochStart { epoch, start_offset })) => self.found_damaged(&format!(
+                "records are corrupt on disk: the batch at offset {start_offset} has the leader epoch {epoch}, which was never issued"
+            )),
+            Err(error) => self.found_damaged(&format!("a leader epoch that was never issued cannot be removed: {error}")),
         }
     }
 

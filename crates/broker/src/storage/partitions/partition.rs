@@ -234,7 +234,6 @@ impl Partition {
         for path in opened.rebuilt {
             tracing::warn!(partition = %self.id, "{} was damaged or contradicted the log's batches, and was rebuilt", path.display());
         }
-        self.report_missing(self.writer().log());
         self.report_set_aside(self.writer().log());
         // Requests may be waiting for the log to open.
         self.fetch_waiters.wake_all();

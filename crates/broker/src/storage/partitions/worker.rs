@@ -375,6 +375,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
                     partition.clear_unopened();
                     // The operator may have brought its files back.
                     partition.is_repaired();
+                    partition.report_missing();
                 }
                 Err(error) => partition.report_open_error(error, again, context.clock.monotonic()),
             }

@@ -4,21 +4,20 @@ use std::io::{self, Write};
 use std::pin::Pin;
 use std::time::Duration;
 
-use bytes::Bytes;
 use stream_client::clock::Clock;
-use stream_remote::backup::{Piece, Writer};
-use stream_store::backup::TailCache;
-use stream_store::{Concurrent, Store, StoreError};
+use stream_remote::backup::{PartitionId, Piece, Writer};
+use stream_store::backup::{PieceReader, StoredPiece};
+use stream_store::{Concurrent, StoreError};
 use tokio::time::Instant;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The end of a download of this size is shown even if it was fast.
 const SHOWN_BYTES_MIN: u64 = 1 << 20;
 
-type Download = Pin<Box<dyn Future<Output = Result<Bytes, StoreError>> + Send>>;
+type Download = Pin<Box<dyn Future<Output = Result<(u32, StoredPiece), StoreError>> + Send>>;
 
 pub(super) struct Downloads {
-    requests: Concurrent<Box<dyn Iterator<Item = Download>>, Bytes>,
+    requests: Concurrent<Box<dyn Iterator<Item = Download>>, (u32, StoredPiece)>,
     /// What the progress calls it.
     verb: &'static str,
     done_bytes: u64,
@@ -28,13 +27,17 @@ pub(super) struct Downloads {
 }
 
 impl Downloads {
-    pub(super) fn new(store: &Store, tails: &TailCache, verb: &'static str, pieces: Vec<(Writer, Piece)>) -> Downloads {
-        let total_bytes = pieces.iter().map(|(_, piece)| u64::from(piece.blob.size)).sum();
-        let (store, tails, clock) = (store.clone(), tails.clone(), Clock::start());
+    pub(super) fn new(
+        reader: &PieceReader,
+        verb: &'static str,
+        pieces: Vec<(PartitionId, Writer, Piece)>,
+    ) -> Downloads {
+        let total_bytes = pieces.iter().map(|(.., piece)| u64::from(piece.blob.size)).sum();
+        let (reader, clock) = (reader.clone(), Clock::start());
         let requests: Box<dyn Iterator<Item = Download>> =
-            Box::new(pieces.into_iter().map(move |(writer, piece)| -> Download {
-                let (store, tails) = (store.clone(), tails.clone());
-                Box::pin(async move { tails.read_blob(&store, writer, &piece.blob).await })
+            Box::new(pieces.into_iter().map(move |(id, writer, piece)| -> Download {
+                let reader = reader.clone();
+                Box::pin(async move { Ok((piece.blob.size, reader.read(id, writer, &piece).await?)) })
             }));
         Downloads {
             requests: Concurrent::new(requests),
@@ -47,15 +50,15 @@ impl Downloads {
     }
 
     /// The verified content of the next piece.
-    pub(super) async fn take(&mut self) -> Result<Bytes, StoreError> {
-        let bytes = self.requests.take().await?;
-        self.done_bytes += bytes.len() as u64;
+    pub(super) async fn take(&mut self) -> Result<StoredPiece, StoreError> {
+        let (size, piece) = self.requests.take().await?;
+        self.done_bytes += u64::from(size);
         let (verb, done, total) = (self.verb, self.done_bytes, self.total_bytes);
         if self.clock.has_passed(self.next_line) || (done == total && total >= SHOWN_BYTES_MIN) {
             self.next_line = self.clock.deadline(PROGRESS_INTERVAL);
             print_progress(&format!("{verb} {done} of {total} bytes ({}%)", done * 100 / total));
         }
-        Ok(bytes)
+        Ok(piece)
     }
 }
 

@@ -29,6 +29,7 @@ use super::downloads::Downloads;
 use super::plan::{PartitionPlan, Plan};
 use crate::offline::error::OfflineError;
 use crate::offline::fence_producers::newest_states;
+use crate::offline::stopped_node::print_line;
 
 /// The log directory of each partition.
 pub(super) type Directories = BTreeMap<(Uuid, PartitionIndex), Uuid>;
@@ -69,15 +70,15 @@ pub(super) fn write_all(
     let mut written = vec![Written::default(); data_dir.log_dirs.len()];
     let (mut directories, mut transactions) = (Directories::new(), Transactions::default());
     let (states, others): (Vec<_>, Vec<_>) = plan.partitions.iter().partition(|one| is_state(&one.name));
-    let pieces = states.iter().chain(&others).flat_map(|partition| partition.pieces.iter().copied());
-    let mut downloads = Downloads::new(store, &plan.tails, "downloaded", pieces.collect());
+    let pieces = states.iter().chain(&others).flat_map(|partition| partition.downloads());
+    let mut downloads = Downloads::new(&plan.reader, "downloaded", pieces.collect());
     for partition in states.into_iter().chain(others) {
         let emptiest = data_dir.log_dirs.iter().zip(&mut written).min_by_key(|(_, written)| written.load);
         let (dir, written) = emptiest.expect("a node has a log directory");
         let settings = TopicSettings::of(config, &static_config, &plan.image, &partition.name.topic);
         let log_config = LogConfig { tail_cache_bytes_max: 0, ..settings.log };
         let mut log = create(disk, &log_dir::partition_dir(&dir.path, &partition.name), partition, log_config, now)?;
-        fill(store, &mut downloads, &mut log, partition, now)?;
+        fill(store, &mut downloads, &mut log, partition, plan.skips_damaged, now)?;
         let outcomes = tiered_outcomes(store, plan, partition, &log)?;
         transactions.end_open(&mut log, &partition.name, &outcomes, now)?;
         if is_state(&partition.name) {
@@ -138,11 +139,21 @@ fn fill(
     downloads: &mut Downloads,
     log: &mut Log,
     partition: &PartitionPlan,
+    skips_damaged: bool,
     now: Now,
 ) -> Result<(), OfflineError> {
-    let reader = log.reader();
+    let (reader, name) = (log.reader(), &partition.name);
+    let mut can_continue = true;
     for (_, piece) in &partition.pieces {
-        append_piece(log, &partition.name, &store.block_on(downloads.take())?, piece.end, now)?;
+        let stored = store.block_on(downloads.take())?;
+        let stored = if skips_damaged { stored } else { stored.complete()? };
+        if can_continue && !append_piece(log, name, &stored, piece.end, now)? {
+            can_continue = false;
+            print_line(&format!(
+                "warning: {name} lacks all its records from offset {}, because the damage may have taken the marker of a transaction",
+                reader.log_end()
+            ));
+        }
     }
     if reader.log_end() < partition.log_end() {
         let empty = BatchBuilder::new().last_offset_delta(0).build().map_err(OfflineError::write)?;

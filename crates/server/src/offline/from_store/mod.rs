@@ -1,8 +1,7 @@
 //! `hanzo-stream restore`: fills empty directories for one node from the backups in the object store.
 //!
-//! 1. Every object is read and verified. A damaged checkpoint is replaced by the previous one, and a damaged tail ends early.
-//!    The store is watched for the
-//!    backups of a running cluster. Nothing has changed so far.
+//! 1. Every object is read and verified. A checkpoint that lacks records is replaced by the previous one, and a damaged tail ends early.
+//!    The store is watched for the backups of a running cluster. Nothing has changed so far.
 //! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads. A clone
 //!    leaves the store alone.
 //! 3. The logs and the metadata are written, and prepared for running clients as by `restore --in-place`.

@@ -1,7 +1,8 @@
 //! Chooses the backups to restore, and verifies every object that the restore needs. Of tiered data that is one manifest and one
 //! state object for each partition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::ops::Range;
 
 use stream_admin::time::format_moment;
 use stream_broker::offline::TRANSACTIONS_TOPIC;
@@ -12,7 +13,7 @@ use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
 use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, Writer, select};
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::{Backups, Catalog, Found, TailCache, signs_of_life};
+use stream_store::backup::{Backups, Catalog, Found, PieceReader, signs_of_life};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
 use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
@@ -38,8 +39,10 @@ pub(super) struct Plan {
     pub(super) may_split_transactions: bool,
     /// They have the records of every topic.
     pub(super) is_continuous: bool,
-    /// What has been read of their tails.
-    pub(super) tails: TailCache,
+    /// It has what has been read of their tails.
+    pub(super) reader: PieceReader,
+    /// `--skip-damaged`
+    pub(super) skips_damaged: bool,
     pub(super) warnings: Vec<String>,
     /// The generation in the names of the segments that were tiered after the backup. Release 0.3.0 puts none there.
     pub(super) naming_generation: u64,
@@ -162,6 +165,10 @@ impl PartitionPlan {
         self.remote.is_some() || !self.pieces.is_empty()
     }
 
+    pub(super) fn downloads(&self) -> impl Iterator<Item = (PartitionId, Writer, Piece)> {
+        self.pieces.iter().map(|(writer, piece)| (self.id, *writer, *piece))
+    }
+
     pub(super) fn download_bytes(&self) -> u64 {
         self.pieces.iter().map(|(_, piece)| u64::from(piece.blob.size)).sum()
     }
@@ -181,7 +188,8 @@ impl Verifier<'_> {
             backups: Vec::new(),
             may_split_transactions: false,
             is_continuous: selection.metadata.tail.is_some(),
-            tails: backups.tail_cache(),
+            reader: backups.reader(),
+            skips_damaged: self.skips_damaged,
             warnings: Vec::new(),
             naming_generation: selection.metadata.first_time.map_or(0, |_| metadata.generation),
             later: Vec::new(),
@@ -259,26 +267,28 @@ impl Verifier<'_> {
     }
 
     async fn verify_pieces(&mut self, plan: &mut Plan) -> Result<(), Failure> {
-        let place = |(writer, piece): &(Writer, Piece)| (piece.blob.key(*writer), piece.blob.range().start);
-        let all = plan.partitions.iter().flat_map(|partition| partition.pieces.iter().copied());
-        let unread: Vec<_> = all
-            .filter(|piece| !self.verified.contains(&place(piece)) && !plan.tails.is_verified(place(piece).0))
-            .collect();
-        let (mut downloads, mut damaged) =
-            (Downloads::new(self.store, &plan.tails, "verified", unread.clone()), BTreeMap::new());
-        for piece in &unread {
-            match downloads.take().await {
-                Ok(_) => drop(self.verified.insert(place(piece))),
-                Err(error) if self.skips(&error) => drop(damaged.insert(place(piece), error)),
-                Err(error) => return Err(Failure(piece.0, error)),
-            }
+        let place = |writer: Writer, piece: &Piece| (piece.blob.key(writer), piece.blob.range().start);
+        let mut unread = Vec::new();
+        for partition in &plan.partitions {
+            let is_unread = |(_, writer, piece): &(PartitionId, Writer, Piece)| {
+                !self.verified.contains(&place(*writer, piece)) && !plan.reader.is_verified(piece.blob.key(*writer))
+            };
+            unread.extend(partition.downloads().filter(is_unread).map(|download| (&partition.name, download)));
         }
-        for PartitionPlan { name, pieces, .. } in &mut plan.partitions {
-            if let Some(count) = pieces.iter().position(|piece| damaged.contains_key(&place(piece))) {
-                let (error, from) = (&damaged[&place(&pieces[count])], pieces[count].1.from);
-                plan.warnings.push(format!("{error}; {name} lacks its records from offset {from}"));
-                // Later pieces go too: they could commit a part of a transaction.
-                pieces.truncate(count);
+        let mut downloads = Downloads::new(&plan.reader, "verified", unread.iter().map(|(_, it)| *it).collect());
+        for (name, (_, writer, piece)) in unread {
+            let stored = downloads.take().await.and_then(|it| if self.skips_damaged { Ok(it) } else { it.complete() });
+            let stored = stored.map_err(|error| Failure(writer, error))?;
+            let Some(error) = stored.damage else {
+                self.verified.insert(place(writer, &piece));
+                continue;
+            };
+            let lacks = |absent: &Range<Offset>| {
+                format!("{error}; {name} lacks its records from offset {} to {}", absent.start, absent.end.plus(-1))
+            };
+            plan.warnings.extend(stored.absent.iter().map(lacks));
+            if stored.absent.is_empty() {
+                plan.warnings.push(format!("{error}; other objects have the same records of {name}, so none is lost"));
             }
         }
         Ok(())

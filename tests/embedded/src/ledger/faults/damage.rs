@@ -276,7 +276,7 @@ impl Run {
         }
     }
 
-    /// A replica does not load the event ids of a damaged segment, even after its repair. The active one grows until then.
+    /// A replica may not know the event ids of a damaged segment until its repair. The active one grows meanwhile.
     fn forget_ids_in_segment(&self, broker: i32, partition: i32, offset: i64) {
         let bases: Vec<i64> =
             self.cluster.segments(broker, &log_name(partition)).iter().map(|it| base_offset(it)).collect();
