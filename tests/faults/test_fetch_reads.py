@@ -1,9 +1,11 @@
 """What a Fetch reads from segment files, by counting: nothing that is trusted, and all that came from the disk."""
 
+import ctypes
+import mmap
 import os
 import re
 import select
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
@@ -45,6 +47,24 @@ def evict(segment: Path, damage_at: int | None = None) -> None:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+@contextmanager
+def pinned_backlog(segment: Path):
+    """Some machines reclaim idle pages at any moment, and the broker then rightly verifies them again."""
+    size = (BACKLOG + 1) * len(LARGE)
+    with segment.open("r+b") as file, mmap.mmap(file.fileno(), size, mmap.MAP_SHARED) as pages:
+        address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(pages)))
+        # A low RLIMIT_MEMLOCK refuses this. The pages then stay on any machine that does not reclaim them.
+        ctypes.CDLL(None).mlock(address, ctypes.c_size_t(size))
+        yield
+
+
+def read_per_fetched(broker, topic: str, directory: Path, offsets: range = range(0, BACKLOG, 10)) -> float:
+    with traced_reads(broker, topic, directory) as trace, Connection(broker.bootstrap, 30) as consumer:
+        fetched = sum(len(fetch(consumer, topic, offset).records) for offset in offsets)
+    assert fetched == 10 * len(offsets) * len(LARGE)
+    return sum(int(found[1]) for line in trace.lines() if (found := re.search(r" = (\d+)$", line))) / fetched
+
+
 def send_waiting_fetch(connection: Connection, topic: str, offsets: list[int], min_bytes: int) -> int:
     """It would wait far beyond the connection's timeout."""
     rows = [{"partition": index, "fetch_offset": offset, "partition_max_bytes": 1 << 20} for index, offset in enumerate(offsets)]
@@ -77,17 +97,28 @@ def connection(broker):
 def test_bytes_read_per_byte_fetched(broker, connection, topic_name, tmp_path):
     topic = create_topic(connection, topic_name())
     append(connection, topic, LARGE, BATCHES)
+    with pinned_backlog(segment_of(broker, topic)):
+        assert read_per_fetched(broker, topic, tmp_path) < 0.02, "what the broker has just written is not read"
+        broker.restart()
+        assert 1 <= read_per_fetched(broker, topic, tmp_path) < 1.1, "what another process left in the page cache is verified once"
+        assert read_per_fetched(broker, topic, tmp_path) < 0.02, "what the broker has just verified is not read"
 
-    def read_per_fetched() -> float:
-        with traced_reads(broker, topic, tmp_path) as trace, Connection(broker.bootstrap, 30) as consumer:
-            fetched = sum(len(fetch(consumer, topic, offset).records) for offset in range(0, BACKLOG, 10))
-        assert fetched == BACKLOG * len(LARGE)
-        return sum(int(found[1]) for line in trace.lines() if (found := re.search(r" = (\d+)$", line))) / fetched
 
-    assert read_per_fetched() < 0.02, "what the broker has just written is not read"
+def test_a_partly_evicted_range_is_read_once(broker, connection, topic_name, tmp_path):
+    """The evicted pages lie between the broker's probes, so the read that verifies them is the first to miss."""
+    topic = create_topic(connection, topic_name())
+    append(connection, topic, LARGE, BATCHES)
     broker.restart()
-    assert 1 <= read_per_fetched() < 1.1, "what another process left in the page cache is verified once"
-    assert read_per_fetched() < 0.02, "what the broker has just verified is not read"
+    segment = segment_of(broker, topic)
+    # Single pages can be evicted only if they were loaded one by one.
+    evict(segment)
+    with segment.open("rb", buffering=0) as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
+        file.read(BACKLOG * len(LARGE))
+        with Connection(broker.bootstrap, 30) as consumer:
+            wait_for(lambda: fetch(consumer, topic, 0).records, 30, "the first batches")
+        os.posix_fadvise(file.fileno(), 19 * len(LARGE), len(LARGE) // 2, os.POSIX_FADV_DONTNEED)
+    assert 1 <= read_per_fetched(broker, topic, tmp_path, range(10, 11)) < 1.1
 
 
 @pytest.mark.parametrize("first_reader", ["Fetch", "ListOffsets"])

@@ -341,11 +341,11 @@ impl DiskFile for OsFile {
             return self.read_now(buffer, position);
         }
         // A plain read would reload evicted pages unnoticed, and a later Fetch would find them cached.
-        if self.trusted.watches_for_misses() && self.read_now(buffer, position).is_ok_and(|count| count == buffer.len())
-        {
-            return Ok(buffer.len());
+        let cached = if self.trusted.watches_for_misses() { self.read_now(buffer, position).unwrap_or(0) } else { 0 };
+        match buffer.get_mut(cached..) {
+            Some(rest) if !rest.is_empty() => Ok(cached + self.file.read_at(rest, position + cached as u64)?),
+            _ => Ok(cached),
         }
-        self.file.read_at(buffer, position)
     }
 
     fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
