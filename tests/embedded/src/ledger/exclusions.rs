@@ -38,9 +38,13 @@ pub const EXCLUDED: &[(&[Part], &str)] = &[
         "a standby takes its source's loss for retention, and deletes the last copy",
     ),
     (&[ThreeBrokers, Has(Standby), Has(Snapshot)], "a standby follows its source back to an earlier configuration"),
+    (&[Has(Tiering), Meets(DamagedDerivedFiles)], TIERED_PRODUCERS),
+    (&[Has(Tiering), Meets(DamagedFiles)], TIERED_PRODUCERS),
 ];
 
 const COMPACTED: &str = "a compacted range is not repaired from the backup";
+const TIERED_PRODUCERS: &str =
+    "lost producer snapshots are rebuilt from the local log only, so the retry of a tiered batch is stored twice";
 
 const FIRST_EXCLUDED_SEED: u64 = 9_000_000_000;
 const SEEDS_PER_ROW: u64 = 1_000;
@@ -54,11 +58,4 @@ pub fn excluded_seeds(row: usize) -> Range<u64> {
 /// Nothing for any other seed.
 pub(super) fn forced_parts(seed: u64) -> &'static [Part] {
     (0..EXCLUDED.len()).find(|row| excluded_seeds(*row).contains(&seed)).map_or(&[], |row| EXCLUDED[row].0)
-}
-
-impl Fault {
-    /// Whether no plan has it.
-    pub fn is_excluded(self) -> bool {
-        EXCLUDED.iter().any(|(parts, _)| *parts == [Meets(self)])
-    }
 }

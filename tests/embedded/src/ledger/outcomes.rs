@@ -23,6 +23,7 @@ const SEEN: &[&str] = &[
     "interrupted commit",
     "interrupted recovery",
     "large batch",
+    "passed standby",
     "purged",
     "redelivered",
     "removed tombstone",

@@ -265,5 +265,7 @@ impl Plan {
         }
         // The first steps meet logs that are nearly empty.
         self.steps.rotate_left(random.between(1, 3) as usize);
+        let specific: Vec<Fault> = Fault::SPECIFIC.into_iter().filter(|fault| fault.applies(self, brokers)).collect();
+        self.steps.extend(specific.into_iter().map(|fault| (fault, None)));
     }
 }

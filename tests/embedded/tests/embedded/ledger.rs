@@ -62,7 +62,7 @@ fn the_plans_of_ci_are_small_and_have_every_feature_and_fault() {
     for feature in Feature::ALL {
         assert!(count(&|plan| plan.has(feature)) > 1, "{feature:?}");
     }
-    for fault in Fault::ALL.into_iter().filter(|fault| !fault.is_excluded()) {
+    for fault in Fault::ALL.into_iter().chain(Fault::SPECIFIC) {
         assert!(count(&|plan| plan.meets(fault)) > 0, "{fault:?}");
     }
 }

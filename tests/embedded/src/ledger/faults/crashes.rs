@@ -117,17 +117,23 @@ impl Run {
     }
 
     pub(super) async fn stay_down(&self, random: &mut Random) {
-        let cluster = self.standby.as_ref().unwrap_or(&self.cluster);
-        let down = [*random.pick(cluster.brokers())];
+        let down = [*random.pick(self.standby.as_ref().unwrap_or(&self.cluster).brokers())];
+        let millis = random.between(3_500, 5_000);
         self.is_idle.take();
-        cluster.kill(&down).await;
-        sleep_ms(random.between(3_500, 5_000)).await;
-        if self.standby.is_some() && self.plan.has(Feature::Compaction) {
-            // A mirror allows its first copy ten seconds, however short `delete.retention.ms` is.
-            self.is_idle.set([true; 2]);
-            sleep_ms(6_500).await;
+        if let Some(standby) = &self.standby {
+            let outage = async {
+                sleep_ms(millis).await;
+                if self.plan.has(Feature::Compaction) {
+                    // A mirror allows its first copy ten seconds, however short `delete.retention.ms` is.
+                    self.is_idle.set([true; 2]);
+                    sleep_ms(6_500).await;
+                }
+            };
+            return self.pass_standby(standby, &down, outage).await;
         }
-        cluster.start(&down).await;
+        self.cluster.kill(&down).await;
+        sleep_ms(millis).await;
+        self.cluster.start(&down).await;
     }
 
     async fn end_process(&self, nodes: &[i32], power_loss: Option<Loss>) {

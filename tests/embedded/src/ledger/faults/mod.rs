@@ -3,6 +3,7 @@
 mod crashes;
 mod damage;
 mod maintenance;
+mod missed;
 mod outages;
 
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use stream_sim::random::Random;
 
 use self::Fault::*;
+use super::operator::Action;
 use super::plan::Step;
 use super::{Feature, Plan, Run, sleep_ms};
 use crate::disk::Jitter;
@@ -75,6 +77,13 @@ pub enum Fault {
     /// The oldest segment of a partition that has no other replica and no backup. The operator accepts the loss.
     LostSegment,
 
+    /// Leaders move while each broker in turn cannot write its metadata log.
+    LaggingMetadata,
+    /// A replica misses a DeleteRecords, and can win the election after a crash of all nodes.
+    MissedDeletion,
+    /// A follower stalls while there is no controller.
+    MissedIsrChange,
+
     /// This and the next are the operator's, but must not overlap with a fault.
     VoterChange,
     /// One of the plan's features is turned off, and on again.
@@ -82,6 +91,7 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Without [`Fault::SPECIFIC`].
     pub const ALL: [Fault; 38] = [
         ShrinkingIsr,
         LongOutage,
@@ -122,6 +132,8 @@ impl Fault {
         VoterChange,
         Toggle,
     ];
+    /// Few plans can have these, so they are not drawn: each such plan ends with them.
+    pub const SPECIFIC: [Fault; 3] = [LaggingMetadata, MissedDeletion, MissedIsrChange];
     /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
     pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
     pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
@@ -172,6 +184,9 @@ impl Fault {
             DamagedReplicas => is_replicated && has_closed_segments,
             DamagedTieredIndex => plan.has(Feature::Tiering),
             LostSegment => !is_replicated && !plan.has_store() && has_closed_segments,
+            LaggingMetadata => is_replicated && (plan.has(Feature::Transactions) || plan.has(Feature::Aggregator)),
+            MissedDeletion => is_replicated && plan.actions.contains(&Action::DeleteRecords),
+            MissedIsrChange => is_replicated && plan.voters.len() == 1 && !plan.actions.contains(&Action::Elect),
             VoterChange => brokers > 1 && plan.voters.len() > 1,
             Toggle => maintenance::TOGGLED.iter().any(|feature| plan.has(*feature)),
         }
@@ -205,6 +220,7 @@ impl Fault {
                 | WrongClock
                 | FailingStore
                 | HangingStore
+                | MissedIsrChange
         )
     }
 }
@@ -284,6 +300,9 @@ impl Run {
             ShrinkingIsr => Box::pin(self.shrink_isr(random)).await,
             LongOutage => Box::pin(self.stay_down(random)).await,
             RivalLeaders => Box::pin(self.alternate_leaders(random)).await,
+            LaggingMetadata => Box::pin(self.outrun_metadata(random)).await,
+            MissedDeletion => Box::pin(self.miss_deletion(random)).await,
+            MissedIsrChange => Box::pin(self.miss_isr_change(random)).await,
             RemovedSegments => Box::pin(self.remove_segments(random)).await,
             DamagedReplicas => Box::pin(self.damage_replicas(random)).await,
             DamagedSegment | DamagedDerivedFiles | DamagedFiles | DamageAfterCrash | DamagedEpoch => {

@@ -1,0 +1,100 @@
+//! A node misses something that the others do meanwhile. Random timing hardly ever leads there.
+
+use stream_client::OffsetSpec;
+use stream_sim::random::Random;
+
+use super::for_at_most;
+use crate::disk::Operation;
+use crate::ledger::operator::Action;
+use crate::ledger::{PARTITIONS, Run, TOPIC, log_name, sleep_ms};
+use crate::{Cluster, retry};
+
+/// Longer than a leader needs to notice a lagging follower, and then waits for the controller.
+const QUORUM_OUTAGE_MS: u64 = 25_000;
+
+impl Run {
+    /// Requests of the lagging broker, such as its transaction markers, go to former leaders. It also refuses those of the others.
+    pub(super) async fn outrun_metadata(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        let controller =
+            retry("rule 4: the quorum has a leader", async || cluster.client.describe_quorum().await).await.leader_id;
+        self.is_idle.take();
+        for lagging in cluster.brokers().iter().copied().filter(|broker| *broker != controller) {
+            let _pause = cluster.pause_disk(lagging, |operation, path, _| {
+                operation == Operation::Write && path.to_string_lossy().contains("hanzo-metadata")
+            });
+            let others: Vec<i32> = cluster.brokers().iter().copied().filter(|broker| *broker != lagging).collect();
+            let elections = async {
+                for leader in others.iter().cycle() {
+                    let elect = |partition| self.insist_on_leader(*leader, partition);
+                    for_at_most(300, futures_util::future::join_all(PARTITIONS.map(elect))).await;
+                    sleep_ms(random.between(200, 500)).await;
+                }
+            };
+            for_at_most(2_000, elections).await;
+        }
+    }
+
+    /// The preferred replica is down during a DeleteRecords. Then all crash, and its log is as long as any.
+    pub(super) async fn miss_deletion(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        let partition = *random.pick(&PARTITIONS);
+        self.is_idle.set([true; 2]);
+        cluster.wait_until_healthy().await;
+        sleep_ms(1_000).await;
+        let absent = cluster.wait_for_partition(TOPIC, partition, |_| true).await.replicas[0];
+        cluster.kill(&[absent]).await;
+        cluster.wait_for_partition(TOPIC, partition, |state| !state.isr.contains(&absent)).await;
+        self.delete_records(&cluster.new_client(), partition, self.ends()[partition as usize] / 2).await;
+        let others: Vec<i32> = cluster.nodes().into_iter().filter(|node| *node != absent).collect();
+        cluster.kill(&others).await;
+        cluster.start_all().await;
+    }
+
+    /// The only controller is down when a follower stalls, so that the leader's first AlterPartition is lost.
+    pub(super) async fn miss_isr_change(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        let partition = *random.pick(&PARTITIONS);
+        let state = cluster.wait_for_partition(TOPIC, partition, |state| state.isr.len() > 1).await;
+        let follower = state.isr.into_iter().find(|replica| *replica != state.leader).expect("there are two");
+        self.is_idle.take();
+        cluster.kill(self.plan.voters).await;
+        let log = log_name(partition);
+        let _pause = cluster.pause_disk(follower, move |operation, path, _| {
+            operation == Operation::Write && path.to_string_lossy().contains(&log)
+        });
+        sleep_ms(QUORUM_OUTAGE_MS).await;
+        cluster.start(self.plan.voters).await;
+        cluster.wait_for_partition(TOPIC, partition, |it| it.leader == follower || !it.isr.contains(&follower)).await;
+    }
+
+    /// A broker of the standby is down during `outage`. It must report the records that its source has deleted before it had them.
+    pub(super) async fn pass_standby(&self, standby: &Cluster, down: &[i32], outage: impl Future) {
+        // A mirror begins wherever its source does, and other brokers would go on copying.
+        let is_due = offsets(standby, OffsetSpec::Latest).await.map(|end| end > 0 && standby.brokers() == down);
+        standby.kill(down).await;
+        let copied_max = offsets(&self.cluster, OffsetSpec::Latest).await;
+        outage.await;
+        if self.plan.actions.contains(&Action::DeleteRecords) {
+            self.delete_records(&self.cluster.client, 0, (copied_max[0] + 1).min(self.ends()[0])).await;
+        }
+        let starts = offsets(&self.cluster, OffsetSpec::Earliest).await;
+        standby.start(down).await;
+        for index in (0..PARTITIONS.len()).filter(|index| is_due[*index] && starts[*index] > copied_max[*index]) {
+            retry("rule 5: the standby reports the records that it has missed", async || {
+                let topics = standby.mirror_status().await.map(|status| status.topics).unwrap_or_default();
+                let topic = topics.into_iter().find(|topic| topic.name == TOPIC);
+                let missed = topic.and_then(|topic| Some(topic.partitions.get(index)?.missed_records));
+                if missed >= Some(starts[index] - copied_max[index]) { Ok(()) } else { Err(missed) }
+            })
+            .await;
+            self.reach("passed standby");
+        }
+    }
+}
+
+async fn offsets(cluster: &Cluster, spec: OffsetSpec) -> [i64; 2] {
+    let list = async || cluster.client.list_offsets(TOPIC, &PARTITIONS.map(|partition| (partition, spec))).await;
+    let found = retry("rule 4: offsets are listed", list).await;
+    PARTITIONS.map(|partition| found[&partition].offset)
+}
