@@ -11,6 +11,7 @@ mod controller;
 mod coordinators;
 mod cordon;
 mod maintenance;
+mod recovery;
 mod replication;
 mod storage;
 

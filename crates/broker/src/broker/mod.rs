@@ -1,15 +1,14 @@
 //! What requests are served from: the context, and one field for each feature. `node` builds, starts and stops it.
 
-mod accept_loss;
 mod archive_keys;
 mod authorization;
 mod change;
 mod dead_letter_target;
-pub(crate) mod fill_holes;
 mod give_up;
 mod guarantee_keys;
 mod names;
 mod producer_ids;
+mod step_aside;
 mod subscription_selectors;
 
 use std::ops::Deref;

@@ -11,10 +11,11 @@ use stream_rpc::quorum::PeerSettings;
 use stream_types::NodeId;
 use tokio::sync::mpsc;
 
-use super::{alter_partition, full_dirs, internal_topics, membership, relocate, repair};
+use super::{alter_partition, full_dirs, internal_topics, membership, relocate};
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::net::{self, BoundListener};
+use crate::recovery::repair;
 use crate::replication::{FetchSettings, Replication};
 use crate::storage::data_dir::DataDir;
 use crate::storage::partitions::{DiskSpace, LogDirs, Partition};

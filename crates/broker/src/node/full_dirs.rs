@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use stream_types::{PartitionIndex, Uuid};
 
-use super::membership::step_aside;
 use crate::broker::Broker;
 use crate::replication::leader_logs::{self, Query};
 use crate::storage::partitions::Partition;
@@ -24,7 +23,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
         }
         let partitions = full(&broker);
         if !partitions.is_empty() {
-            step_aside(&broker, true, partitions).await;
+            broker.step_aside(true, partitions).await;
         }
         follow_log_starts(&broker).await;
     }

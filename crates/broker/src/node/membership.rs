@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use stream_host::Exit;
 use stream_metadata::controller::{
-    ElectLeaders, ElectionType, FenceBroker, RegisterBroker, ShutDownBroker, StepAside, UnfenceBroker,
+    ElectLeaders, ElectionType, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker,
 };
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_rpc::join_address;
-use stream_types::{PartitionIndex, Uuid, planted};
+use stream_types::planted;
 
 use crate::broker::Broker;
 
@@ -93,14 +93,6 @@ pub(super) fn exit_if_replaced(broker: &Broker, image: &MetadataImage) {
 pub(super) fn is_fenced(broker: &Broker) -> bool {
     let image = broker.image();
     image.broker(broker.node_id()).is_some_and(|known| known.fenced && known.epoch == broker.broker_epoch())
-}
-
-/// Gives up the leadership and the ISR membership of these partitions. `has_records`: the local records are intact. What fails now is
-/// retried.
-pub(super) async fn step_aside(broker: &Broker, has_records: bool, partitions: Vec<(Uuid, PartitionIndex)>) {
-    let (broker_id, broker_epoch) = (broker.node_id(), broker.broker_epoch());
-    let command = StepAside { broker_id, broker_epoch, has_records, partitions };
-    let _ = broker.controller.submit(Command::StepAside(command)).await;
 }
 
 /// Has others lead what this broker leads, before it stops. Returns whether a controller has done that.

@@ -12,9 +12,9 @@ use stream_metadata::Command;
 use stream_metadata::recovery::LogReporter;
 use tokio::sync::watch;
 
-use super::refill::Refills;
 use crate::broker::Broker;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
+use crate::recovery::refill::Refills;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const COORDINATOR_BACKOFF: Duration = Duration::from_millis(100);

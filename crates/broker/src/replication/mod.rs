@@ -7,7 +7,6 @@ mod fetcher;
 pub(crate) mod leader_logs;
 pub(crate) mod log_ranges;
 mod remote_starts;
-pub(crate) mod staged_copy;
 mod throttle;
 
 use std::collections::{BTreeMap, HashMap};

@@ -1,5 +1,5 @@
 //! Records that the disk has changed. A Fetch verifies every file range that is not both cached and trusted
-//! ([`stream_log::disk::TrustedRanges`]); `node/repair` fetches what is damaged from another copy.
+//! ([`stream_log::disk::TrustedRanges`]); `recovery/repair` fetches what is damaged from another copy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

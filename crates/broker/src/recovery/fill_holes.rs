@@ -12,7 +12,7 @@ use stream_rpc::CallError;
 use stream_store::read::Stored;
 use stream_types::{NodeId, Offset, planted};
 
-use super::Broker;
+use crate::broker::Broker;
 use crate::replication::log_ranges::{self, Holding};
 use crate::storage::partitions::{Partition, blocking};
 

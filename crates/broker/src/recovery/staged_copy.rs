@@ -6,8 +6,8 @@ use stream_log::{FillError, LogError, SampleAge, StagedLog};
 use stream_rpc::CallError;
 use stream_types::{Monotonic, NodeId, Offset, planted};
 
-use super::log_ranges::{self, Holding};
 use crate::context::Context;
+use crate::replication::log_ranges::{self, Holding};
 use crate::storage::partitions::{Partition, blocking};
 
 /// What has been copied, and from where.

@@ -27,7 +27,7 @@ const SYNC_POLL: Duration = Duration::from_millis(5);
 
 /// The refills that this process has begun.
 #[derive(Debug, Default)]
-pub(super) struct Refills {
+pub(crate) struct Refills {
     /// A sender is closed when its refill has ended.
     begun: BTreeMap<PartitionId, oneshot::Sender<()>>,
     /// Shared by the refills that run at the same time.
@@ -36,7 +36,7 @@ pub(super) struct Refills {
 
 impl Refills {
     /// Whether the report of this replica has to wait. Begins its refill if that is due.
-    pub(super) fn delays_report(
+    pub(crate) fn delays_report(
         &mut self,
         broker: &Arc<Broker>,
         image: &MetadataImage,

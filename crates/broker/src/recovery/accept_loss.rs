@@ -10,7 +10,7 @@ use stream_metadata::image::grows_with_cluster;
 use stream_types::{ErrorCode, Offset, PartitionIndex};
 use tokio::sync::oneshot;
 
-use super::Broker;
+use crate::broker::Broker;
 use crate::storage::partitions::Partition;
 
 /// A log that is busy for so many passes is left to a retry of the command.

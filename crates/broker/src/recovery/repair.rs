@@ -1,8 +1,8 @@
 //! Looks after damaged logs: one task for each, until it is repaired.
 //!
 //! 1. A leader yields to an intact replica that is in sync. Without one it goes on, and so does every follower.
-//! 2. The damaged ranges are fetched from any copy (`broker/fill_holes.rs`).
-//! 3. If none has the log's beginning, the leader's log start passes it. Other holes wait for the operator (`broker/accept_loss.rs`).
+//! 2. The damaged ranges are fetched from any copy (`fill_holes.rs`).
+//! 3. If none has the log's beginning, the leader's log start passes it. Other holes wait for the operator (`accept_loss.rs`).
 //! 4. A log that no range can repair is replaced by a staged copy of its leader's, in the steps of [`Repair`].
 
 use std::collections::HashMap;
@@ -16,10 +16,9 @@ use stream_rpc::CallError;
 use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
-use super::membership::step_aside;
+use super::fill_holes::Search;
+use super::staged_copy::{StagedCopy, StagingError};
 use crate::broker::Broker;
-use crate::broker::fill_holes::Search;
-use crate::replication::staged_copy::{StagedCopy, StagingError};
 use crate::replication::{leader_logs, log_ranges};
 use crate::storage::partitions::{Partition, WorkerEvent, blocking};
 
@@ -30,7 +29,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(8);
 
 /// Repairs what is found, until the broker stops.
-pub(super) async fn watch(broker: Arc<Broker>) {
+pub(crate) async fn watch(broker: Arc<Broker>) {
     // A sender is closed when its task has ended.
     let mut tasks: HashMap<PartitionKey, oneshot::Sender<()>> = HashMap::new();
     // Whether a tiered log lacks records is known only since the registration.
@@ -115,7 +114,7 @@ impl Repairer {
     }
 
     async fn step_aside(&self) {
-        step_aside(&self.broker, false, vec![(self.partition.topic_id, self.partition.id.partition)]).await;
+        self.broker.step_aside(false, vec![(self.partition.topic_id, self.partition.id.partition)]).await;
     }
 
     async fn search(&mut self) -> Search {
