@@ -63,6 +63,8 @@ pub struct Log {
     pub(crate) rebuilt: Vec<PathBuf>,
     /// See [`Log::reject_unissued_epoch`].
     pub(crate) unconfirmed_epoch: Option<UnconfirmedEpoch>,
+    /// See [`Log::lacks_tiered_producers`].
+    pub(crate) lacks_tiered_producers: bool,
     /// Not reported yet.
     pub(crate) set_aside: Vec<SetAside>,
     /// See `gaps.rs`.
@@ -260,6 +262,7 @@ impl Log {
             cut: None,
             rebuilt: Vec::new(),
             unconfirmed_epoch: None,
+            lacks_tiered_producers: false,
             set_aside: Vec::new(),
             compacted_end: OffsetFile::new(name::COMPACTED_END),
             journal: None,

@@ -15,6 +15,8 @@ pub(crate) const SNAPSHOT: &str = ".snapshot";
 pub(crate) const RESTORED: &str = ".restored";
 /// Every suffix that belongs to a segment; a snapshot belongs to the state before it.
 pub(crate) const SEGMENT_SUFFIXES: [&str; 4] = [LOG, INDEX, TIME_INDEX, TXN_INDEX];
+/// See `set_aside/committed.rs`.
+pub(crate) const COMMITTED: &str = ".committed";
 /// Written by a compaction that has not finished.
 pub(crate) const CLEANED: &str = ".cleaned";
 /// Written and synced by a compaction, and to take its segments' place.

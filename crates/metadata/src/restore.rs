@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stream_codec::stored::metadata::{FeatureLevelRecord, PartitionRecord, ProducerIdsRecord};
+use stream_codec::stored::metadata::{PartitionRecord, ProducerIdsRecord};
 use stream_types::{
     ArchiveProgress, LeaderEpoch, ManifestId, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid,
     WallMillis,
@@ -14,12 +14,17 @@ use stream_types::{
 use crate::config_def::StaticConfig;
 use crate::controller::{Controller, UnregisterBroker};
 use crate::error::MetadataError;
-use crate::features::{HANZO_VERSION, HANZO_VERSION_LATEST};
+use crate::features::{has_version_3, version_3_record};
 use crate::image::{MetadataImage, archive_record, manifest_record};
 use crate::record::MetadataRecord;
 
 /// By how much leader and partition epochs are raised.
 pub const SKIPPED_EPOCHS: i32 = 1_000;
+
+/// The epochs below the result are from before a restore or a promotion, if the partition is in `leader_epoch` now.
+pub fn end_of_earlier_history(leader_epoch: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch(leader_epoch.get().saturating_sub(SKIPPED_EPOCHS / 2))
+}
 /// More restores of one backup than this raise the epochs no further, so that a wrong generation cannot use them up.
 const EARLIER_RESTORES_MAX: u64 = 1_000;
 /// By how much the next producer id is raised at least.
@@ -114,13 +119,15 @@ pub fn as_single_node(
     Ok(single)
 }
 
-/// The image of a cluster that never changes its object store. No earlier release can run it.
+/// The image of a cluster that never changes its object store. Release 0.4.0 cannot run it.
 ///
 /// # Errors
 /// When the image contradicts itself.
 pub fn as_clone(image: &MetadataImage) -> Result<MetadataImage, MetadataError> {
     let mut clone = MetadataImage { is_clone: true, ..image.clone() };
-    clone.replay(&FeatureLevelRecord { name: HANZO_VERSION.into(), feature_level: HANZO_VERSION_LATEST }.into())?;
+    if !has_version_3(image) {
+        clone.replay(&version_3_record())?;
+    }
     Ok(clone)
 }
 

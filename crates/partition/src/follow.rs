@@ -59,12 +59,12 @@ impl FollowError {
 }
 
 impl<Token> Replica<Token> {
-    /// The next position to fetch; `None` if this replica does not follow, has to sync first, or is being reset.
+    /// The next position to fetch; `None` if this replica does not follow, has to sync first, or is being reset or recovered.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
         let log_start = self.saved_log_start();
         let state = self.state.lock();
         match &state.role {
-            Role::Following(_) if state.is_resetting => None,
+            Role::Following(_) if state.is_resetting || state.pauses_fetch() => None,
             Role::Following(follower) => Some(FetchPosition { log_start, ..follower.next_fetch()? }),
             Role::Idle | Role::Leading(_) => None,
         }
@@ -353,6 +353,11 @@ impl<Token> Writer<'_, Token> {
             }
             FetchResult::NotLeader => return idle(),
         };
+        if let FollowerAction::TruncateTo(offset) = action
+            && !self.replica.state.lock().may_truncate(&reader, offset, leader_start)
+        {
+            return idle();
+        }
         let set_aside = reason_to_copy_again(log, action, horizon, leader_start, first_dirty);
         // An empty log may have no epoch by which to find the leader's start.
         let starts_too_late = matches!(action, FollowerAction::TruncateTo(_))

@@ -20,6 +20,7 @@ mod follow;
 mod gap;
 mod mirror;
 mod open;
+mod recovery;
 mod reject;
 mod replica;
 mod reset;

@@ -4,6 +4,7 @@
 //! follower's log end is that of records which may be gone. So it sends no Fetch until a reset has succeeded.
 
 use stream_log::{Log, LogError};
+use stream_replica::Phase;
 use stream_types::planted;
 
 use crate::replica::{Replica, Writer};
@@ -16,8 +17,10 @@ impl<Token> Replica<Token> {
         log: &mut Log,
         reset: impl FnOnce(&mut Log) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
-        // First, because the reset clears the damage that has kept the fetcher away, and then still waits for the disk.
         let is_resetting = !planted::is("a-follower-fetches-during-a-reset");
+        if !is_resetting {
+            self.recovery(|state| state.advance(Phase::AwaitsCopy, Phase::Serving));
+        }
         let was_resetting = std::mem::replace(&mut self.state.lock().is_resetting, is_resetting);
         if let Err(error) = reset(log) {
             // A log that lacked space and is still online has not changed. The next response starts the reset again.

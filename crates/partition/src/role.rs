@@ -6,9 +6,9 @@
 use std::sync::atomic::Ordering as Memory;
 
 use stream_log::{LogReader, RemoteRange};
-use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, SyncNeed};
+use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, RecoveryState, SyncNeed};
 use stream_types::mirror::MirrorRole;
-use stream_types::recovery::Election;
+use stream_types::recovery::{AcceptedLoss, Election, TruncationCauses};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
 
 use crate::append::{PendingAppend, Refusal};
@@ -38,6 +38,8 @@ pub struct Assignment {
     pub election: Option<Election>,
     /// `None` for an ordinary topic.
     pub mirror: Option<MirrorRole>,
+    /// Why this replica may truncate committed records.
+    pub truncation: TruncationCauses,
 }
 
 impl Assignment {
@@ -55,6 +57,7 @@ impl Assignment {
             eligible: Vec::new(),
             election: None,
             mirror: None,
+            truncation: TruncationCauses::default(),
         }
     }
 }
@@ -91,6 +94,9 @@ pub(crate) struct ReplicaState<Token> {
     pub(crate) awaits_truncation: bool,
     /// A reset of the log has begun, and has not succeeded yet (see `reset`). It outlasts changes of the role.
     pub(crate) is_resetting: bool,
+    pub(crate) recovery: RecoveryState,
+    /// The last accepted loss for which this process has truncated the log.
+    pub(crate) applied_loss: Option<AcceptedLoss>,
 }
 
 impl<Token> ReplicaState<Token> {
@@ -103,6 +109,8 @@ impl<Token> ReplicaState<Token> {
             remote: None,
             awaits_truncation: false,
             is_resetting: false,
+            recovery: RecoveryState::default(),
+            applied_loss: None,
         }
     }
 
@@ -181,12 +189,13 @@ impl<Token> ReplicaState<Token> {
             return Effects::default();
         };
         self.awaits_truncation |= self.due_truncation(reader).is_some();
+        let is_delayed = self.recovery.phase().delays_leadership();
         let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, eligible, .. } = &self.assignment;
         let (epoch, partition_epoch) = (*leader_epoch, *partition_epoch);
         let mut committed = Vec::new();
         let mut not_leader = Vec::new();
         let mut under_min_isr = Vec::new();
-        match (&leader.filter(|_| !self.awaits_truncation), &mut self.role) {
+        match (&leader.filter(|leader| !(self.awaits_truncation || is_delayed && *leader == node)), &mut self.role) {
             (Some(leader), Role::Leading(leading)) if *leader == node => {
                 if epoch > leading.epoch() {
                     leading.begin_epoch(epoch);
@@ -274,6 +283,7 @@ impl<Token> Writer<'_, Token> {
             return Effects::default();
         }
         state.assignment = assignment;
+        state.end_outdated_divergence();
         let Some(log) = self.log.as_mut() else { return Effects::default() };
         if let Some(replica_config) = state.replica_config {
             state.resume_after_remote(replica_config.node, log);

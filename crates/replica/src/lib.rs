@@ -14,6 +14,7 @@ mod leader;
 mod log_start;
 mod progress;
 mod purgatory;
+mod recovery;
 mod repair;
 mod voter_clocks;
 
@@ -23,5 +24,6 @@ pub use incomplete::FetchOrigin;
 pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};
 pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};
 pub use leader::{FlushPolicy, Leader, SyncNeed};
+pub use recovery::{Phase, RecoveryState};
 pub use repair::{Repair, RepairStep};
 pub use voter_clocks::{CLOCK_LEAD_MAX_MS, ClockCheck, VoterClocks};

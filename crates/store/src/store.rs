@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 
@@ -156,8 +156,13 @@ impl Store {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let bytes = self.request(|| self.read(key, Some(range.clone()))).await?;
+        let bytes = self.request(|| self.read(key, Some(range.clone().into()))).await?;
         if bytes.len() as u64 == range.end - range.start { Ok(bytes) } else { Err(StoreError::too_short(key)) }
+    }
+
+    /// Reads so many bytes at the end of an object, or all of a smaller one.
+    pub(crate) async fn get_suffix(&self, key: &str, bytes: usize) -> Result<Bytes, StoreError> {
+        self.request(|| self.read(key, Some(GetRange::Suffix(bytes as u64)))).await
     }
 
     /// The size of an object in bytes.
@@ -232,7 +237,7 @@ impl Store {
         }
     }
 
-    async fn read(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes, StoreError> {
+    async fn read(&self, key: &str, range: Option<GetRange>) -> Result<Bytes, StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         let options = GetOptions::new().with_range(range);
         let response = self.root.run(0, async move { client.objects().get_opts(&path, options).await }).await?;

@@ -101,21 +101,22 @@ impl Fixture {
         let mut pieces = Vec::new();
         while !offsets.is_empty() {
             let wanted = Offset(offsets.start)..Offset(offsets.end);
-            offsets.start = match Box::pin(reader.read_stored(&owner("own"), key, tiered, wanted)).await? {
-                Stored::Absent { until } => {
-                    pieces.push(format!("absent {}..{until}", offsets.start));
-                    until.get()
-                }
-                Stored::Batches(found) => {
-                    let first = BatchIter::new(found.bytes.clone()).flatten().next().expect("a batch");
-                    let first = first.header().base_offset.get();
-                    let expected: Vec<Bytes> = (first..found.end.get()).step_by(10).map(batch).collect();
-                    assert!(found.bytes == expected.concat(), "the batches from {first} are as they were written");
-                    let source = if found.source == StoredIn::Tier { "tier" } else { "backup" };
-                    pieces.push(format!("{source} {first}..{}", found.end));
-                    found.end.get()
-                }
-            };
+            offsets.start =
+                match Box::pin(reader.read_stored(&Default::default(), &owner("own"), key, tiered, wanted)).await? {
+                    Stored::Absent { until } => {
+                        pieces.push(format!("absent {}..{until}", offsets.start));
+                        until.get()
+                    }
+                    Stored::Batches(found) => {
+                        let first = BatchIter::new(found.bytes.clone()).flatten().next().expect("a batch");
+                        let first = first.header().base_offset.get();
+                        let expected: Vec<Bytes> = (first..found.end.get()).step_by(10).map(batch).collect();
+                        assert!(found.bytes == expected.concat(), "the batches from {first} are as they were written");
+                        let source = if found.source == StoredIn::Tier { "tier" } else { "backup" };
+                        pieces.push(format!("{source} {first}..{}", found.end));
+                        found.end.get()
+                    }
+                };
         }
         Ok(pieces)
     }

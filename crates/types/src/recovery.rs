@@ -31,6 +31,26 @@ pub struct Election {
     pub log_start: Offset,
 }
 
+/// Records that the leader gave up while a replica that may have them could not be asked.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct AcceptedLoss {
+    /// The epoch that began with it.
+    pub leader_epoch: LeaderEpoch,
+    /// The replica truncates its log here.
+    pub offset: Offset,
+}
+
+/// What the metadata records about truncations of one replica. The default permits any.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TruncationCauses {
+    /// Committed records may be truncated only from a log whose last epoch is below this.
+    pub permitted_before: Option<LeaderEpoch>,
+    /// The operator knows of that loss if the log's last epoch is below this.
+    pub accepted_before: Option<LeaderEpoch>,
+    /// The replica has to truncate its log before it fetches.
+    pub accepted_loss: Option<AcceptedLoss>,
+}
+
 impl LogPosition {
     /// Whether this log is at least as complete as `other`: last epoch first, then end offset (KIP-966). A log that retention has
     /// emptied has no epoch, and is compared by its end offset alone.

@@ -191,6 +191,8 @@ kinds! {
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.
     91 PendingOffsets: Broker, DescribeGroup, Apply;
+    /// The last transactions of some producers, for a log that was restored from its backup.
+    92 LastTransactions: Broker, ClusterAction, Exempt;
     /// The positions of a group that holds retention, for its coordinator.
     94 GroupPositions: Broker, ClusterAction, Exempt;
     /// A replica's disk has no room for held segments, for the partition's leader.

@@ -53,11 +53,22 @@ impl Cluster {
 
     /// `cluster accept-loss`, for the partition's leader. Retries until that responds; the report may be a refusal.
     pub async fn accept_loss(&self, topic: &str, partition: i32, dry_run: bool) -> LossReport {
-        let request = AcceptLoss { topic: topic.to_owned(), partition, dry_run, force: false };
+        let request = AcceptLoss { topic: topic.to_owned(), partition, dry_run, force: false, truncates: false };
         retry("the leader reports its losses", async || {
             let leader = describe(&self.client, topic, partition).await.map_err(Some)?.leader;
             let report = self.new_client().accept_loss(leader, &request).await.map_err(Some)?;
             if report.is_leader { Ok(report) } else { Err(None::<ClientError>) }
+        })
+        .await
+    }
+
+    /// `cluster accept-loss --force`, for the replica on `node`.
+    pub async fn force_loss(&self, node: i32, topic: &str) -> LossReport {
+        let request =
+            AcceptLoss { topic: topic.to_owned(), partition: 0, dry_run: false, force: true, truncates: true };
+        retry("the loss is accepted", async || {
+            let report = self.new_client().accept_loss(node, &request).await.map_err(Err)?;
+            report.refusal.clone().map_or(Ok(report), |refusal| Err(Ok::<_, ClientError>(refusal)))
         })
         .await
     }

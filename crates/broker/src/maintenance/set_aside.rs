@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use stream_log::delete::Cause;
-use stream_log::set_aside::{self, Disposal, Entry, Limits, SetAsideReason};
+use stream_log::set_aside::{self, CommittedRecords, Disposal, Entry, Kept, Limits, SetAsideReason};
 use stream_metadata::MetadataImage;
 use stream_types::Monotonic;
 
@@ -23,6 +23,8 @@ pub(super) struct SetAsidePruner {
     failing: HashSet<PathBuf>,
     /// The files that were not held, and when to compare them again.
     unheld: HashMap<PathBuf, Monotonic>,
+    /// Of the entries that are marked as committed.
+    committed: HashMap<PathBuf, CommittedRecords>,
 }
 
 impl SetAsidePruner {
@@ -36,7 +38,8 @@ impl SetAsidePruner {
             let disposal = |entry: &Entry| disposal(broker, &image, entry);
             let is_held = |entry: &Entry, file: &Path| self.is_held(broker, entry, file);
             match set_aside::prune(&*broker.host.disk(), dir, limits, disposal, is_held) {
-                Ok(pruned) => {
+                Ok(mut pruned) => {
+                    self.clear_committed(broker, dir, &mut pruned.kept);
                     self.failing.remove(dir);
                     broker.disk_space.record_set_aside(dir, pruned.kept);
                     if pruned.evicted_bytes > 0 {
@@ -55,6 +58,24 @@ impl SetAsidePruner {
                         tracing::error!("cannot limit the records that are set aside: {error}");
                     }
                 }
+            }
+        }
+    }
+
+    /// Removes the marks of the entries whose committed records are in the log again. What fails is retried in the next run.
+    fn clear_committed(&mut self, broker: &Broker, log_dir: &Path, kept: &mut [Kept]) {
+        let disk = broker.host.disk();
+        self.committed.retain(|dir, _| !dir.starts_with(log_dir) || kept.iter().any(|kept| kept.entry.dir == *dir));
+        for Kept { entry, committed_end, .. } in kept {
+            let Some(end) = *committed_end else { continue };
+            let known = self.committed.remove(&entry.dir);
+            let Ok(records) = known.map_or_else(|| CommittedRecords::read(&*disk, entry, end), Ok) else { continue };
+            let replica = broker.partitions.get(entry.topic_id, entry.partition);
+            let is_in_log = replica.is_some_and(|replica| replica.reader().is_some_and(|log| records.are_in(log)));
+            if is_in_log && set_aside::clear_committed(&*disk, entry, end).is_ok() {
+                *committed_end = None;
+            } else {
+                self.committed.insert(entry.dir.clone(), records);
             }
         }
     }

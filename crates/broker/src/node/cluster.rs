@@ -15,7 +15,6 @@ use super::{alter_partition, full_dirs, internal_topics, membership, relocate};
 use crate::broker::Broker;
 use crate::clock::Clock;
 use crate::net::{self, BoundListener};
-use crate::recovery::repair;
 use crate::replication::{FetchSettings, Replication};
 use crate::storage::data_dir::DataDir;
 use crate::storage::partitions::{DiskSpace, LogDirs, Partition};
@@ -100,7 +99,7 @@ pub(super) async fn join(
     }
     broker.spawn("full log directories", full_dirs::watch(Arc::clone(broker)));
     broker.spawn("hung disk check", super::hung_disk::watch(Arc::clone(broker)));
-    broker.spawn("log repair", repair::watch(Arc::clone(broker)));
+    broker.spawn("log repair", crate::recovery::watch(Arc::clone(broker)));
     broker.spawn("log relocation", relocate::watch(Arc::clone(broker)));
     broker.spawn("leader rebalance", membership::rebalance(Arc::clone(broker)));
     broker.spawn("overdue brokers", crate::handlers::probe_overdue_brokers(Arc::clone(&broker.context)));

@@ -69,6 +69,9 @@ impl Publisher {
                 return None;
             }
         };
+        if !place.recovery.clean && !super::remote_ranges::is_current(&self.broker, &self.broker.image()) {
+            crate::recovery::await_backup(&self.broker, image, &partition);
+        }
         let settings = self.settings(image, topic);
         let is_disabled = !are_transactions_enabled(image);
         // Before transactions are enabled, only an adopted cluster has markers, and only if Apache Kafka created this topic.

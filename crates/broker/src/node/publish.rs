@@ -12,6 +12,7 @@ use stream_log::delete::{Cause, Mark};
 use stream_log::{Log, LogError};
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_metadata::config_def::{self, ConfigKey};
+use stream_metadata::features::has_version_4;
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicChanges, TopicImage};
 use stream_partition::Assignment;
 use stream_types::{PartitionIndex, TopicPartition, Uuid, planted};
@@ -93,6 +94,9 @@ impl Publisher {
             let opening = self.replace_strays(image, strays).await;
             self.opened(opening, false).await;
         }
+        if has_version_4(&before) != has_version_4(image) {
+            image.topics().iter().for_each(|topic| self.assign(image, topic));
+        }
         if !before.shares_configs_with(image) {
             // Before the logs get a retention that keeps less.
             self.keep_for_undo(&before, image).await;
@@ -118,6 +122,7 @@ impl Publisher {
             crate::http::capture::update_tokens(&self.broker);
         }
         self.broker.replication.follow(&self.broker.partitions, image, &changes);
+        crate::recovery::follow(&self.broker, &changes);
         // A follower can catch up while it is still fenced, and may join only now.
         let was_active = |id| before.broker(id).is_some_and(|broker| broker.is_active());
         if image.brokers().any(|broker| broker.is_active() && !was_active(broker.id)) {
@@ -399,6 +404,7 @@ fn assignment(broker: &Broker, metadata: &MetadataImage, topic: &TopicImage, ind
         eligible: image.eligible_or_last_known(),
         election: image.recovery.election,
         mirror: metadata.mirror_role(topic.id, index),
+        truncation: metadata.truncation_causes(topic, index, broker.node_id()),
     }
 }
 

@@ -30,6 +30,7 @@ pub(super) fn set(broker: &Broker, image: &MetadataImage, partition: &Partition)
     }
 }
 
-fn is_current(broker: &Broker, image: &MetadataImage) -> bool {
+/// Whether the image has this process's registration.
+pub(super) fn is_current(broker: &Broker, image: &MetadataImage) -> bool {
     image.broker(broker.node_id()).is_some_and(|registration| registration.incarnation_id == broker.incarnation_id)
 }

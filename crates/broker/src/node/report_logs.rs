@@ -10,11 +10,12 @@ use stream_codec::Str;
 use stream_coordinator::{GroupCommand, GroupReply, TruncatedLog};
 use stream_metadata::Command;
 use stream_metadata::recovery::LogReporter;
+use stream_replica::Phase;
 use tokio::sync::watch;
 
 use crate::broker::Broker;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
-use crate::recovery::refill::Refills;
+use crate::recovery::LostDisks;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const COORDINATOR_BACKOFF: Duration = Duration::from_millis(100);
@@ -29,15 +30,15 @@ pub(super) async fn run(broker: Arc<Broker>) {
     broker.spawn("election checkpoints", write_checkpoints(Arc::clone(&broker), checkpoints.subscribe()));
     broker.spawn("offset rewind", rewind_offsets(Arc::clone(&broker), losses.subscribe()));
     let (mut offsets_topic, mut share_topic) = (None, None);
-    let refills = Mutex::new(Refills::default());
+    let lost_disks = Mutex::new(LostDisks::default());
     loop {
         let image = broker.image();
         let polled = reporter.poll(&image, broker.broker_epoch(), broker.log_dirs.moves(), |topic_id, index| {
             broker
                 .partitions
                 .get(topic_id, index)
-                .filter(|partition| !partition.is_installing())
-                .filter(|partition| !refills.lock().delays_report(&broker, &image, partition))
+                .filter(|partition| partition.phase() != Phase::Installing)
+                .filter(|partition| !lost_disks.lock().delays_report(&broker, &image, partition))
                 .map(|partition| broker.log_dirs.local_log(&**partition, partition.is_damaged()))
         });
         reports.send_replace(polled.command);

@@ -79,7 +79,9 @@ async fn start_writing(broker: &Arc<Broker>) -> Result<(), NodeError> {
     broker.mirrors.start();
     expired_tokens::start(broker);
     redundant_credentials::start(broker);
+    let first_backup = broker.store.backups.delay();
     broker.store.start(broker.replication.remote_starts()).await;
+    crate::recovery::start(broker, first_backup).await;
     broker.topic_restores.start();
     Ok(())
 }

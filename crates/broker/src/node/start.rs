@@ -148,7 +148,7 @@ fn assemble(
     let (replication, to_review) =
         cluster::replication(config, &data_dir.cluster_id, clock, &context.log_dirs, &context.disk_space);
     let (metrics, memory) = (Metrics::new(), memory(config));
-    let workers = start_workers(&context.host, config, clock, Arc::clone(&disk), &metrics, memory.budget(), cores)?;
+    let workers = start_workers(context, data_dir, Arc::clone(&disk), &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
@@ -225,16 +225,17 @@ fn follow(broker: &Arc<Broker>, images: mpsc::Receiver<controller::Published>) -
 }
 
 fn start_workers(
-    host: &Arc<dyn Host>,
-    config: &ServerConfig,
-    clock: Clock,
+    context: &Context,
+    data_dir: &DataDir,
     disk: Arc<dyn Disk>,
     metrics: &Metrics,
     memory: &Arc<MemoryBudget>,
     cores: usize,
 ) -> Result<Workers, NodeError> {
+    let (host, config, clock) = (&context.host, &context.config, context.clock);
     let context = WorkerContext {
         clock,
+        is_same_boot: data_dir::boot_id::is_known(&**host, &data_dir.metadata_dir()),
         flusher: Flusher::start(Arc::clone(host), clock, Arc::clone(&metrics.flushes))
             .map_err(|error| NodeError::storage(format!("cannot start the flusher: {error}")))?,
         shared: Shared {

@@ -1,15 +1,23 @@
 //! Giving up records that no copy has: a lost beginning by itself, and anything else when the operator says so.
 //!
-//! Only the leader does it. Its followers then take over its log start, or fetch what it has put into the hole.
+//! Only the leader does it. Its followers then take over its log start, or fetch what it has put into the hole. A follower that may have
+//! the records, and could not give them, truncates its log when it returns.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stream_client::{AcceptLoss, LossReport, LostOffsets};
 use stream_log::{Log, LogError, TransactionFate};
+use stream_metadata::controller::ReplicaReport;
+use stream_metadata::features::has_version_4;
 use stream_metadata::image::grows_with_cluster;
-use stream_types::{ErrorCode, Offset, PartitionIndex};
+use stream_replica::Phase;
+use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex, planted};
 use tokio::sync::oneshot;
 
+use super::fill_holes::Search;
+use super::repair::recover;
+use super::{advance, end_restore, has_lost_disk, report_replica};
 use crate::broker::Broker;
 use crate::storage::partitions::Partition;
 
@@ -38,6 +46,7 @@ impl Broker {
             }
             // In this order, no crash leaves a loss that nothing reports.
             log.note_loss(lost.clone())?;
+            replica.recovery(|state| state.has_loss = true);
             broker.log_dirs.write_log_starts(&[(Arc::clone(&replica), lost.end)])?;
             log.advance_log_start(lost.end)?;
             tracing::error!(partition = %replica.id,
@@ -53,7 +62,7 @@ impl Broker {
         let topic_id = self.image().topic(&request.topic).map(|topic| topic.id);
         let partition = topic_id.and_then(|topic_id| self.partitions.get(topic_id, PartitionIndex(request.partition)));
         let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let mut report = LossReport { is_leader: partition.is_leading(), ..LossReport::default() };
+        let mut report = LossReport { is_leader: decides(&partition), ..LossReport::default() };
         // Spawned, so that a client that disconnects does not give up the turn while the log is being changed.
         let (broker, (sender, accepted)) = (Arc::clone(&self), oneshot::channel());
         self.spawn("accept a loss", async move {
@@ -75,24 +84,77 @@ impl Broker {
         if let Some(reason) = partition.unopened() {
             return Err(LogError::Offline { reason: reason.to_string() });
         }
-        if report.is_leader && partition.is_damaged() {
-            for _ in 0..PASSES_MAX {
-                let search = self.fill_holes(partition).await;
-                report.obstacles = search.obstacles;
-                if !search.is_worth_repeating {
-                    break;
-                }
+        if let Phase::Diverged { offset, .. } = partition.phase() {
+            return self.accept_divergence(partition, &request, offset, report).await;
+        }
+        let mut search = Search::default();
+        for _ in 0..PASSES_MAX {
+            if !report.is_leader || !(partition.is_damaged() || partition.phase().delays_leadership()) {
+                break;
+            }
+            search = recover(self, partition).await;
+            if !search.is_worth_repeating {
+                break;
             }
         }
+        let is_forced = request.force && !request.dry_run;
+        if is_forced && let Err(refusal) = self.record_loss(partition, search.uncertain).await {
+            report.refusal = Some(format!("{refusal}; retry"));
+            return Ok(());
+        }
+        report.obstacles = search.obstacles;
         let (replica, mut draft, now) = (Arc::clone(partition), report.clone(), self.clock.wall());
+        let may_await_election = has_lost_disk(self, partition);
         *report = partition
             .with_writer(move |log| {
-                draft.is_leader &= replica.is_leading();
+                draft.is_leader &= decides(&replica) || may_await_election;
                 give_up(&replica, log, &request, now, &mut draft).map(|()| draft)
             })
             .await?;
+        if is_forced && report.refusal.is_none() && partition.phase().delays_leadership() {
+            tracing::warn!(partition = %partition.id, "the log no longer waits for its backup, because the operator has accepted the loss");
+            advance(self, partition, Phase::AwaitsBackup, Phase::Serving).await;
+            if partition.phase() == Phase::Restoring {
+                report.refusal = end_restore::run(self, partition, true).await.err().map(|error| error.to_string());
+            }
+        }
         Ok(())
     }
+
+    /// Has the controller record that these replicas may have records which are about to be given up.
+    async fn record_loss(&self, partition: &Partition, replicas: BTreeSet<NodeId>) -> Result<(), String> {
+        let is_recorded = has_version_4(&self.image()) && !planted::is("an-accepted-loss-is-not-recorded");
+        let hole = partition.reader().and_then(|reader| reader.missing_offsets());
+        let Some(hole) = hole.filter(|_| is_recorded && !replicas.is_empty()) else { return Ok(()) };
+        let report = ReplicaReport::AcceptsLoss { offset: hole.start, replicas: replicas.into_iter().collect() };
+        report_replica::send(self, partition, partition.leader_epoch(), report).await
+    }
+
+    /// For a follower whose leader lacks its committed records from `offset` on.
+    async fn accept_divergence(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        request: &AcceptLoss,
+        offset: Offset,
+        report: &mut LossReport,
+    ) -> Result<(), LogError> {
+        let last = partition.reader().map_or(offset, |reader| reader.log_end().plus(-1));
+        report.holes.push(LostOffsets { first: offset.get(), last: last.get(), transactions: Vec::new() });
+        let obstacle =
+            format!("broker {} has committed records from offset {offset} on that the leader lacks", self.node_id());
+        if !request.dry_run && !request.truncates {
+            report.refusal = Some(format!("{obstacle}; add --force to set them aside"));
+        } else if !request.dry_run && !report_replica::truncate(self, partition, offset, None).await? {
+            report.refusal = Some("the log is busy; retry".to_owned());
+        }
+        report.obstacles.push(obstacle);
+        Ok(())
+    }
+}
+
+/// Whether this replica gives up holes: it leads, or will once it no longer waits for its backup.
+fn decides(partition: &Partition) -> bool {
+    partition.is_leading() || partition.phase().delays_leadership()
 }
 
 fn give_up(
@@ -120,7 +182,8 @@ fn give_up(
     if request.dry_run {
         return Ok(());
     }
-    if !holes.is_empty() && !report.obstacles.is_empty() && !request.force {
+    let is_waiting = !holes.is_empty() || partition.phase().delays_leadership();
+    if is_waiting && !report.obstacles.is_empty() && !request.force {
         report.refusal = Some(format!("{}; retry later, or add --force", report.obstacles.join("; ")));
         return Ok(());
     }
@@ -128,6 +191,7 @@ fn give_up(
         // Again, because filling the hole before it may have shown more transactions to be open here.
         let lost = log.lost_transactions(hole)?;
         reported.transactions = lost.iter().map(ToString::to_string).collect();
+        partition.recovery(|state| state.has_loss = true);
         if !log.accept_loss(hole, &lost, now)? {
             report.refusal = Some("the log is busy; retry".to_owned());
             return Ok(());
@@ -139,9 +203,9 @@ fn give_up(
     if !report.beginnings.is_empty() {
         log.acknowledge_losses()?;
     }
-    if report.is_leader && partition.has_surveyed_all() && !reader.has_suspects() {
+    if report.is_leader && partition.recovery(|state| state.is_surveyed()) && !reader.has_suspects() {
         // A read has failed once, but every batch was found intact.
-        partition.is_repaired();
+        partition.clear_damage_report();
     }
     Ok(())
 }

@@ -1,17 +1,20 @@
 //! Fills the holes of a damaged log from the other replicas, the tier or a backup, while the replica goes on in its role.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
-use stream_log::{Fill, FillError, Isolation, LogError, LogReader, RepairPlan};
-use stream_remote::tier::PartitionKey;
+use stream_log::{Fill, FillError, Isolation, Log, LogError, LogReader, RepairPlan};
+use stream_metadata::PartitionImage;
+use stream_replica::{Phase, RecoveryState};
 use stream_rpc::CallError;
-use stream_store::read::Stored;
+use stream_store::read::{Stored, StoredBatches};
 use stream_types::{NodeId, Offset, planted};
 
+use super::key_of;
 use crate::broker::Broker;
 use crate::replication::log_ranges::{self, Holding};
 use crate::storage::partitions::{Partition, blocking};
@@ -24,6 +27,10 @@ const LATE_REPORTS_END: Duration = Duration::from_secs(30);
 pub(crate) struct Search {
     /// The log has changed, or was busy. Another pass may get further.
     pub(crate) is_worth_repeating: bool,
+    /// Batches were installed.
+    pub(crate) has_filled: bool,
+    /// The other replicas that may have records of the holes.
+    pub(crate) uncertain: BTreeSet<NodeId>,
     /// Why a source may still have records, or why they could not be written. Empty if all have said that they lack them.
     pub(crate) obstacles: Vec<String>,
     /// No range from the leader can repair this log, but its whole log would.
@@ -42,6 +49,10 @@ enum Source {
 /// What a source has of the first requested offset.
 enum Offer {
     Batches(Bytes),
+    /// All batches below this offset, of a copy that may be compacted.
+    Stored(Bytes, Offset),
+    /// Its copy lacks tombstones of values that this log has before the range.
+    Cleaned,
     /// Nothing usable below this offset.
     Nothing(Offset),
     /// It has not said.
@@ -52,9 +63,13 @@ struct Pass<'a> {
     broker: &'a Arc<Broker>,
     partition: &'a Arc<Partition>,
     reader: &'a Arc<LogReader>,
-    leader: Option<NodeId>,
+    assigned: &'a PartitionImage,
     /// The replicas first: they are cheaper to ask.
     sources: Vec<Source>,
+    /// An intact replica can take over.
+    has_successor: bool,
+    /// The log has other holes than when the pass began.
+    is_outdated: bool,
     search: Search,
 }
 
@@ -70,8 +85,17 @@ impl Broker {
         let others = assigned.replicas.iter().copied().filter(|replica| *replica != self.node_id());
         let store = (!planted::is("a-repair-ignores-the-store")).then_some(Source::Store);
         let sources = others.map(Source::Replica).chain(store).collect();
-        let mut pass =
-            Pass { broker: self, partition, reader, leader: assigned.leader, sources, search: Search::default() };
+        let search = Search::default();
+        let mut pass = Pass {
+            broker: self,
+            partition,
+            reader,
+            assigned,
+            sources,
+            has_successor: false,
+            is_outdated: false,
+            search,
+        };
         let _permit = self.permits.repairs.acquire().await;
         if let Err(error) = Box::pin(pass.run()).await {
             if error.is_damage() {
@@ -89,6 +113,9 @@ impl Pass<'_> {
             self.isolate().await?;
         }
         for hole in self.reader.holes() {
+            if self.is_outdated {
+                break;
+            }
             let (wanted, now) = (hole.clone(), self.broker.clock.wall());
             if let Some(filled) = self.partition.with_writer(move |log| log.install_returned(&wanted, now)).await? {
                 self.note_filled(&filled, "a file that was put back");
@@ -104,16 +131,19 @@ impl Pass<'_> {
 
     async fn isolate(&mut self) -> Result<(), LogError> {
         let (partition, now) = (self.partition, self.broker.clock.now());
-        let may_be_late = partition.was_repaired_within(now.monotonic, LATE_REPORTS_END);
+        let may_be_late = partition.recovery(|state| state.was_repaired_within(now.monotonic, LATE_REPORTS_END));
         let mut plan = self.survey(LogReader::survey_suspects).await?;
         // Retention or DeleteRecords came first. That explains the report as a repair would, also in the next pass.
         let was_deleted = plan.has_deleted_suspect && !planted::is("deleted-damage-stays-reported");
         if was_deleted {
-            partition.note_repair(now.monotonic);
+            partition.recovery(|state| {
+                state.note_repair(now.monotonic);
+                state.has_loss = true;
+            });
         }
-        if plan.is_empty() && !may_be_late && !partition.has_surveyed_all() {
+        if plan.is_empty() && !may_be_late && !partition.recovery(|state| state.is_surveyed()) {
             plan = self.survey(LogReader::survey_all).await?;
-            partition.set_surveyed_all();
+            partition.recovery(RecoveryState::set_surveyed);
         }
         let (is_empty, is_repairable, unreadable) = (plan.is_empty(), plan.is_repairable(), plan.unreadable.clone());
         let replica = Arc::clone(partition);
@@ -136,7 +166,8 @@ impl Pass<'_> {
                 self.note("the disk cannot read a segment, and no copy has all of it".to_owned());
             }
         } else if is_repairable || (is_empty && (may_be_late || was_deleted)) {
-            partition.has_isolated_damage(now.monotonic);
+            partition.recovery(|state| state.note_repair(now.monotonic));
+            partition.clear_damage_report();
         } else {
             // No batch explains the report, so there is no range to fetch.
             self.search.needs_copy = true;
@@ -151,39 +182,56 @@ impl Pass<'_> {
 
     /// Installs the batches that follow on from `offsets.start`, from one source after another. Returns where to go on.
     async fn fill(&mut self, offsets: Range<Offset>) -> Result<Offset, LogError> {
-        // An older value in the range would outlive a tombstone that this log has removed.
+        let mut sources = self.sources.clone();
+        // Another replica does not say how far it has compacted the range.
         if self.partition.has_cleaned(&self.broker.log_dirs, offsets.start) {
             self.search.needs_copy = true;
             self.note_other_copies(offsets.clone()).await;
-            return Ok(offsets.end);
+            sources.retain(|source| *source == Source::Store);
+        }
+        // An older value in the range would outlive a tombstone that this log has removed, or is about to.
+        let first_dirty = self.broker.log_dirs.first_dirty(self.partition);
+        if first_dirty > offsets.start || self.reader.tombstone_horizon() > offsets.end {
+            return self.replace_compacted(offsets).await;
         }
         let (mut staged, mut used, mut skip_to) = (None::<Fill>, Vec::new(), offsets.end);
         let mut index = 0;
-        while let Some(source) = self.sources.get(index).copied().filter(|_| staged.as_ref().is_none_or(Fill::has_room))
-        {
+        while let Some(source) = sources.get(index).copied().filter(|_| staged.as_ref().is_none_or(Fill::has_room)) {
             let from = staged.as_ref().map_or(offsets.start, |fill| fill.offsets().end);
             index += 1;
-            match self.request(source, from..offsets.end).await {
-                Offer::Nothing(until) => skip_to = skip_to.min(until.max(from.plus(1))),
-                Offer::Unknown(reason) => self.note(reason),
-                Offer::Batches(records) => {
-                    let mut fill = match staged.take() {
-                        Some(fill) => fill,
-                        None => self.partition.with_writer(move |log| log.begin_fill(from)).await?,
-                    };
-                    let (appended, fill) = blocking(move || Ok((fill.append(&records), fill))).await?;
-                    staged = Some(fill);
-                    match appended {
-                        Ok(()) => {
-                            // This source first, as long as it has more.
-                            self.sources[..index].rotate_right(1);
-                            (index, skip_to) = (0, offsets.end);
-                            used.extend((!used.contains(&source)).then_some(source));
-                        }
-                        Err(FillError::Disk(error)) => return Err(error.into()),
-                        Err(FillError::Mismatch(reason)) => self.note_mismatch(source, &reason),
-                    }
+            let (records, compacted_end) = match self.request(source, from..offsets.end).await? {
+                Offer::Batches(records) => (records, None),
+                Offer::Stored(records, end) => (records, Some(end)),
+                Offer::Cleaned if used.is_empty() => return self.replace_compacted(offsets).await,
+                Offer::Cleaned => break,
+                Offer::Nothing(until) => {
+                    skip_to = skip_to.min(until.max(from.plus(1)));
+                    continue;
                 }
+                Offer::Unknown(reason) => {
+                    self.note_uncertain(source, reason);
+                    continue;
+                }
+            };
+            let mut fill = match staged.take() {
+                Some(fill) => fill,
+                None => self.partition.with_writer(move |log| log.begin_fill(from)).await?,
+            };
+            let append = move || match compacted_end {
+                Some(end) => Ok((fill.append_compacted(&records, end), fill)),
+                None => Ok((fill.append(&records), fill)),
+            };
+            let (appended, fill) = blocking(append).await?;
+            staged = Some(fill);
+            match appended {
+                Ok(()) => {
+                    // This source first, as long as it has more.
+                    sources[..index].rotate_right(1);
+                    (index, skip_to) = (0, offsets.end);
+                    used.extend((!used.contains(&source)).then_some(source));
+                }
+                Err(FillError::Disk(error)) => return Err(error.into()),
+                Err(FillError::Mismatch(reason)) => self.note_mismatch(source, &reason),
             }
         }
         let Some(fill) = staged.filter(|_| !used.is_empty()) else { return Ok(skip_to) };
@@ -197,16 +245,79 @@ impl Pass<'_> {
     }
 
     fn note_filled(&mut self, offsets: &Range<Offset>, source: &str) {
-        self.search.is_worth_repeating = true;
-        self.partition.note_repair(self.broker.clock.monotonic());
+        (self.search.is_worth_repeating, self.search.has_filled) = (true, true);
+        self.partition.recovery(|state| state.note_repair(self.broker.clock.monotonic()));
         tracing::info!(partition = %self.partition.id,
             "offsets {} to {} are restored from {source}", offsets.start, offsets.end.plus(-1));
     }
 
-    async fn request(&mut self, source: Source, offsets: Range<Offset>) -> Offer {
-        let Source::Replica(node) = source else { return self.request_stored(offsets).await };
-        let is_leader = self.leader == Some(node);
-        match log_ranges::request(self.broker, node, self.partition, offsets.clone()).await {
+    /// Makes one hole of the log's compacted part, if the backup has all of it: the two copies do not fit range by range. A follower
+    /// copies its leader's log instead. Returns where to go on.
+    async fn replace_compacted(&mut self, lost: Range<Offset>) -> Result<Offset, LogError> {
+        let (partition, log_dirs) = (Arc::clone(self.partition), Arc::clone(&self.broker.log_dirs));
+        let is_last_copy = partition.is_sole_replica() || (partition.is_leading() && !self.has_successor);
+        if !is_last_copy || !self.sources.contains(&Source::Store) || self.stored_bytes(lost.clone()).await.is_err() {
+            return Ok(lost.end);
+        }
+        let (start, now) = (self.reader.log_start(), self.broker.clock.wall());
+        let compacted_end = log_dirs.first_dirty(&partition).max(self.reader.tombstone_horizon()).max(lost.end);
+        let end = self.partition.with_writer(move |log| log.boundary_from(compacted_end, now)).await?;
+        let bytes = match self.stored_bytes(start..end).await {
+            Ok(bytes) => bytes,
+            Err(offset) => {
+                self.note(format!(
+                    "the backup has them, but not offset {offset}, and only all of a compacted log can be replaced"
+                ));
+                return Ok(lost.end);
+            }
+        };
+        let replace = move |log: &mut Log| match log.set_aside_below(end, bytes)? {
+            // The backup's copy may be compacted less.
+            true => log_dirs.write_first_dirty(&partition, start),
+            false => Ok(()),
+        };
+        self.partition.with_writer(replace).await?;
+        (self.search.is_worth_repeating, self.is_outdated) = (true, true);
+        Ok(end)
+    }
+
+    /// Reads these offsets from the store. Returns their size, or the first that it cannot give this log.
+    async fn stored_bytes(&mut self, Range { mut start, end }: Range<Offset>) -> Result<u64, Offset> {
+        let (mut total, holes) = (0, self.reader.holes());
+        while start < end {
+            let stored = self.broker.store.read_stored(key_of(self.partition), start..end).await;
+            let stored = stored.inspect_err(|error| self.note(format!("the object store has not answered: {error}")));
+            let Ok(Stored::Batches(batches)) = stored else { return Err(start) };
+            let is_same_history = BatchIter::new(batches.bytes.clone()).flatten().all(|batch| {
+                let (last, epoch) = (batch.header().last_offset(), batch.header().partition_leader_epoch);
+                batch.header().record_count == 0
+                    || holes.iter().any(|hole| hole.offsets.contains(&last))
+                    || self.reader.epoch_of(last).is_none_or(|known| known == epoch)
+            });
+            if !is_same_history {
+                return Err(start);
+            }
+            (total, start) = (total + batches.bytes.len() as u64, batches.end);
+        }
+        Ok(total)
+    }
+
+    async fn request(&mut self, source: Source, offsets: Range<Offset>) -> Result<Offer, LogError> {
+        match source {
+            Source::Replica(node) => Ok(self.request_replica(node, offsets).await),
+            Source::Store => self.request_stored(offsets).await,
+        }
+    }
+
+    async fn request_replica(&mut self, node: NodeId, offsets: Range<Offset>) -> Offer {
+        let source = Source::Replica(node);
+        if self.assigned.recovery.of(node).accepted_loss.is_some_and(|loss| loss.offset < offsets.end) {
+            return Offer::Unknown(format!("{source} may still have records that were given up"));
+        }
+        let is_leader = self.assigned.leader == Some(node);
+        let response = log_ranges::request(self.broker, node, self.partition, offsets).await;
+        self.has_successor |= self.assigned.isr.contains(&node) && response.as_ref().is_ok_and(|range| range.is_intact);
+        match response {
             Ok(range) => match range.holding {
                 Holding::Batches => Offer::Batches(range.records),
                 // The next Fetch moves this log's start too, or else the store has them.
@@ -228,45 +339,51 @@ impl Pass<'_> {
         }
     }
 
-    async fn request_stored(&mut self, offsets: Range<Offset>) -> Offer {
-        let key = PartitionKey { topic_id: self.partition.topic_id, partition: self.partition.id.partition };
-        match self.broker.store.read_stored(key, offsets.clone()).await {
-            Ok(Stored::Absent { until }) => Offer::Nothing(until),
-            Ok(Stored::Batches(stored)) => {
-                let headers: Vec<_> = BatchIter::new(stored.bytes.clone()).flatten().map(|it| *it.header()).collect();
-                // A backup does not say how far its log was compacted. Batches that have all their records were not.
-                let is_cleaned = self.partition.rules().keys_required
-                    && headers.iter().any(|header| header.record_count != header.last_offset_delta.saturating_add(1));
-                match headers.first().filter(|_| !is_cleaned) {
-                    Some(first) if first.base_offset <= offsets.start => Offer::Batches(stored.bytes),
-                    Some(first) => Offer::Nothing(first.base_offset),
-                    None => Offer::Nothing(stored.end),
-                }
+    async fn request_stored(&mut self, offsets: Range<Offset>) -> Result<Offer, LogError> {
+        let stored = self.broker.store.read_stored(key_of(self.partition), offsets.clone()).await;
+        let StoredBatches { bytes, end, tombstone_horizon, .. } = match stored {
+            Ok(Stored::Batches(batches)) => batches,
+            Ok(Stored::Absent { until }) => return Ok(Offer::Nothing(until)),
+            Err(error) => return Ok(Offer::Unknown(format!("the object store has not answered: {error}"))),
+        };
+        let horizon = tombstone_horizon.min(offsets.end);
+        if horizon > offsets.start.max(self.reader.tombstone_horizon()) {
+            if offsets.start > self.reader.log_start() {
+                return Ok(Offer::Cleaned);
             }
-            Err(error) => Offer::Unknown(format!("the object store has not answered: {error}")),
+            self.partition.with_writer(move |log| log.raise_tombstone_horizon(horizon)).await?;
         }
+        Ok(Offer::Stored(bytes, end))
     }
 
     /// For a range that cannot be spliced in: giving it up is still a loss that another replica could prevent.
     async fn note_other_copies(&mut self, offsets: Range<Offset>) {
-        for source in self.sources.clone().into_iter().filter(|source| *source != Source::Store) {
-            match self.request(source, offsets.clone()).await {
-                Offer::Batches(_) => self.note(format!("{source} has them, but this log is compacted there")),
-                Offer::Unknown(reason) => self.note(reason),
+        for source in self.sources.clone() {
+            let Source::Replica(node) = source else { continue };
+            match self.request_replica(node, offsets.clone()).await {
+                Offer::Unknown(reason) => self.note_uncertain(source, reason),
                 Offer::Nothing(_) => {}
+                _ => self.note_uncertain(source, format!("{source} has them, but this log is compacted there")),
             }
         }
     }
 
+    fn note_uncertain(&mut self, source: Source, obstacle: String) {
+        if let Source::Replica(node) = source {
+            self.search.uncertain.insert(node);
+        }
+        self.note(obstacle);
+    }
+
     fn note_mismatch(&mut self, source: Source, reason: &str) {
-        let is_leader = self.leader.is_some_and(|leader| source == Source::Replica(leader));
+        let is_leader = self.assigned.leader.is_some_and(|leader| source == Source::Replica(leader));
         self.search.needs_copy |= is_leader && self.has_not_diverged();
-        self.note(format!("{source} has other records there: {reason}"));
+        self.note_uncertain(source, format!("{source} has other records there: {reason}"));
     }
 
     /// A follower that has diverged is truncated by its next Fetch, perhaps with its hole. Once it is in sync, that has happened.
     fn has_not_diverged(&self) -> bool {
-        self.partition.is_in_sync(self.broker.node_id()) || self.partition.awaits_copy()
+        self.partition.is_in_sync(self.broker.node_id()) || self.partition.phase() == Phase::AwaitsCopy
     }
 
     fn note(&mut self, obstacle: String) {

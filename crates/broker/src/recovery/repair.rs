@@ -1,4 +1,4 @@
-//! Looks after damaged logs: one task for each, until it is repaired.
+//! One task for each replica that has something to recover, until it is done. For a damaged log:
 //!
 //! 1. A leader yields to an intact replica that is in sync. Without one it goes on, and so does every follower.
 //! 2. The damaged ranges are fetched from any copy (`fill_holes.rs`).
@@ -9,16 +9,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::PartitionImage;
+use stream_log::LogError;
+use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::is_recovery_enabled;
-use stream_replica::{PartitionKey, Repair, RepairStep};
+use stream_metadata::{PartitionImage, TopicChanges};
+use stream_replica::{PartitionKey, Phase, Repair, RepairStep};
 use stream_rpc::CallError;
 use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
 use super::fill_holes::Search;
 use super::staged_copy::{StagedCopy, StagingError};
+use super::{compare_backup, end_restore, has_lost_disk, report_replica};
 use crate::broker::Broker;
+use crate::features::store::restore_log::RestoreError;
 use crate::replication::{leader_logs, log_ranges};
 use crate::storage::partitions::{Partition, WorkerEvent, blocking};
 
@@ -28,29 +32,83 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(8);
 
-/// Repairs what is found, until the broker stops.
+/// Notes the reassignments that wait for this broker to verify its replica. Call it when the changes are published.
+pub(crate) fn follow(broker: &Broker, changes: &TopicChanges<'_>) {
+    let mut partitions = changes.changed.iter().flat_map(|topic| topic.partitions.values());
+    if partitions.any(|partition| partition.only_survivor() == Some(broker.node_id())) {
+        broker.workers.unopened().note_damaged();
+    }
+}
+
+/// Recovers what is found, until the broker stops.
 pub(crate) async fn watch(broker: Arc<Broker>) {
     // A sender is closed when its task has ended.
     let mut tasks: HashMap<PartitionKey, oneshot::Sender<()>> = HashMap::new();
     // Whether a tiered log lacks records is known only since the registration.
     broker.workers.unopened().note_damaged();
-    while broker.stopping.sleep(CHECK_INTERVAL).await {
-        if !broker.workers.unopened().take_damaged() && tasks.is_empty() {
-            continue;
+    loop {
+        if broker.workers.unopened().take_damaged() || !tasks.is_empty() {
+            tasks.retain(|_, task| !task.is_closed());
+            for partition in broker.partitions.all().into_iter().filter(|partition| has_work(&broker, partition)) {
+                tasks.entry((partition.topic_id, partition.id.partition)).or_insert_with(|| start(&broker, partition));
+            }
         }
-        tasks.retain(|_, task| !task.is_closed());
-        for partition in broker.partitions.all().iter().filter(|partition| partition.is_damaged()) {
-            tasks.entry((partition.topic_id, partition.id.partition)).or_insert_with(|| {
-                let (task, running) = oneshot::channel();
-                let (shared, partition) = (Arc::clone(&broker), Arc::clone(partition));
-                let repairer = Repairer { broker: shared, partition, copy: None, staged: None, is_unopenable: false };
-                broker.spawn("log repair", async move {
-                    Box::pin(repairer.run()).await;
-                    drop(running);
-                });
-                task
-            });
+        if !broker.stopping.sleep(CHECK_INTERVAL).await {
+            return;
         }
+    }
+}
+
+fn has_work(broker: &Broker, partition: &Partition) -> bool {
+    partition.is_damaged()
+        || partition.phase() != Phase::Serving
+        || partition.due_loss().is_some()
+        || super::assigned(broker, partition).is_some_and(|assigned| assigned.only_survivor() == Some(broker.node_id()))
+}
+
+fn start(broker: &Arc<Broker>, partition: Arc<Partition>) -> oneshot::Sender<()> {
+    let (task, running) = oneshot::channel();
+    partition.recovery(|state| state.has_loss = false);
+    let (copy, staged, first_lost) = (None, None, None);
+    let repairer = Repairer {
+        broker: Arc::clone(broker),
+        partition,
+        copy,
+        staged,
+        first_lost,
+        is_unopenable: false,
+        is_verified: false,
+        has_diverged: false,
+    };
+    broker.spawn("log repair", async move {
+        Box::pin(repairer.run()).await;
+        drop(running);
+    });
+    task
+}
+
+/// Takes a sole replica as far as its backup allows, and fills the holes of any open log. The caller has its turn to repair.
+pub(super) async fn recover(broker: &Arc<Broker>, partition: &Arc<Partition>) -> Search {
+    let _shared = broker.store.share_backups();
+    if partition.phase() == Phase::AwaitsBackup
+        && let Err(error) = Box::pin(compare_backup::run(broker, partition)).await
+    {
+        return Search { obstacles: vec![obstacle(&error)], ..Search::default() };
+    }
+    let mut search = if partition.is_damaged() { broker.fill_holes(partition).await } else { Search::default() };
+    let is_final = search.obstacles.is_empty() && !(search.is_worth_repeating && partition.is_damaged());
+    if is_final && partition.phase() == Phase::Restoring {
+        let ended = Box::pin(end_restore::run(broker, partition, false)).await;
+        search.obstacles.extend(ended.as_ref().err().map(obstacle));
+        search.is_worth_repeating |= ended.is_ok();
+    }
+    search
+}
+
+fn obstacle(error: &RestoreError) -> String {
+    match error {
+        RestoreError::Store(error) => format!("the object store has not answered: {error}"),
+        error => error.to_string(),
     }
 }
 
@@ -60,39 +118,144 @@ struct Repairer {
     /// Since the replica has stopped fetching, to be copied.
     copy: Option<Repair>,
     staged: Option<StagedCopy>,
+    /// Since damage was found: the first offset that was in a hole. `None` again once the outcome is logged.
+    first_lost: Option<Offset>,
     /// The log does not open, and splitting its segments cannot change that.
     is_unopenable: bool,
+    /// Every batch was read since the last damage.
+    is_verified: bool,
+    has_diverged: bool,
 }
 
 impl Repairer {
     async fn run(mut self) {
-        let (mut backoff, mut is_discarded) = (BACKOFF_MIN, false);
-        while self.partition.is_damaged() {
-            let Some(assigned) = self.assigned().filter(|_| !self.partition.is_deleted()) else { return };
-            let has_yielded = assigned.leader == Some(self.broker.node_id()) && self.yield_leadership(&assigned).await;
-            let mut search = self.search().await;
-            let is_copying = (search.needs_copy && self.partition.is_damaged()) || self.is_planted();
-            if is_copying {
-                is_discarded = self.copy(&mut search).await;
-            } else {
+        let mut backoff = BACKOFF_MIN;
+        while let Some(assigned) = self.assigned().filter(|_| !self.partition.is_deleted()) {
+            let search = Box::pin(self.step(&assigned)).await;
+            let is_moving = search.is_worth_repeating || self.copy.is_some();
+            self.partition.recovery(|state| state.obstacles = search.obstacles);
+            if self.first_lost.is_some() && !self.partition.is_damaged() {
                 self.stop_copy();
+                self.conclude().await;
             }
-            let is_moving = search.is_worth_repeating || has_yielded || self.copy.is_some();
-            self.partition.set_repair_obstacles(search.obstacles);
             backoff = (backoff * 2).min(if is_moving { CHECK_INTERVAL } else { BACKOFF_MAX });
-            if self.partition.is_damaged() && !self.broker.stopping.sleep(backoff).await {
-                return;
+            let is_done = self.first_lost.is_none() && !has_work(&self.broker, &self.partition);
+            if is_done || !self.broker.stopping.sleep(backoff).await {
+                break;
             }
         }
         self.stop_copy();
-        if !is_discarded {
-            tracing::info!(partition = %self.partition.id, "the damaged log is repaired");
+    }
+
+    async fn step(&mut self, assigned: &PartitionImage) -> Search {
+        let (broker, partition) = (Arc::clone(&self.broker), Arc::clone(&self.partition));
+        let (mut search, node) = (Search { is_worth_repeating: true, ..Search::default() }, broker.node_id());
+        if let Some(loss) = partition.due_loss().filter(|_| partition.reader().is_some() && partition.is_following()) {
+            let _turn = partition.turn_to_repair().await;
+            let truncated = report_replica::truncate(&broker, &partition, loss.offset, Some(loss)).await;
+            if !truncated.as_ref().is_err_and(LogError::is_damage) {
+                search.obstacles.extend(truncated.err().map(|error| error.to_string()));
+                return search;
+            }
+            partition.found_damaged("the log cannot be truncated for a loss that the operator has accepted");
+        }
+        if partition.is_damaged() || partition.phase().delays_leadership() {
+            search = Box::pin(self.repair(assigned)).await;
+        } else {
+            self.stop_copy();
+        }
+        match partition.phase() {
+            Phase::Diverged { offset, leader_epoch } if leader_epoch == assigned.leader_epoch => {
+                if !std::mem::replace(&mut self.has_diverged, true) {
+                    tracing::error!(partition = %partition.id,
+                        "the leader lacks committed records of this replica from offset {offset} on; they are kept");
+                }
+                search
+                    .obstacles
+                    .extend(report_replica::replace_leader(&broker, &partition, assigned, offset).await.err());
+                search.is_worth_repeating = search.obstacles.is_empty();
+            }
+            Phase::Serving if assigned.only_survivor() == Some(node) && assigned.isr.contains(&node) => {
+                if !partition.is_damaged() && self.verify().await {
+                    // It is repeated while the reassignment lasts.
+                    let _ =
+                        report_replica::send(&broker, &partition, assigned.leader_epoch, ReplicaReport::Verified).await;
+                }
+            }
+            _ => {}
+        }
+        search
+    }
+
+    async fn repair(&mut self, assigned: &PartitionImage) -> Search {
+        self.is_verified = false;
+        let is_leader = assigned.leader == Some(self.broker.node_id());
+        let has_yielded = is_leader && self.partition.is_damaged() && self.yield_leadership(assigned).await;
+        let was_damaged = self.partition.has_proven_damage() || self.partition.phase() == Phase::AwaitsBackup;
+        let has_lost_disk = has_lost_disk(&self.broker, &self.partition);
+        self.note_first_lost(self.partition.is_damaged() && !has_lost_disk);
+        let mut search = self.search().await;
+        self.note_first_lost(was_damaged && search.has_filled && !has_lost_disk);
+        search.is_worth_repeating |= has_yielded;
+        let may_copy = matches!(self.partition.phase(), Phase::Serving | Phase::AwaitsCopy);
+        if may_copy && ((search.needs_copy && self.partition.is_damaged()) || self.is_planted()) {
+            if self.copy(&mut search).await {
+                self.first_lost = None;
+            }
+        } else {
+            self.stop_copy();
+        }
+        search
+    }
+
+    fn note_first_lost(&mut self, is_damaged: bool) {
+        if is_damaged {
+            let hole = self
+                .partition
+                .reader()
+                .and_then(|reader| Some(reader.missing_offsets()?.start.max(reader.log_start())));
+            let first = [self.first_lost, hole, Some(Offset(i64::MAX))].into_iter().flatten().min();
+            self.first_lost = first;
         }
     }
 
+    /// Says how the damage has ended. It is repaired only if nothing was lost, and the whole log is intact now.
+    async fn conclude(&mut self) {
+        let Some(reader) = self.partition.reader().cloned() else { return };
+        let is_deleted = self.first_lost.is_some_and(|first| first < reader.log_start());
+        let has_loss = self.partition.recovery(|state| state.has_loss);
+        if !has_loss && !is_deleted && !self.verify().await {
+            return;
+        }
+        self.first_lost = None;
+        self.partition.recovery(|state| state.has_loss = false);
+        match (has_loss, is_deleted) {
+            (false, false) => tracing::info!(partition = %self.partition.id, "the damaged log is repaired"),
+            _ => {
+                tracing::info!(partition = %self.partition.id, "the log has no damage any more: those records are deleted or given up")
+            }
+        }
+    }
+
+    /// Reads the whole log, unless that was done since its last damage; whether it is intact.
+    async fn verify(&mut self) -> bool {
+        if !self.is_verified
+            && let Ok(reader) = self.partition.online_reader().cloned()
+        {
+            let _permit = self.broker.permits.repairs.acquire().await;
+            match blocking(move || reader.survey_all()).await {
+                Ok(plan) if plan.is_empty() => self.is_verified = true,
+                Ok(_) => self
+                    .partition
+                    .found_damaged("the log has damaged records, which were found when all of it was verified"),
+                Err(error) => tracing::warn!(partition = %self.partition.id, "the log cannot be verified: {error}"),
+            }
+        }
+        self.is_verified && !self.partition.is_damaged()
+    }
+
     fn assigned(&self) -> Option<Arc<PartitionImage>> {
-        let image = self.broker.image();
-        image.topics().by_id(self.partition.topic_id)?.partition(self.partition.id.partition).cloned()
+        super::assigned(&self.broker, &self.partition)
     }
 
     fn is_planted(&self) -> bool {
@@ -123,10 +286,14 @@ impl Repairer {
         if self.is_planted() {
             return Search::default();
         }
+        if partition.reader().is_none() && !partition.is_damaged() {
+            // It is being opened again, and its files may come back.
+            return Search { is_worth_repeating: true, ..Search::default() };
+        }
         if partition.reader().is_none() {
             return self.open_with_holes().await;
         }
-        let mut search = self.broker.fill_holes(&partition).await;
+        let mut search = recover(&self.broker, &partition).await;
         let is_final = search.obstacles.is_empty() && !search.is_worth_repeating;
         if is_final && let Err(error) = self.broker.pass_lost_beginning(&partition).await {
             search.obstacles.push(error.to_string());
@@ -160,7 +327,10 @@ impl Repairer {
             return false;
         }
         // First, so that no Fetch is sent in a later epoch than the one that is read below.
-        partition.set_awaits_copy(true);
+        partition.recovery(|state| state.advance(Phase::Serving, Phase::AwaitsCopy));
+        if partition.phase() != Phase::AwaitsCopy {
+            return false;
+        }
         let Some(assigned) = self.assigned() else { return false };
         let begin = || Repair::new(broker.node_id(), assigned.leader_epoch, is_recovery_enabled(&broker.image()));
         let repair = *self.copy.get_or_insert_with(begin);
@@ -204,7 +374,9 @@ impl Repairer {
     async fn replace(&mut self, leader: NodeId) -> bool {
         let (broker, partition) = (&self.broker, &self.partition);
         // Before the reset, after which the replica would fetch and report its empty log.
-        partition.set_installing(self.staged.is_some());
+        if self.staged.is_some() {
+            partition.recovery(|state| state.advance(Phase::AwaitsCopy, Phase::Installing));
+        }
         let start = self.staged.as_ref().map_or(Offset::ZERO, StagedCopy::start);
         let is_discarded = discard_damaged(broker, partition, start).await;
         if is_discarded {
@@ -215,13 +387,13 @@ impl Repairer {
                 tracing::warn!(partition = %partition.id, "the rest of the staged copy is fetched again: {error}");
             }
         }
-        partition.set_installing(false);
+        partition.recovery(|state| state.advance(Phase::Installing, Phase::AwaitsCopy));
         is_discarded
     }
 
     fn stop_copy(&mut self) {
         self.staged = None;
-        self.partition.set_awaits_copy(false);
+        self.partition.recovery(|state| state.advance(Phase::AwaitsCopy, Phase::Serving));
         if self.copy.take().is_some() {
             self.broker.replication.reconnect();
         }

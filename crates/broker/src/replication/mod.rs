@@ -32,7 +32,7 @@ pub(crate) use throttle::Throttle;
 /// The most partitions that may wait for a review of their ISR.
 const REVIEWS_MAX: usize = 1024;
 
-/// When a partition is looked at again that is about to be copied, or for which there is no room on its disk.
+/// When a partition is looked at again that is being recovered, or for which there is no room on its disk.
 const STORAGE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A partition by topic id, so that a recreated topic is a different one.
@@ -73,7 +73,7 @@ impl FetchSettings {
     fn must_wait(&self, partition: &Partition, now: Monotonic) -> Option<Duration> {
         let is_full = self.disk_space.is_any_full()
             && partition.reader().is_some_and(|reader| self.disk_space.is_full_at(&reader.dir()));
-        if partition.awaits_copy() || is_full {
+        if partition.pauses_fetch() || is_full {
             return Some(STORAGE_BACKOFF);
         }
         let is_held_back = self.is_throttled(partition) && !self.throttle.has_room(now);

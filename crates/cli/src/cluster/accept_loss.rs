@@ -42,7 +42,7 @@ pub(crate) async fn run(arguments: AcceptLossArguments) -> Result<(), CliError> 
             "{name:?} is not a partition: write its topic and its number, as in orders-0"
         )));
     };
-    let (client, request) = (connection.client()?, AcceptLoss { topic, partition, dry_run, force });
+    let (client, request) = (connection.client()?, AcceptLoss { topic, partition, dry_run, force, truncates: false });
     if !dry_run && !yes && can_ask() {
         let report = ask_replicas(&client, &AcceptLoss { dry_run: true, ..request.clone() }).await?;
         if !report.holes.is_empty() {
@@ -80,21 +80,34 @@ async fn ask_replicas(client: &Client, request: &AcceptLoss) -> Result<LossRepor
     let Some(partition) = topic.partition(request.partition) else {
         return refuse(format!("the topic has {} partitions", topic.partitions.len()));
     };
-    if partition.leader < 0 {
-        return refuse("the partition has no leader; 'hanzo-stream cluster status' shows why".to_owned());
-    }
-    let mut report = client.accept_loss(partition.leader, request).await.tried(tried)?;
+    let no_leader = || refuse("the partition has no leader; 'hanzo-stream cluster status' shows why".to_owned());
+    let leader = match partition.replicas[..] {
+        _ if partition.leader >= 0 => partition.leader,
+        // It may be waiting for its backup.
+        [only] if !partition.offline.contains(&only) => only,
+        _ => return no_leader(),
+    };
+    let mut report = client.accept_loss(leader, request).await.tried(tried)?;
     if let Some(reason) = report.refusal.take() {
         return refuse(reason);
+    }
+    if !report.is_leader && partition.leader < 0 {
+        return no_leader();
     }
     if !report.is_leader {
         return refuse("the partition's leader has just changed; retry".to_owned());
     }
     // A follower that is down reports its loss again when it is back. One that leads by now must not give up holes unseen.
-    let follower_request = AcceptLoss { force: false, ..request.clone() };
-    for follower in partition.replicas.iter().filter(|id| **id != partition.leader && !partition.offline.contains(id)) {
-        if let Ok(of_follower) = client.accept_loss(*follower, &follower_request).await {
-            report.beginnings.extend(of_follower.beginnings);
+    let follower_request = AcceptLoss { force: false, truncates: request.force, ..request.clone() };
+    for follower in partition.replicas.iter().filter(|id| **id != leader && !partition.offline.contains(id)) {
+        let Ok(of_follower) = client.accept_loss(*follower, &follower_request).await else { continue };
+        report.beginnings.extend(of_follower.beginnings);
+        if !of_follower.is_leader && !of_follower.holes.is_empty() {
+            if let Some(reason) = of_follower.refusal {
+                return refuse(reason);
+            }
+            report.holes.extend(of_follower.holes);
+            report.obstacles.extend(of_follower.obstacles);
         }
     }
     Ok(report)

@@ -23,14 +23,17 @@ pub struct AcceptLoss {
     pub dry_run: bool,
     /// Also if there are obstacles.
     pub force: bool,
+    /// A follower gives up committed records that its leader lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub truncates: bool,
 }
 
 /// What a replica has given up, or would.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LossReport {
-    /// Only the leader gives up holes.
+    /// Only the leader gives up holes, or a sole replica that is about to lead.
     pub is_leader: bool,
-    /// The offsets that no copy has offered.
+    /// The offsets that no copy has offered. Of a follower: those of its committed records that the leader lacks.
     pub holes: Vec<LostOffsets>,
     /// The lost beginnings that the log start has passed already.
     pub beginnings: Vec<LostOffsets>,

@@ -399,6 +399,8 @@ messages! {
         start_offset: i64;
         end_offset: i64;
         @0 last_epoch_start: i64 = -1;
+        @1 accepted_loss_leader_epoch: i32 = -1;
+        @2 accepted_loss_offset: i64 = -1;
     }
 }
 

@@ -14,6 +14,7 @@ impl<Token> Transactions<Token> {
         Ok(DescribedTransaction {
             state: transaction.state,
             producer: transaction.producer,
+            bumps_epoch: transaction.bumps_epoch,
             timeout_ms: transaction.timeout_ms,
             started: transaction.started,
             partitions: partitions.iter().cloned().collect(),

@@ -32,6 +32,8 @@ pub struct DescribedTransaction {
     pub state: TxnState,
     /// Its producer.
     pub producer: TxnProducer,
+    /// Whether the end of its last transaction bumps the epoch: transaction version 2.
+    pub bumps_epoch: bool,
     /// How long its transactions may stay open.
     pub timeout_ms: i32,
     /// When its last transaction began, or -1.

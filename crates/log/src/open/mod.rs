@@ -271,6 +271,8 @@ impl Opening<'_> {
         let log_start = self.log_start().min(missing_start.unwrap_or(log_end)).min(log_end);
         // The epoch checkpoint may be older than the log start.
         self.epochs.truncate_start(log_start);
+        let lacks_tiered_producers =
+            !self.replay.has_snapshot && self.remote_start.is_some() && log_start < self.segments[0].base_offset;
         let mut log = Log::from_parts(
             Parts {
                 disk: Arc::clone(self.disk),
@@ -289,7 +291,7 @@ impl Opening<'_> {
         );
         log.reader.view.write().continuity = continuity;
         (log.cut, log.rebuilt) = (self.cut, self.rebuilt);
-        log.unconfirmed_epoch = self.unconfirmed_epoch;
+        (log.unconfirmed_epoch, log.lacks_tiered_producers) = (self.unconfirmed_epoch, lacks_tiered_producers);
         log.set_aside.extend(self.set_aside);
         log.reader.suspect_cut_segments();
         if let Some(active) = active {

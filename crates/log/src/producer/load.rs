@@ -60,6 +60,7 @@ impl Snapshots<'_> {
             if *at >= self.tombstone_horizon.max(start) || snapshot.producers.open.is_empty() {
                 snapshot.unreplicated.into_iter().for_each(|range| replay.transactions.hold_back(range));
                 (replay.producers, from) = (snapshot.producers, *at);
+                replay.has_snapshot = *at >= start;
                 break;
             }
         }
@@ -132,13 +133,16 @@ pub(crate) struct Replay {
     pub(crate) transactions: Transactions,
     /// The offset after the last batch that was applied.
     pub(crate) end: Offset,
+    /// It began with a snapshot that knows the batches before the first segment.
+    pub(crate) has_snapshot: bool,
     /// Expiry counts from it for producers whose batches are read.
     now: WallMillis,
 }
 
 impl Replay {
     pub(crate) fn new(now: WallMillis) -> Replay {
-        Replay { producers: Producers::default(), transactions: Transactions::default(), end: Offset::ZERO, now }
+        let (producers, transactions) = Default::default();
+        Replay { producers, transactions, end: Offset::ZERO, has_snapshot: false, now }
     }
 
     /// Applies the batch at the scanner's position.

@@ -18,6 +18,14 @@ impl Log {
         Ok(self.disk().replace(&path, &[]).context("write", &path)?)
     }
 
+    /// The offset of the last such mark.
+    pub(crate) fn restored_at(&self) -> Result<Offset, LogError> {
+        let files = self.disk().list(self.dir()).context("list", self.dir())?;
+        let marks =
+            files.iter().filter_map(|file| name::parse(&file.name)).filter(|(_, suffix)| *suffix == name::RESTORED);
+        Ok(marks.map(|(offset, _)| offset).max().unwrap_or(Offset::ZERO))
+    }
+
     /// As [`Log::mark_restored`], for a log that stays open.
     pub fn forget_producers(&mut self) -> Result<(), LogError> {
         self.mark_restored()?;

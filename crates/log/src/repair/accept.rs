@@ -163,12 +163,12 @@ fn abort_marker(transaction: &OpenTransaction, timestamp: i64) -> Bytes {
     marker.to_batch(WallMillis(timestamp))
 }
 
-fn empty_batch(offsets: Range<Offset>, timestamp: i64) -> Bytes {
+pub(super) fn empty_batch(offsets: Range<Offset>, timestamp: i64) -> Bytes {
     let builder = BatchBuilder::new().last_offset_delta((offsets.end.0 - offsets.start.0 - 1) as i32);
     builder.max_timestamp(timestamp).build().expect("an empty batch is not too large")
 }
 
-fn placed(batch: &Bytes, base_offset: Offset, epoch: Option<LeaderEpoch>) -> Bytes {
+pub(super) fn placed(batch: &Bytes, base_offset: Offset, epoch: Option<LeaderEpoch>) -> Bytes {
     let header = BatchHeader::parse(batch).expect("it was just built");
     let header = BatchHeader { base_offset, partition_leader_epoch: epoch.unwrap_or(LeaderEpoch::NONE), ..header };
     [&header.to_bytes()[..], &batch[HEADER_BYTES..]].concat().into()

@@ -5,10 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use stream_codec::batch::{Batch, BatchHeader, check_checksum};
+use stream_codec::batch::{Batch, BatchHeader, BatchIter, check_checksum};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::Hole;
+use super::accept::{empty_batch, placed};
 use super::isolate::{staged_name, write_indexes};
 use super::room::Room;
 use crate::damage::SegmentFile;
@@ -32,6 +33,8 @@ pub struct Fill {
     name: String,
     file: Arc<dyn DiskFile>,
     size: u64,
+    /// A larger fill of a hole is continued in another segment (bytes).
+    size_max: u64,
     /// The hole, or the unreadable segment.
     bounds: Range<Offset>,
     /// No batch begins before this.
@@ -67,9 +70,9 @@ impl Fill {
         self.offsets.clone()
     }
 
-    /// Whether another batch can follow: a segment has at most 2 GiB, and a response is far smaller than the rest of that.
+    /// Whether another batch can follow.
     pub fn has_room(&self) -> bool {
-        self.offsets.end < self.bounds.end && (self.size < 1 << 30 || self.unreadable.is_some())
+        self.offsets.end < self.bounds.end && (self.size < self.size_max || self.unreadable.is_some())
     }
 
     /// Stages the batches up to the first that does not continue the log.
@@ -95,6 +98,35 @@ impl Fill {
         Ok(())
     }
 
+    /// As [`Fill::append`], for all batches that a compacted copy has below `end`. Empty batches take the place of its gaps.
+    pub fn append_compacted(&mut self, records: &Bytes, end: Offset) -> Result<(), FillError> {
+        let (mut padded, mut next, mut epoch) = (BytesMut::new(), self.offsets.end, None);
+        for batch in BatchIter::new(records.clone()).map_while(Result::ok) {
+            let header = batch.header();
+            let gap_epoch = epoch.or(self.epochs.epoch_of(next)).or(Some(header.partition_leader_epoch));
+            // Another compaction has left an empty batch across the edge of the hole.
+            if header.record_count == 0 && (header.base_offset < next || header.next_offset() > self.bounds.end) {
+                epoch = gap_epoch;
+                continue;
+            }
+            self.pad(&mut padded, next..header.base_offset, gap_epoch);
+            padded.extend_from_slice(batch.bytes());
+            (next, epoch) = (header.next_offset(), Some(header.partition_leader_epoch));
+        }
+        self.pad(&mut padded, next..end, epoch);
+        self.append(&padded.freeze())
+    }
+
+    fn pad(&self, padded: &mut BytesMut, Range { mut start, end }: Range<Offset>, epoch: Option<LeaderEpoch>) {
+        // More would not fit into this segment.
+        let end = end.min(self.bounds.end).min(start.plus(i32::MAX.into()));
+        while start < end {
+            let (known, epoch_end) = self.epochs.span_of(start);
+            padded.extend_from_slice(&placed(&empty_batch(start..end.min(epoch_end), 0), start, known.max(epoch)));
+            start = end.min(epoch_end);
+        }
+    }
+
     fn check(&mut self, records: &Bytes, staged: &Range<Offset>, is_first: bool) -> Result<BatchHeader, String> {
         let batch = Batch::parse(records).map_err(|error| error.to_string())?;
         let header = *batch.header();
@@ -109,7 +141,9 @@ impl Fill {
             return Err(format!("the batch at offset {base} belongs in another segment"));
         }
         let known = self.epochs.epoch_of(header.last_offset());
-        if known.is_none() || check_epoch(&header, known).is_err() {
+        // The epoch of a lost tail is known only for its last offset.
+        let begins_earlier = self.lacks_epochs && self.epochs.epoch_of(base) < known;
+        if known.is_none() || begins_earlier || check_epoch(&header, known).is_err() {
             // After a crash, an epoch that began in the hole is known only from its later batches. One leader wrote those and this one.
             let later = [self.bounds.end.plus(-1), self.bounds.end].map(|offset| self.epochs.epoch_of(offset));
             // Where the log knows no epochs, any between those of its neighbours may have begun.
@@ -169,6 +203,8 @@ impl Log {
             name,
             file,
             size: 0,
+            // A segment has at most 2 GiB, and a response is far smaller than the rest of that.
+            size_max: self.config.segment_bytes_max.min(1 << 30),
             bounds,
             floor,
             offsets: offset..offset,

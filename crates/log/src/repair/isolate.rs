@@ -311,20 +311,31 @@ impl Log {
     }
 
     /// Shows readers closed segments, in place of one with the first base offset, and the holes that the log has with them.
-    pub(super) fn publish_segments(&mut self, segments: Vec<Arc<Segment>>, mut holes: Vec<super::Hole>) {
+    pub(super) fn publish_segments(&mut self, segments: Vec<Arc<Segment>>, holes: Vec<super::Hole>) {
+        let base = segments[0].base_offset;
+        let place = self.reader.view.read().segments.binary_search_by_key(&base, |segment| segment.base_offset);
+        self.replace_segments(place.map_or_else(|index| index..index, |index| index..index + 1), segments, holes);
+    }
+
+    /// The same, in place of the segments at these indexes.
+    pub(super) fn replace_segments(
+        &mut self,
+        place: Range<usize>,
+        segments: Vec<Arc<Segment>>,
+        mut holes: Vec<super::Hole>,
+    ) {
         assert!(!self.is_compacting, "a repair replaces no segment during a compaction");
         // Until the transactions are looked at below, any of them may be undecided.
         holes.iter_mut().for_each(|hole| hole.undecided_from = Some(Offset::ZERO));
-        let base = segments[0].base_offset;
-        {
+        let base = {
             let mut view = self.reader.view.write();
-            let place = view.segments.binary_search_by_key(&base, |segment| segment.base_offset);
-            let place = place.map_or_else(|index| index..index, |index| index..index + 1);
+            let base = segments.first().unwrap_or_else(|| &view.segments[place.start]).base_offset;
             view.segments.splice(place, segments).for_each(|replaced| replaced.retire());
             view.continuity.missing = holes;
             view.forget_places();
             view.compactions += 1;
-        }
+            base
+        };
         // An id must not outlive its record, or the event would be dropped when it is sent again.
         if let Some(dedup) = self.dedup.as_mut().filter(|_| !planted::is("ids-outlive-their-records")) {
             dedup.rewind(base);

@@ -11,12 +11,13 @@
 //! 3. `fill` stages batches from another copy, and installs them as a new segment with one rename. `rebuild` derives their state first.
 //! 4. If no copy has them, `accept` fills the hole with abort markers and empty batches.
 //!
-//! Where no range fits, as in a compacted log, `staged` collects a whole copy.
+//! `missing` makes a hole of offsets that only another copy has shown to be lost. Where no range fits, `staged` collects a whole copy.
 
 mod accept;
 mod fill;
 mod holes;
 mod isolate;
+mod missing;
 mod rebuild;
 mod room;
 mod staged;

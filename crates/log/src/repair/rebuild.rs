@@ -20,7 +20,7 @@ const AMENDED_SNAPSHOTS: usize = 4;
 
 impl Log {
     /// Calls `work` with the log's snapshots.
-    pub(super) fn with_snapshots<T>(
+    pub(crate) fn with_snapshots<T>(
         &self,
         work: impl FnOnce(Snapshots<'_>) -> Result<T, LogError>,
     ) -> Result<T, LogError> {

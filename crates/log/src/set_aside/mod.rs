@@ -4,8 +4,10 @@
 //! LOG_DIR/hanzo-set-aside/orders-0.<topic id>.<sequence number>.<reason>/00000000000000000300.log
 //! ```
 //! Whole segments are renamed, which needs no space. The tail of a segment is copied, if it fits above the disk reserve. The files are
-//! outside the partition's directory, so that they outlive a move of the replica; [`prune`] limits them.
+//! outside the partition's directory, so that they outlive a move of the replica; [`prune`] limits them. An empty file
+//! `<offset>.committed` says that the records below that offset were committed, and that nobody has given them up.
 
+mod committed;
 mod held;
 mod prune;
 mod write;
@@ -18,6 +20,7 @@ use stream_types::{Offset, PartitionIndex, Uuid};
 use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 
+pub use committed::{CommittedRecords, clear_committed};
 pub use prune::{Disposal, Kept, Limits, Pruned, delete, list, prune};
 pub(crate) use write::SetAsideWriter;
 pub use write::damaged_log;

@@ -2,10 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use stream_types::Offset;
+
+use super::committed::committed_end;
 use super::{DIR, Entry, entries, unless_removed};
 use crate::delete::{Cause, evict, evict_file};
-use crate::disk::Disk;
+use crate::disk::{DirEntry, Disk};
 use crate::error::{Context, DiskError};
+use crate::name;
 
 /// How much may be set aside in one log directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,6 +38,8 @@ pub struct Kept {
     pub entry: Entry,
     /// Size of its files.
     pub bytes: u64,
+    /// Its records below this offset were committed, and may be in no log.
+    pub committed_end: Option<Offset>,
 }
 
 /// The result of [`prune`].
@@ -83,7 +89,9 @@ pub fn prune(
         }
         match disposal {
             Disposal::Evictable(cause) if left.is_empty() => evict(disk, &entry, cause)?,
-            _ => pruned.kept.push(Kept { entry, bytes: left.iter().sum() }),
+            _ => {
+                pruned.kept.push(Kept { committed_end: committed_end(disk, &entry)?, entry, bytes: left.iter().sum() })
+            }
         }
     }
     Ok(pruned)
@@ -95,7 +103,7 @@ pub fn list(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<Kept>, DiskError> {
     for entry in entries(disk, &log_dir.join(DIR))? {
         let bytes = files(disk, &entry.dir)?.iter().map(|(_, bytes)| bytes).sum();
         // An empty one is about to be filled.
-        kept.extend((bytes > 0).then_some(Kept { entry, bytes }));
+        kept.extend((bytes > 0).then_some(Kept { committed_end: committed_end(disk, &entry)?, entry, bytes }));
     }
     Ok(kept)
 }
@@ -106,9 +114,9 @@ pub fn delete(disk: &dyn Disk, entry: &Entry) -> Result<(), DiskError> {
 }
 
 /// The files of an entry and their sizes, lowest offset first.
-fn files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(PathBuf, u64)>, DiskError> {
-    let mut files = Vec::new();
-    for file in unless_removed(disk.list(dir)).context("list", dir)?.into_iter().filter(|file| !file.is_dir) {
+pub(super) fn files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(PathBuf, u64)>, DiskError> {
+    let (mut files, is_records) = (Vec::new(), |file: &DirEntry| !file.is_dir && !file.name.ends_with(name::COMMITTED));
+    for file in unless_removed(disk.list(dir)).context("list", dir)?.into_iter().filter(is_records) {
         let path = dir.join(file.name);
         let bytes = unless_removed(disk.file_len(&path)).context("measure", &path)?;
         files.push((path, bytes));

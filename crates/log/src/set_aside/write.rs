@@ -12,6 +12,7 @@ use crate::disk::{Disk, DiskFile, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::name;
 use crate::partition_metadata::read_topic_id;
+use crate::reader::LogReader;
 use crate::scan::WALK_CHUNK_BYTES;
 
 /// Leaves room for the rest of a directory's name.
@@ -36,6 +37,27 @@ pub fn damaged_log(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<Option
         remove_auxiliary(disk, &dir.join(name::PARTITION_METADATA))?;
     }
     Ok(writer.finish())
+}
+
+impl LogReader {
+    /// Sets committed batches aside that begin at `offset`, and that this log has lost and cannot take back. Continues an `earlier`
+    /// entry.
+    pub fn set_aside_batches(
+        &self,
+        earlier: Option<SetAside>,
+        offset: Offset,
+        batches: &[u8],
+    ) -> Result<SetAside, DiskError> {
+        let (disk, dir) = (&*self.disk, self.dir());
+        let mut writer = match earlier {
+            Some(report) => SetAsideWriter { disk, dir: &dir, report },
+            None => SetAsideWriter::new(disk, &dir, self.topic_id, SetAsideReason::Committed, offset)?,
+        };
+        writer.store(offset, batches.len() as u64, |to| {
+            disk.create(to).and_then(|file| file.write_at(batches, 0).and_then(|()| file.sync_data()))
+        })?;
+        Ok(writer.report)
+    }
 }
 
 impl<'a> SetAsideWriter<'a> {

@@ -11,6 +11,7 @@ use crate::delete::Cause;
 use crate::disk::Disk;
 use crate::epoch::{EpochStart, Epochs};
 use crate::error::{Context, DiskError, LogError, ReadError};
+use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
 use crate::producer::{Snapshots, check_snapshot, list_snapshots};
 use crate::reader::{LogReader, Mark, Place};
@@ -140,6 +141,37 @@ impl Log {
         stage_skip(&mut files, log_start, state, epochs.clone()).map_err(|error| self.storage_failed(error))?;
         self.restart_with(&mut files, Cause::Uploaded { end: state.offset }, log_start, None, now, lower_checkpoints)?;
         self.skip_to(state, epochs, &mut files, now).map_err(|error| self.fail(error))
+    }
+
+    /// Whether the log was opened without a snapshot, and so knows only the producers of its local batches.
+    pub fn lacks_tiered_producers(&self) -> bool {
+        self.lacks_tiered_producers
+    }
+
+    /// Takes the producers from the state of a tiered segment that ends within the local log, and writes the later snapshots again.
+    pub fn restore_producers(&mut self, state: &LogState, now: WallMillis) -> Result<(), LogError> {
+        self.check_online()?;
+        let (segments, end) = (self.reader.view.read().segments.clone(), self.log_end());
+        let last_epoch = state.epochs.last().map(|last| last.epoch);
+        let is_usable = (segments[0].base_offset..=end).contains(&state.offset)
+            && last_epoch == self.reader.epoch_of(state.offset.plus(-1))
+            && check_snapshot(&state.producers);
+        if !is_usable {
+            return Ok(());
+        }
+        let dir = HeldDir::open(&**self.disk(), self.dir())?;
+        self.remove_snapshots()?;
+        dir.replace(&name::file(state.offset, name::SNAPSHOT), &state.producers)?;
+        for base in segments.iter().map(|segment| segment.base_offset).filter(|base| *base > state.offset) {
+            let replay = self.with_snapshots(|snapshots| snapshots.load(&segments, base, now))?;
+            dir.replace(&name::file(base, name::SNAPSHOT), &replay.to_snapshot())?;
+        }
+        let mut producers = self.with_snapshots(|snapshots| snapshots.load(&segments, end, now))?.producers;
+        producers.forget_before(self.restored_at()?);
+        self.reader.view.write().transactions.set_open(producers.open_state());
+        *self.reader.producers.lock() = producers;
+        (self.lacks_tiered_producers, self.is_changed) = (false, true);
+        Ok(())
     }
 
     /// Lets an empty log that is about to lead continue after the remote records, which it would otherwise contradict. Of their epochs

@@ -50,6 +50,11 @@ impl LogReader {
         self.producers.lock().open_transactions(false).next()
     }
 
+    /// All open transactions that are not abandoned, oldest first.
+    pub fn open_transactions(&self) -> Vec<OpenTransaction> {
+        self.producers.lock().open_transactions(false).collect()
+    }
+
     /// The producer's open transaction, unless it is abandoned.
     pub fn open_transaction_of(&self, producer_id: ProducerId) -> Option<OpenTransaction> {
         self.producers.lock().open_transaction(producer_id, false)

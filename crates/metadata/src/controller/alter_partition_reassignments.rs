@@ -3,16 +3,18 @@
 //! - Those that it has and those that it is to have hold it together until the new ones are in sync; then the old ones go.
 //! - A reassignment that lowers the replication factor also waits until every remaining replica is in the ISR. Otherwise it would trade
 //!   in-sync replicas for ones that are down. If they are all in sync already, it completes in one record.
+//! - One that keeps a single replica waits until that has verified its log: the others may be the only intact copies.
 
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::PartitionChangeRecord;
-use stream_types::{ErrorCode, NodeId, TopicPartition, Uuid, planted};
+use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid, planted};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{ApiError, Controller, Decision};
-use crate::image::PartitionImage;
+use crate::features::has_version_4;
+use crate::image::{PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
 
 /// The replicas that partitions are to have.
@@ -134,14 +136,34 @@ impl Controller {
         true
     }
 
+    /// Ends the reassignment whose only survivor has verified its log, if that is in sync.
+    pub(super) fn keep_verified(
+        &self,
+        topic: &TopicImage,
+        index: PartitionIndex,
+        partition: &PartitionImage,
+        survivor: NodeId,
+    ) -> Option<MetadataRecord> {
+        let settled = self.settled(&[survivor], &partition.isr, &[], &[])?;
+        let mut record = change_of(topic.id, index);
+        self.settle(partition, &settled, &mut record);
+        self.note_eligible(topic, partition, &mut record, None);
+        Some(record.into())
+    }
+
     /// The partition with the replicas of `target` alone, if that is safe: every new one is in sync (all of them, if the replication
     /// factor goes down), and one of them can lead.
     fn settled(&self, target: &[NodeId], isr: &[NodeId], adding: &[NodeId], removing: &[NodeId]) -> Option<Settled> {
         let isr: Vec<NodeId> = isr.iter().copied().filter(|member| target.contains(member)).collect();
         let lowers_factor = removing.len() > adding.len() && !planted::is("reassignment-drops-in-sync-replicas");
         let required = if lowers_factor { target } else { adding };
-        let is_safe =
-            required.iter().all(|replica| isr.contains(replica)) && isr.iter().any(|member| self.is_active(*member));
+        let is_unverified = lowers_factor
+            && (target.len(), adding.len()) == (1, 0)
+            && has_version_4(&self.image)
+            && !planted::is("the-last-replica-is-not-verified");
+        let is_safe = required.iter().all(|replica| isr.contains(replica))
+            && isr.iter().any(|member| self.is_active(*member))
+            && !is_unverified;
         is_safe.then(|| Settled { replicas: target.to_vec(), isr })
     }
 

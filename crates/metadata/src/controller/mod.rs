@@ -35,6 +35,7 @@ mod placement;
 mod register_broker;
 mod register_controllers;
 mod report_logs;
+mod report_replica;
 mod restarted_replicas;
 mod restore_topic;
 mod sent;
@@ -81,6 +82,7 @@ pub use grow_internal_topics::{GrowInternalTopics, InternalTopicGrowth, SCHEMAS_
 pub use offline_log_dirs::OfflineLogDirs;
 pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker, UnregisterBroker};
 pub use report_logs::{LogReport, ReportLogs};
+pub use report_replica::{ReplicaReport, ReportReplica};
 pub use restore_topic::RestoreTopic;
 pub use staged_users::are_users_staged;
 pub use step_aside::StepAside;
@@ -165,6 +167,7 @@ pub enum Command {
     GrowInternalTopics(GrowInternalTopics),
     AlterConsoleSession(AlterConsoleSession),
     RestoreTopic(RestoreTopic),
+    ReportReplica(ReportReplica),
 }
 
 /// The controller's answer to the command of the same name.
@@ -210,6 +213,7 @@ pub enum Reply {
     GrowInternalTopics(usize),
     AlterConsoleSession(Result<(), ApiError>),
     RestoreTopic(Result<(), ApiError>),
+    ReportReplica(BrokerReply),
 }
 
 /// Records to append together, and the reply to give once they are committed.
@@ -260,6 +264,7 @@ impl Controller {
             Command::OfflineLogDirs(c) => self.offline_log_dirs(c).map(Reply::OfflineLogDirs),
             Command::StepAside(c) => self.step_aside(c).map(Reply::StepAside),
             Command::ReportLogs(c) => self.report_logs(now, c).map(Reply::ReportLogs),
+            Command::ReportReplica(c) => self.report_replica(c).map(Reply::ReportReplica),
             Command::ShutDownBroker(c) => self.shut_down_broker(c).map(Reply::ShutDownBroker),
             Command::CommitManifest(c) => self.commit_manifest(c).map(Reply::CommitManifest),
             Command::CompleteTieredRemoval(c) => self.complete_tiered_removal(c).map(Reply::CompleteTieredRemoval),

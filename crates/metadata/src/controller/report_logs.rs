@@ -9,7 +9,7 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::recovery::{Election, LogPosition};
+use stream_types::recovery::{AcceptedLoss, Election, LogPosition};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
 
 use super::leadership::change_of;
@@ -212,8 +212,14 @@ impl Controller {
         let log_start = missed_start.max(earlier_start).unwrap_or(Offset::ZERO).min(position.end_offset);
         after.recovery.election =
             (partition.replicas.len() > 1).then_some(Election { leader_epoch: after.leader_epoch, log_start });
+        // If the winner may still have the records that were given up, it is the others that differ from it there.
+        let given_up = partition.recovery.of(leader).accepted_loss;
+        let given_up = given_up.map(|loss| AcceptedLoss { leader_epoch: after.leader_epoch, ..loss });
         for replica in &partition.replicas {
-            after.recovery.update(*replica, |evidence| evidence.disk = DiskState::Unverified);
+            after.recovery.update(*replica, |evidence| {
+                evidence.disk = DiskState::Unverified;
+                given_up.into_iter().for_each(|loss| evidence.accept_loss(loss));
+            });
         }
         self.image.expire_evidence(&mut after);
         let mut record = partition_record(&after);

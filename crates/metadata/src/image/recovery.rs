@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
-use stream_types::recovery::{Election, LogPosition};
+use stream_types::recovery::{AcceptedLoss, Election, LogPosition, TruncationCauses};
 use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
-use super::{ArchiveGap, MetadataImage, PartitionImage};
+use super::{ArchiveGap, MetadataImage, PartitionImage, TopicImage};
 use crate::error::MetadataError;
-use crate::features::is_recovery_enabled;
+use crate::features::{has_version_4, is_recovery_enabled};
+use crate::restore::end_of_earlier_history;
 
 /// The recovery state of one partition. It is empty while all replicas are in sync and their logs were never compared.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -35,6 +36,8 @@ pub struct ReplicaEvidence {
     pub has_reported: bool,
     /// What it reported; `None` also if it cannot read its log.
     pub position: Option<LogPosition>,
+    /// Its log may have records that the leader has given up.
+    pub accepted_loss: Option<AcceptedLoss>,
 }
 
 /// How far the disk of a restarted replica is trusted, least first.
@@ -60,6 +63,14 @@ pub struct RecordLoss {
     pub end_offset: Offset,
     /// The time of the election.
     pub timestamp: WallMillis,
+}
+
+impl ReplicaEvidence {
+    /// An earlier loss may not have reached the replica yet, so the lower offset counts.
+    pub(crate) fn accept_loss(&mut self, loss: AcceptedLoss) {
+        let offset = self.accepted_loss.map_or(loss.offset, |earlier| earlier.offset.min(loss.offset));
+        self.accepted_loss = Some(AcceptedLoss { offset, ..loss });
+    }
 }
 
 impl PartitionRecovery {
@@ -89,6 +100,8 @@ impl PartitionRecovery {
             start_offset: evidence.position.map_or(-1, |position| position.start_offset.get()),
             end_offset: evidence.position.map_or(-1, |position| position.end_offset.get()),
             last_epoch_start: evidence.position.and_then(|position| position.last_epoch_start).map_or(-1, Offset::get),
+            accepted_loss_leader_epoch: evidence.accepted_loss.map_or(-1, |loss| loss.leader_epoch.get()),
+            accepted_loss_offset: evidence.accepted_loss.map_or(-1, |loss| loss.offset.get()),
         });
         PartitionRecoveryRecord {
             topic_id,
@@ -132,6 +145,10 @@ impl PartitionRecovery {
                     replica.end_offset,
                     replica.last_epoch_start,
                 ),
+                accepted_loss: (replica.accepted_loss_offset >= 0).then_some(AcceptedLoss {
+                    leader_epoch: LeaderEpoch(replica.accepted_loss_leader_epoch),
+                    offset: Offset(replica.accepted_loss_offset),
+                }),
             };
             recovery.update(NodeId(replica.broker_id), |evidence| *evidence = stored);
         }
@@ -165,6 +182,17 @@ impl PartitionImage {
         !self.eligible_leader_replicas.is_empty() || !self.last_known_elr.is_empty()
     }
 
+    /// The one replica that a reassignment keeps, if it adds none.
+    pub fn only_survivor(&self) -> Option<NodeId> {
+        let mut kept = self.replicas.iter().copied().filter(|replica| !self.removing_replicas.contains(replica));
+        kept.next().filter(|_| kept.next().is_none() && self.is_reassigning() && self.adding_replicas.is_empty())
+    }
+
+    /// Whether this is the only replica, and has lost its disk: it leads once it has reported its log.
+    pub fn awaits_sole_replica(&self, replica: NodeId) -> bool {
+        self.leader.is_none() && self.replicas == [replica] && !self.has_all(replica)
+    }
+
     /// The ELR and the last known ELR.
     pub fn eligible_or_last_known(&self) -> Vec<NodeId> {
         [&self.eligible_leader_replicas[..], &self.last_known_elr].concat()
@@ -178,6 +206,25 @@ impl MetadataImage {
             || self.offline_replicas(partition).all(|offline| offline != follower)
             || !is_recovery_enabled(self)
             || planted::is("a-fenced-follower-gets-records")
+    }
+
+    /// Why `replica` may truncate committed records.
+    pub fn truncation_causes(&self, topic: &TopicImage, index: PartitionIndex, replica: NodeId) -> TruncationCauses {
+        let Some(PartitionImage { recovery, leader_epoch, .. }) = topic.partition(index).map(|it| &**it) else {
+            return TruncationCauses::default();
+        };
+        let (evidence, mirror) = (recovery.of(replica), self.mirror_role(topic.id, index));
+        let rejoin = mirror.and_then(|mirror| mirror.truncation).map(|truncation| truncation.leader_epoch);
+        let restore = Some(end_of_earlier_history(*leader_epoch));
+        let accepted_before = recovery.loss.map(|loss| loss.leader_epoch).max(rejoin).max(restore);
+        // The epochs of a backup or of a mirror are not those that this cluster's elections have issued.
+        let is_foreign = evidence.disk == DiskState::Stale || mirror.is_some_and(|mirror| mirror.state.is_mirror());
+        let permitted_before = accepted_before.max(recovery.election.map(|election| election.leader_epoch));
+        TruncationCauses {
+            permitted_before: permitted_before.filter(|_| has_version_4(self) && !is_foreign),
+            accepted_before,
+            accepted_loss: evidence.accepted_loss,
+        }
     }
 
     pub(super) fn replay_partition_recovery(&mut self, record: &PartitionRecoveryRecord) -> Result<(), MetadataError> {
@@ -204,7 +251,7 @@ impl MetadataImage {
                 }
                 let is_offline = self.offline_replicas(partition).any(|offline| offline == replica);
                 let bound = evidence.bound.filter(|_| is_offline);
-                evidence = ReplicaEvidence { disk: evidence.disk, bound, ..ReplicaEvidence::default() };
+                evidence = ReplicaEvidence { bound, has_reported: false, position: None, ..evidence };
             }
             partition.recovery.update(replica, |kept| *kept = evidence);
         }

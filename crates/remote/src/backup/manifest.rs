@@ -249,6 +249,11 @@ impl Blob {
         u64::from(self.position)..u64::from(self.position) + u64::from(self.size)
     }
 
+    /// The same, in an object that is in memory.
+    pub fn byte_range(&self) -> Range<usize> {
+        self.position as usize..self.position as usize + self.size as usize
+    }
+
     /// Checks what was read from there.
     pub fn verify(&self, bytes: &[u8]) -> Result<(), FormatError> {
         if bytes.len() == self.size as usize && stream_codec::batch::crc32c(bytes) == self.checksum {

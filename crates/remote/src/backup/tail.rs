@@ -309,7 +309,9 @@ impl Tail {
         assert!(follows.is_none_or(|previous| previous <= end), "a section never ends before the one that it follows");
         let piece = (!bytes.is_empty()).then(|| Piece { from, end, last_epoch, blob: self.place(&bytes, content) });
         self.positions.insert(id, Position::at(log, end, base, since_cut));
-        Ok(Some(Section { id, leader_epoch: log.leader_epoch, log_start: log.log_start, end, follows, piece }))
+        let LogCut { leader_epoch, log_start, tombstone_horizon, .. } = *log;
+        let tombstone_horizon = Some(tombstone_horizon).filter(|horizon| follows.is_none() && *horizon > Offset::ZERO);
+        Ok(Some(Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon }))
     }
 
     fn place(&self, bytes: &[u8], content: &mut Vec<u8>) -> Blob {

@@ -61,7 +61,7 @@ pub struct TailObject {
     pub(super) is_consistent: bool,
     pub(super) metadata_offset: i64,
     /// If the metadata has changed.
-    pub(super) image: Option<Blob>,
+    pub image: Option<Blob>,
     pub(super) sections: Vec<Section>,
     /// The broker's partitions that have not reached the cut.
     pub(super) omitted: Vec<PartitionId>,
@@ -77,6 +77,9 @@ pub(super) struct Section {
     /// The end of the previous section; `None` if this one needs no earlier record.
     pub(super) follows: Option<Offset>,
     pub(super) piece: Option<Piece>,
+    /// Of a compacted log, if it follows nothing. Release 0.5.0 does not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) tombstone_horizon: Option<Offset>,
 }
 
 impl TailStart {
@@ -107,21 +110,33 @@ impl Heartbeat {
 impl TailObject {
     /// Reads the object that has this key, and verifies all of it.
     pub fn decode(bytes: &[u8], key: Key) -> Result<TailObject, FormatError> {
-        let too_short = || FormatError::new("it is cut short");
-        let (rest, size) = bytes.split_last_chunk::<4>().ok_or_else(too_short)?;
+        let object = TailObject::decode_header(bytes, key)?;
+        object.blobs().try_for_each(|blob| blob.verify(bytes.get(blob.byte_range()).ok_or_else(too_short)?))?;
+        Ok(object)
+    }
+
+    /// How many bytes at the end of an object are its header, by the last of them.
+    pub fn header_bytes(suffix: &[u8]) -> usize {
+        suffix.last_chunk::<4>().map_or(0, |size| (u32::from_be_bytes(*size) as usize).saturating_add(size.len()))
+    }
+
+    /// Reads only the header, from the object's last bytes. Its blobs are verified when they are read.
+    pub fn decode_header(suffix: &[u8], key: Key) -> Result<TailObject, FormatError> {
+        let (rest, size) = suffix.split_last_chunk::<4>().ok_or_else(too_short)?;
         let header_at = rest.len().checked_sub(u32::from_be_bytes(*size) as usize).ok_or_else(too_short)?;
         let object: TailObject = decode(&rest[header_at..])?;
-        for blob in object.sections.iter().filter_map(|section| Some(section.piece?.blob)).chain(object.image) {
-            if blob.key(key.writer()) != key {
-                return Err(FormatError::new("it is another object of the backup"));
-            }
-            blob.verify(rest.get(blob.range().start as usize..blob.range().end as usize).ok_or_else(too_short)?)?;
+        if object.blobs().any(|blob| blob.key(key.writer()) != key) {
+            return Err(FormatError::new("it is another object of the backup"));
         }
         let is_valid = |section: &Section| {
             let entry = Entry::empty(section.id, section.leader_epoch, section.log_start, section.end);
             Entry { pieces: Vec::from_iter(section.piece), ..entry }.is_valid()
         };
         if object.sections.iter().all(is_valid) { Ok(object) } else { Err(FormatError::new("its offsets are invalid")) }
+    }
+
+    fn blobs(&self) -> impl Iterator<Item = Blob> {
+        self.sections.iter().filter_map(|section| Some(section.piece?.blob)).chain(self.image)
     }
 
     pub(super) fn encode(&self, mut content: Vec<u8>) -> Bytes {
@@ -132,9 +147,18 @@ impl TailObject {
     }
 }
 
+fn too_short() -> FormatError {
+    FormatError::new("it is cut short")
+}
+
 impl Manifest {
     /// Applies the objects of one round, the last of which [`TailObject::is_last`].
     pub fn replay(&mut self, round: &[TailObject]) {
+        self.replay_across(round, None);
+    }
+
+    /// The same, behind an `unreadable` object. What a section does not follow becomes a piece in that, which a reader finds absent.
+    pub fn replay_across(&mut self, round: &[TailObject], unreadable: Option<Key>) {
         let Some(last) = round.last() else { return };
         // The caller splits the chain at this flag, whatever the store has returned.
         assert!(last.is_last, "only a complete round is replayed");
@@ -143,15 +167,14 @@ impl Manifest {
         for section in round.iter().flat_map(|object| &object.sections) {
             let index = match self.partitions.binary_search_by_key(&section.id, |entry| entry.id) {
                 Ok(index) => index,
-                Err(_) if section.follows.is_some() => continue,
+                Err(_) if section.follows.is_some() && unreadable.is_none() => continue,
                 Err(index) => {
-                    self.partitions
-                        .insert(index, Entry::empty(section.id, LeaderEpoch::NONE, Offset::ZERO, Offset::ZERO));
+                    self.partitions.insert(index, Entry::placeholder(section.id));
                     index
                 }
             };
             let entry = &mut self.partitions[index];
-            entry.as_of = if entry.apply(section) { None } else { entry.as_of.or(Some(before)) };
+            entry.as_of = if entry.apply(section, unreadable) { None } else { entry.as_of.or(Some(before)) };
         }
         for id in &last.omitted {
             if let Ok(index) = self.partitions.binary_search_by_key(id, |entry| entry.id) {
@@ -168,11 +191,11 @@ impl Manifest {
     }
 
     /// Applies an object from before the checkpoint to the entries that were carried over, and that name this range.
-    pub fn replay_earlier(&mut self, range: TailRange, object: &TailObject) {
+    pub fn replay_earlier(&mut self, range: TailRange, object: &TailObject, unreadable: Option<Key>) {
         for section in &object.sections {
             let Ok(index) = self.partitions.binary_search_by_key(&section.id, |entry| entry.id) else { continue };
             let entry = &mut self.partitions[index];
-            if entry.tail == Some(range) && entry.apply(section) {
+            if entry.tail == Some(range) && entry.apply(section, unreadable) {
                 entry.as_of = entry.as_of.max(Some(object.time));
             }
         }
@@ -181,19 +204,27 @@ impl Manifest {
 
 impl Entry {
     /// `false` if the section begins behind this entry.
-    fn apply(&mut self, section: &Section) -> bool {
+    fn apply(&mut self, section: &Section, unreadable: Option<Key>) -> bool {
         if (section.leader_epoch, section.end) <= (self.leader_epoch, self.end) {
             self.log_start = self.log_start.max(section.log_start).min(self.end);
             return true;
         }
         match section.follows {
-            Some(from) if from > self.end => return false,
+            Some(from) if from > self.end => {
+                let Some(Key::Data(_, chain, number)) = unreadable else { return false };
+                // Its checksum is that of no batch.
+                let blob = Blob::of(&[0], chain, number, 0);
+                self.pieces.push(Piece { from: self.end, end: from, last_epoch: None, blob });
+            }
             // The section was read later, so it is right if the log has been truncated since the checkpoint.
             Some(from) => {
                 self.pieces.retain(|piece| piece.from < from);
                 self.pieces.last_mut().into_iter().for_each(|last| last.end = last.end.min(from));
             }
-            None => self.pieces.clear(),
+            None => {
+                self.pieces.clear();
+                self.tombstone_horizon = section.tombstone_horizon.unwrap_or(self.tombstone_horizon);
+            }
         }
         self.pieces.extend(section.piece);
         (self.leader_epoch, self.log_start, self.end) = (section.leader_epoch, section.log_start, section.end);

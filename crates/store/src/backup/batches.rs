@@ -1,70 +1,118 @@
 //! Finds a partition's batches in the backups, for the repair of its log.
 
-use std::cmp::Reverse;
+use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::Arc;
 
-use stream_remote::backup::{PartitionId, Piece, Writer};
+use stream_remote::backup::{PartitionId, Piece};
 use stream_remote::tier::PartitionKey;
 use stream_types::Offset;
+use tokio::sync::Mutex;
 
 use super::{Backups, StoredPiece};
 use crate::read::{Stored, StoredBatches, StoredIn};
 use crate::{Owner, Store, StoreError};
 
-/// Reads the piece that has the start of `offsets`, from the newest backup of any broker. An earlier backup replaces a damaged one.
-pub(crate) async fn read_batches(
-    store: &Store,
-    owner: &Owner,
-    key: PartitionKey,
-    offsets: &Range<Offset>,
-) -> Result<Stored, StoreError> {
-    let id = PartitionId { topic_id: key.topic_id, index: key.partition };
-    let checkpoints = Backups::checkpoints(store).await?;
-    let has_tails = checkpoints.found().any(|found| found.manifest.tail.is_some());
-    match read_from(checkpoints, owner, id, offsets).await? {
-        Stored::Absent { .. } if has_tails => read_from(Backups::find(store, None).await?, owner, id, offsets).await,
-        stored => Ok(stored),
+/// The backups as they were read last, for all repairs that run at the same time.
+#[derive(Debug, Default)]
+pub struct SharedBackups {
+    last: parking_lot::Mutex<LastRead>,
+    turn: Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct LastRead {
+    begun: u64,
+    /// With the number of that read.
+    backups: Option<(u64, Arc<Backups>)>,
+}
+
+impl SharedBackups {
+    /// The backups, by a read that begins after this call. Callers that wait together share one.
+    ///
+    /// # Errors
+    /// When the store is unavailable. An empty volume, or the bucket of another cluster, lacks everything and proves nothing.
+    pub async fn read(&self, store: &Store) -> Result<Arc<Backups>, StoreError> {
+        let before = self.last.lock().begun;
+        let _turn = self.turn.lock().await;
+        let number = {
+            let mut last = self.last.lock();
+            if let Some((_, backups)) = last.backups.as_ref().filter(|(number, _)| *number > before) {
+                return Ok(Arc::clone(backups));
+            }
+            last.begun += 1;
+            last.begun
+        };
+        store.check_owner().await?;
+        let backups = Arc::new(Box::pin(Backups::find_skipping_damaged(store, None)).await?);
+        self.last.lock().backups = Some((number, Arc::clone(&backups)));
+        Ok(backups)
+    }
+
+    /// Reads the piece that has the start of `offsets`, from the newest backup of any broker. Only a new read shows that it is absent.
+    pub(crate) async fn read_batches(
+        &self,
+        store: &Store,
+        owner: &Owner,
+        key: PartitionKey,
+        offsets: &Range<Offset>,
+    ) -> Result<Stored, StoreError> {
+        let id = PartitionId { topic_id: key.topic_id, index: key.partition };
+        let known = self.last.lock().backups.clone();
+        if let Some((_, known)) = known
+            && let found @ Stored::Batches(_) = read_from(&known, owner, id, offsets).await?
+        {
+            return Ok(found);
+        }
+        read_from(&*self.read(store).await?, owner, id, offsets).await
     }
 }
 
+/// An earlier backup replaces a damaged one.
 async fn read_from(
-    mut backups: Backups,
+    backups: &Backups,
     owner: &Owner,
     id: PartitionId,
     offsets: &Range<Offset>,
 ) -> Result<Stored, StoreError> {
-    let mut until = offsets.end;
+    let (mut backups, mut until, mut first_horizon) = (Cow::Borrowed(backups), offsets.end, None);
     loop {
-        let pieces = pieces_from(&backups, owner, id, offsets.start);
+        let mut pieces = Vec::new();
+        for (found, entry) in backups.entries(owner, id) {
+            let next = entry.pieces.iter().filter(|piece| piece.end > offsets.start).take(2);
+            pieces.extend(next.map(|piece| (found.manifest.writer, entry.tombstone_horizon, *piece)));
+        }
         // The next piece may be intact even if this one is not.
-        until = pieces.iter().map(|(_, piece)| piece.from).filter(|from| *from > offsets.start).fold(until, Ord::min);
-        let Some((writer, piece)) = pieces.into_iter().find(|(_, piece)| piece.from <= offsets.start) else {
+        until = pieces.iter().map(|(.., piece)| piece.from).filter(|from| *from > offsets.start).fold(until, Ord::min);
+        let Some((writer, horizon, piece)) = pieces.into_iter().find(|(.., piece)| piece.from <= offsets.start) else {
             return Ok(Stored::Absent { until });
         };
-        let StoredPiece { bytes, absent, damage } = backups.reader().read(id, writer, &piece).await?;
-        match absent.into_iter().find(|absent| absent.end > offsets.start).zip(damage) {
-            // The log compares leader epochs, so it can also use an earlier backup that the reader cannot prove to be the same.
-            Some((absent, damage)) if absent.start <= offsets.start => {
-                until = until.min(absent.end);
-                backups.reject(writer, damage).await?;
+        // It could have a value whose tombstone the rest of the range lacks.
+        if *first_horizon.get_or_insert(horizon) != horizon {
+            return Ok(Stored::Absent { until });
+        }
+        let stored = backups.reader().read(id, writer, &piece).await?;
+        match (stored_from(&stored, &piece, offsets), stored.damage) {
+            (Stored::Batches(batches), _) => {
+                return Ok(Stored::Batches(StoredBatches { tombstone_horizon: horizon, ..batches }));
             }
-            later => {
-                let wanted = offsets.start..later.map_or(piece.end, |(absent, _)| absent.start).min(offsets.end);
-                return Ok(Stored::Batches(StoredBatches::within(&bytes, wanted.end, &wanted, StoredIn::Backup)));
+            // The log compares leader epochs, so it can also use a backup that the reader cannot prove to be the same.
+            (Stored::Absent { until: end }, Some(damage)) => {
+                until = until.min(end);
+                Box::pin(backups.to_mut().reject(writer, damage)).await?;
             }
+            (absent, None) => return Ok(absent),
         }
     }
 }
 
-/// The pieces that end above `offset`, those of the latest leader first.
-fn pieces_from(backups: &Backups, owner: &Owner, id: PartitionId, offset: Offset) -> Vec<(Writer, Piece)> {
-    // Another generation may have written other records with the same offsets and leader epochs.
-    let own = backups
-        .found()
-        .map(|found| &found.manifest)
-        .filter(|manifest| manifest.cluster_id == owner.cluster_id && manifest.writer.generation == owner.generation);
-    let mut entries: Vec<_> = own.filter_map(|manifest| Some((manifest.writer, manifest.entry(id)?))).collect();
-    entries.sort_by_key(|(_, entry)| Reverse((entry.leader_epoch, entry.end)));
-    let pieces = entries.into_iter().flat_map(|(writer, entry)| entry.pieces.iter().map(move |piece| (writer, *piece)));
-    pieces.filter(|(_, piece)| piece.end > offset).collect()
+/// What a piece has at the start of `offsets`.
+pub(crate) fn stored_from(stored: &StoredPiece, piece: &Piece, offsets: &Range<Offset>) -> Stored {
+    match stored.absent.iter().find(|absent| absent.end > offsets.start) {
+        Some(absent) if absent.start <= offsets.start => Stored::Absent { until: absent.end.min(offsets.end) },
+        later => {
+            let wanted = offsets.start..later.map_or(piece.end, |absent| absent.start).min(offsets.end);
+            Stored::Batches(StoredBatches::within(&stored.bytes, wanted.end, &wanted, StoredIn::Backup))
+        }
+    }
 }

@@ -1,18 +1,19 @@
 //! Finds the newest manifest of each broker, continues it with its tail, and steps back to an earlier one when it turns out to be damaged.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Blob, Heartbeat, Key, Latest, MANIFESTS, Manifest, Writer};
+use stream_remote::backup::{BackupId, Blob, Entry, Heartbeat, Key, Latest, MANIFESTS, Manifest, PartitionId, Writer};
 use stream_types::WallMillis;
 
 use super::catalog::PointInTime;
 use super::reader::PieceReader;
 use super::replay::{Replayed, TailCache, read_heartbeat};
-use crate::{Store, StoreError};
+use crate::{Owner, Store, StoreError};
 
 /// The backups in a store.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Backups {
     store: Store,
     brokers: BTreeMap<Writer, History>,
@@ -20,7 +21,7 @@ pub struct Backups {
     tails: Option<Tails>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Tails {
     cache: TailCache,
     until: Option<WallMillis>,
@@ -36,17 +37,17 @@ pub struct SignOfLife {
 }
 
 /// The backup of one broker that is to be restored.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Found {
     /// Its manifest, with the tail applied.
     pub manifest: Manifest,
     /// When the broker last found it to be current.
     pub time: WallMillis,
-    /// The object that has ended the replay of its tail early.
+    /// The first object of its tail that could not be read.
     pub tail_damage: Option<StoreError>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct History {
     /// Manifests that have not been tried.
     untried: BTreeSet<BackupId>,
@@ -61,6 +62,12 @@ impl Backups {
     /// Reads the newest intact backup of each broker, up to a point in time.
     pub async fn find(store: &Store, point: Option<&PointInTime>) -> Result<Backups, StoreError> {
         let tails = Tails { cache: TailCache::default(), until: point.map(|point| point.at) };
+        Backups::read(store, point, Some(tails)).await
+    }
+
+    /// The same with every intact record: a damaged object of a tail does not end it. Reads only the headers of those objects.
+    pub async fn find_skipping_damaged(store: &Store, point: Option<&PointInTime>) -> Result<Backups, StoreError> {
+        let tails = Tails { cache: TailCache::skipping_damaged(), until: point.map(|point| point.at) };
         Backups::read(store, point, Some(tails)).await
     }
 
@@ -116,6 +123,17 @@ impl Backups {
     /// The current choice for each broker that has an intact manifest.
     pub fn found(&self) -> impl Iterator<Item = &Found> {
         self.brokers.values().filter_map(|history| history.current.as_ref())
+    }
+
+    /// The entries of a partition that `owner` has written, that of the latest leader first. Another generation may have other records
+    /// with the same offsets and leader epochs.
+    pub fn entries(&self, owner: &Owner, id: PartitionId) -> Vec<(&Found, &Entry)> {
+        let own = self.found().filter(|Found { manifest, .. }| {
+            manifest.cluster_id == owner.cluster_id && manifest.writer.generation == owner.generation
+        });
+        let mut entries: Vec<_> = own.filter_map(|found| Some((found, found.manifest.entry(id)?))).collect();
+        entries.sort_by_key(|(_, entry)| Reverse((entry.leader_epoch, entry.end)));
+        entries
     }
 
     /// The brokers of the highest generation whose newest backup was rejected: why, and the backup that replaces it.

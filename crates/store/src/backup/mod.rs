@@ -9,7 +9,8 @@ mod status;
 mod tail;
 mod task;
 
-pub(crate) use batches::read_batches;
+pub use batches::SharedBackups;
+pub(crate) use batches::stored_from;
 pub use catalog::{Catalog, Change, Moment, PointInTime, Summary};
 pub use find::{Backups, Found, SignOfLife, read_blob, read_manifest, signs_of_life};
 pub use reader::{PieceReader, StoredPiece};

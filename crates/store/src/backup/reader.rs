@@ -58,7 +58,7 @@ impl StoredPiece {
 impl PieceReader {
     /// One that has read nothing yet.
     pub fn new(store: &Store) -> PieceReader {
-        PieceReader::with_tails(store, TailCache::default())
+        PieceReader::with_tails(store, TailCache::skipping_damaged())
     }
 
     pub(super) fn with_tails(store: &Store, tails: TailCache) -> PieceReader {

@@ -1,4 +1,7 @@
 //! Reads the tail of a continuous backup, and applies it to its checkpoint.
+//!
+//! A `restore` ends at the first damaged object, so that all partitions are from one moment. Whoever wants every intact record reads
+//! only the headers, and goes on behind damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +16,8 @@ use crate::{Concurrent, Created, Store, StoreError};
 
 /// Objects of the tail that stay in memory. Each has pieces of many partitions, which would otherwise cost a request each.
 const CACHE_BYTES_MAX: usize = 128 << 20;
+/// Has the header of an object with several hundred partitions.
+const SUFFIX_BYTES: usize = 64 << 10;
 /// A chain ends at a missing object only if so many after it are missing too.
 const PROBES: usize = 8;
 /// A round this much older than the one before it is from a clock that was corrected (milliseconds).
@@ -20,9 +25,12 @@ const CLOCK_STEP_MS: i64 = 2_000;
 /// A broker that writes faster than a restore can seal its chain learns of the restore from its next check of the claim.
 const SEALS_MAX: usize = 64;
 
-/// The objects of the tail that were read and verified. Clones share them.
+/// The objects of the tail that were read. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct TailCache(Arc<Mutex<Cached>>);
+pub(super) struct TailCache {
+    cached: Arc<Mutex<Cached>>,
+    skips_damaged: bool,
+}
 
 #[derive(Debug, Default)]
 struct Cached {
@@ -30,12 +38,22 @@ struct Cached {
     bytes: usize,
 }
 
+impl Cached {
+    fn insert(&mut self, key: Key, bytes: Option<Bytes>) {
+        let place = self.objects.entry(key).or_default();
+        if place.is_none() {
+            *place = bytes.filter(|bytes| self.bytes + bytes.len() <= CACHE_BYTES_MAX);
+            self.bytes += place.as_ref().map_or(0, Bytes::len);
+        }
+    }
+}
+
 /// How far a replay has come.
 #[derive(Debug, Default)]
 pub(super) struct Replayed {
     /// The broker had committed nothing more at this time.
     pub(super) complete_at: Option<WallMillis>,
-    /// The object that has ended the replay early.
+    /// The first object that could not be read.
     pub(super) damage: Option<StoreError>,
 }
 
@@ -46,16 +64,34 @@ enum Read {
 }
 
 impl TailCache {
+    /// One that reads only headers, and goes on behind a damaged object.
+    pub(super) fn skipping_damaged() -> TailCache {
+        TailCache { skips_damaged: true, ..TailCache::default() }
+    }
+
     /// Whether the object was verified as a whole.
     pub(super) fn is_verified(&self, key: Key) -> bool {
-        self.0.lock().objects.contains_key(&key)
+        !self.skips_damaged && self.cached.lock().objects.contains_key(&key)
     }
 
     /// As [`read_blob`].
     pub(super) async fn read_blob(&self, store: &Store, writer: Writer, blob: &Blob) -> Result<Bytes, StoreError> {
-        let object = self.0.lock().objects.get(&blob.key(writer)).cloned().flatten();
-        match object.filter(|bytes| blob.range().end <= bytes.len() as u64) {
-            Some(bytes) => Ok(bytes.slice(blob.range().start as usize..blob.range().end as usize)),
+        let key = blob.key(writer);
+        let (object, has_room) = {
+            let cached = self.cached.lock();
+            (cached.objects.get(&key).cloned(), cached.bytes < CACHE_BYTES_MAX / 8 * 7)
+        };
+        let object = match object {
+            Some(None) if has_room => {
+                let whole = store.get(&key.to_string()).await?;
+                self.cached.lock().insert(key, Some(whole.clone()));
+                Some(whole)
+            }
+            object => object.flatten(),
+        };
+        let bytes = object.filter(|bytes| blob.byte_range().end <= bytes.len()).map(|it| it.slice(blob.byte_range()));
+        match bytes.filter(|bytes| blob.verify(bytes).is_ok()) {
+            Some(bytes) => Ok(bytes),
             None => read_blob(store, writer, blob).await,
         }
     }
@@ -77,7 +113,7 @@ impl TailCache {
         let heartbeat =
             read_heartbeat(store, manifest.writer).await?.filter(|heartbeat| heartbeat.chain == start.chain);
         let mut reads = self.read_all(store, manifest.writer, start.range());
-        let mut round = Vec::new();
+        let (mut round, mut unreadable) = (Vec::new(), None);
         for number in start.next.. {
             match reads.take().await? {
                 Read::Object(object) => {
@@ -90,33 +126,51 @@ impl TailCache {
                     let is_last = object.is_last;
                     round.push(object);
                     if is_last {
-                        manifest.replay(&std::mem::take(&mut round));
+                        manifest.replay_across(&std::mem::take(&mut round), unreadable);
                         replayed.complete_at = Some(manifest.time);
                     }
                 }
                 Read::Seal => break,
                 Read::Damage(error) => {
+                    let key = Key::Data(manifest.writer, start.chain, number);
                     let is_vouched = heartbeat.is_some_and(|heartbeat| number < heartbeat.next);
-                    let is_end = matches!(error, StoreError::NotFound { .. })
-                        && !is_vouched
-                        && !has_gap(store, Key::Data(manifest.writer, start.chain, number), &mut reads).await?;
-                    if !is_end {
-                        return Ok(Replayed { damage: Some(error), ..replayed });
+                    let is_missing = matches!(error, StoreError::NotFound { .. }) && !is_vouched;
+                    if is_missing && !has_gap(store, key, &mut reads, u32::MAX).await? {
+                        break;
                     }
-                    break;
+                    replayed.damage.get_or_insert(error);
+                    if !self.skips_damaged {
+                        return Ok(replayed);
+                    }
+                    unreadable = Some(key);
+                    if is_missing {
+                        // The probes have taken the next ones.
+                        reads = self.read_all(store, manifest.writer, TailRange { from: number + 1, ..start.range() });
+                    }
                 }
             }
         }
         let idle_until = heartbeat.and_then(|heartbeat| heartbeat.complete_at).map(|time| time.min(at.unwrap_or(time)));
-        Ok(Replayed { complete_at: replayed.complete_at.max(idle_until), damage: None })
+        let idle_until = idle_until.filter(|_| replayed.damage.is_none());
+        Ok(Replayed { complete_at: replayed.complete_at.max(idle_until), ..replayed })
     }
 
     async fn replay_earlier(&self, store: &Store, manifest: &mut Manifest, range: TailRange) -> Result<(), StoreError> {
-        let mut reads = self.read_all(store, manifest.writer, range);
-        for _ in range.from..range.until {
-            // The entries then keep their older time, which the report names.
-            let Read::Object(object) = reads.take().await? else { break };
-            manifest.replay_earlier(range, &object);
+        let (mut reads, mut unreadable) = (self.read_all(store, manifest.writer, range), None);
+        for number in range.from..range.until {
+            let key = Key::Data(manifest.writer, range.chain, number);
+            match reads.take().await? {
+                Read::Object(object) => manifest.replay_earlier(range, &object, unreadable),
+                Read::Damage(StoreError::Damaged { .. }) if self.skips_damaged => unreadable = Some(key),
+                Read::Damage(_)
+                    if self.skips_damaged && has_gap(store, key, &mut reads, range.until - number).await? =>
+                {
+                    unreadable = Some(key);
+                    reads = self.read_all(store, manifest.writer, TailRange { from: number + 1, ..range });
+                }
+                // The entries then keep their older time, which the report names.
+                Read::Damage(_) | Read::Seal => break,
+            }
         }
         Ok(())
     }
@@ -130,33 +184,44 @@ impl TailCache {
     }
 
     async fn read(self, store: Store, key: Key) -> Result<Read, StoreError> {
-        let bytes = match store.get(&key.to_string()).await {
-            Err(error) if error.is_damage() => return Ok(Read::Damage(error)),
-            bytes => bytes?,
-        };
+        match Box::pin(self.read_object(&store, key)).await {
+            Err(error) if error.is_damage() => Ok(Read::Damage(error)),
+            object => Ok(object?.map_or(Read::Seal, Read::Object)),
+        }
+    }
+
+    /// `None` for a seal.
+    async fn read_object(&self, store: &Store, key: Key) -> Result<Option<TailObject>, StoreError> {
+        let name = key.to_string();
+        let mut bytes =
+            if self.skips_damaged { store.get_suffix(&name, SUFFIX_BYTES).await? } else { store.get(&name).await? };
         if bytes == SEAL {
-            return Ok(Read::Seal);
+            return Ok(None);
         }
-        let object = match TailObject::decode(&bytes, key) {
-            Ok(object) => object,
-            Err(error) => return Ok(Read::Damage(StoreError::damaged(key, error))),
-        };
-        let mut cached = self.0.lock();
-        if !cached.objects.contains_key(&key) {
-            let kept = (cached.bytes + bytes.len() <= CACHE_BYTES_MAX).then_some(bytes);
-            cached.bytes += kept.as_ref().map_or(0, Bytes::len);
-            cached.objects.insert(key, kept);
+        let mut is_whole = !self.skips_damaged || bytes.len() < SUFFIX_BYTES;
+        if !is_whole && TailObject::header_bytes(&bytes) > bytes.len() {
+            (bytes, is_whole) = (store.get(&name).await?, true);
         }
-        Ok(Read::Object(object))
+        let decode = if self.skips_damaged { TailObject::decode_header } else { TailObject::decode };
+        let mut object = decode(&bytes, key).map_err(|error| StoreError::damaged(key, error))?;
+        self.cached.lock().insert(key, is_whole.then_some(bytes));
+        if let Some(image) = object.image.filter(|_| self.skips_damaged) {
+            match self.read_blob(store, key.writer(), &image).await {
+                // The metadata before it then counts.
+                Err(error) if error.is_damage() => object.image = None,
+                read => drop(read?),
+            }
+        }
+        Ok(Some(object))
     }
 }
 
 type Request = std::pin::Pin<Box<dyn Future<Output = Result<Read, StoreError>> + Send>>;
 type Reads = Concurrent<Box<dyn Iterator<Item = Request> + Send + Sync>, Read>;
 
-/// Whether objects follow one that is missing. A running broker may have written both since the first was read.
-async fn has_gap(store: &Store, missing: Key, later: &mut Reads) -> Result<bool, StoreError> {
-    for _ in 0..PROBES {
+/// Whether objects follow one that is missing, of the `left` ones from it on. A running broker may have written both since the first was read.
+async fn has_gap(store: &Store, missing: Key, later: &mut Reads, left: u32) -> Result<bool, StoreError> {
+    for _ in 0..PROBES.min(left as usize - 1) {
         if matches!(later.take().await?, Read::Object(_)) {
             return match store.size(&missing.to_string()).await {
                 Err(StoreError::NotFound { .. }) => Ok(true),

@@ -20,7 +20,7 @@ pub(super) type Waiter = oneshot::Sender<Result<WallMillis, String>>;
 
 /// Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct BackupStatus(pub(super) Arc<Mutex<State>>, pub(super) Arc<Notify>);
+pub struct BackupStatus(pub(super) Arc<Mutex<State>>, pub(super) Arc<Notify>, pub(super) Arc<tokio::sync::Mutex<()>>);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -51,6 +51,11 @@ impl BackupStatus {
         }
         self.1.notify_one();
         result.await.unwrap_or_else(|_| Err("the backup was interrupted".to_owned()))
+    }
+
+    /// No backup begins while the result lives. Call it before the task starts: its first checkpoint supersedes what is stored.
+    pub fn delay(&self) -> impl Send + use<> {
+        Arc::clone(&self.2).try_lock_owned().expect("the task has not started")
     }
 
     /// Has a backup begin as soon as possible.

@@ -136,6 +136,7 @@ impl<H: Host> Rounds<'_, H> {
                 store.set_pending_since(Task::Backup, Some(host.now()));
             }
             store.retry(Task::Backup, "", || store.check_owner()).await;
+            drop(status.2.lock().await);
             self.is_current().then_some(())?;
             let waiters = std::mem::take(&mut status.0.lock().waiters);
             let (began, instant) = (host.now(), Instant::now());

@@ -1,4 +1,4 @@
-//! Committed batches for the repair of a local log, wherever the log starts.
+//! Committed batches by offset, from the tier, a checkpoint or a tail: for the repair of a log, and for `topics restore`.
 //!
 //! A repair gives records up when the store lacks them, so [`Stored::Absent`] needs evidence: the manifest does not list the offsets, or
 //! the object that had them is missing or damaged. An unreadable manifest or index only hides records, and is an error.
@@ -7,13 +7,15 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
+use stream_remote::backup::{PartitionId, RestorePlan};
 use stream_remote::tier::{PartitionKey, RemoteSegment, SegmentIndex};
 use stream_types::{Offset, TieredRange};
 
 use super::RemoteReader;
 use super::chunk::Chunk;
 use super::download::span;
-use crate::{Owner, StoreError, backup};
+use crate::backup::{PieceReader, SharedBackups, stored_from};
+use crate::{Owner, StoreError};
 
 /// About the most that one read returns.
 const PIECE_BYTES: usize = 4 << 20;
@@ -39,6 +41,8 @@ pub struct StoredBatches {
     pub end: Offset,
     /// Where they were found.
     pub source: StoredIn,
+    /// Compaction has removed tombstones below this offset from that copy.
+    pub tombstone_horizon: Offset,
 }
 
 /// The part of the store that has some batches.
@@ -66,7 +70,7 @@ impl StoredBatches {
                 kept.start = kept.end;
             }
         }
-        StoredBatches { bytes: bytes.slice(kept), end, source }
+        StoredBatches { bytes: bytes.slice(kept), end, source, tombstone_horizon: Offset::ZERO }
     }
 }
 
@@ -77,6 +81,7 @@ impl RemoteReader {
     /// When the store has not answered whether it has them.
     pub async fn read_stored(
         &self,
+        backups: &SharedBackups,
         owner: &Owner,
         key: PartitionKey,
         tiered: Option<TieredRange>,
@@ -94,29 +99,38 @@ impl RemoteReader {
             Err(error) if error.is_damage() => Err(error),
             Err(error) => return Err(error),
         };
-        // An empty volume, or the bucket of another cluster, lacks everything and proves nothing.
-        self.0.store.check_owner().await?;
-        match backup::read_batches(&self.0.store, owner, key, &offsets).await? {
+        match backups.read_batches(&self.0.store, owner, key, &offsets).await? {
             Stored::Absent { until: in_backup } => Ok(Stored::Absent { until: until?.min(in_backup) }),
             found => Ok(found),
         }
     }
 
-    /// The tiered batches from `from` on, and the offset up to which they are all there is. Unlike a repair, it skips no damage.
+    /// Reads the first batches of `plan` from `from` on. Offsets that the plan has no piece for have no batches, and are not absent.
     ///
     /// # Errors
-    /// When an object is missing or damaged, or the store fails.
-    pub async fn read_tiered_batches(
+    /// As [`RemoteReader::read_stored`].
+    pub async fn read_planned(
         &self,
         key: PartitionKey,
-        range: TieredRange,
+        plan: &RestorePlan,
         from: Offset,
-    ) -> Result<(Bytes, Offset), StoreError> {
-        let manifest = self.0.manifests.get(key, range).await?;
-        let Some(segment) = manifest.segment_from(from) else { return Ok((Bytes::new(), range.end)) };
-        let (index, from) = (self.index(key, segment).await?, from.max(segment.id.base));
-        let chunk = self.download(key, segment, &span(key, segment, &index, from, PIECE_BYTES)?, from).await?;
-        Ok((chunk.take(from..chunk.end, usize::MAX, true).bytes, chunk.end))
+    ) -> Result<Stored, StoreError> {
+        assert!((plan.log_start..plan.end).contains(&from), "only planned offsets are read");
+        let (store, offsets) = (&self.0.store, from..plan.end);
+        let piece = plan.pieces.iter().find(|(_, piece)| piece.end > from);
+        let stored = match (plan.tiered.filter(|range| from < range.end), piece) {
+            (Some(range), _) => self.read_tiered(key, range, &(from..range.end)).await?,
+            (None, Some((writer, piece))) => {
+                let id = PartitionId { topic_id: key.topic_id, index: key.partition };
+                stored_from(&PieceReader::new(store).read(id, *writer, piece).await?, piece, &offsets)
+            }
+            (None, None) => Stored::Batches(StoredBatches::within(&Bytes::new(), plan.end, &offsets, StoredIn::Backup)),
+        };
+        if matches!(stored, Stored::Absent { .. }) {
+            // An empty volume lacks everything, and proves nothing.
+            store.check_owner().await?;
+        }
+        Ok(stored)
     }
 
     async fn read_tiered(

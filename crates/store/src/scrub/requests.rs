@@ -1,6 +1,6 @@
 //! The checks that do not wait for a pass.
 //!
-//! Local retention asks for the offsets that it is about to delete. A *suspect* is an offset at which a check or a reader has failed. It
+//! Local retention asks for the offsets that it is about to delete, and their batches are read once. A *suspect* is an offset at which a check or a reader has failed. It
 //! is checked again until it is intact or has expired, and its last error is the partition's problem meanwhile.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::iter;
 use parking_lot::Mutex;
 use stream_remote::tier::PartitionKey;
-use stream_types::Offset;
+use stream_types::{Offset, planted};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -54,6 +54,8 @@ struct State {
     requested: BTreeMap<PartitionKey, Range<Offset>>,
     /// The offsets whose objects were found, and when.
     confirmed: BTreeMap<PartitionKey, (Range<Offset>, Instant)>,
+    /// The offsets whose batches were all found intact.
+    verified: BTreeMap<PartitionKey, Range<Offset>>,
     suspects: BTreeMap<(PartitionKey, Offset), Suspect>,
 }
 
@@ -68,16 +70,18 @@ struct Suspect {
 impl Scrub {
     /// The offset up to which the store has recently had the objects of `offsets`. Requests a check of the rest, and does not wait.
     pub fn confirmed_end(&self, key: PartitionKey, offsets: Range<Offset>) -> Offset {
+        let mut state = self.0.state.lock();
         if offsets.is_empty() {
+            state.verified.remove(&key);
             return offsets.start;
         }
-        let mut state = self.0.state.lock();
         let confirmed = state.confirmed.get(&key);
         let confirmed =
             confirmed.filter(|(range, at)| range.contains(&offsets.start) && at.elapsed() < CONFIRMATION_VALID);
         let end = confirmed.map_or(offsets.start, |(range, _)| range.end);
         if end < offsets.end {
-            state.requested.insert(key, end..offsets.end);
+            // From the start, because the next confirmation replaces this one.
+            state.requested.insert(key, offsets);
             self.0.has_request.notify_one();
         }
         end
@@ -110,8 +114,9 @@ impl Scrub {
     fn confirm(&self, key: PartitionKey, offsets: Range<Offset>, at: Instant) {
         // Retention would run again at once, and request the same check.
         assert!(!offsets.is_empty(), "only confirmed offsets count as progress");
-        self.0.state.lock().confirmed.insert(key, (offsets, at));
-        self.0.has_progress.store(true, Ordering::Relaxed);
+        let earlier = self.0.state.lock().confirmed.insert(key, (offsets.clone(), at));
+        let is_known = earlier.is_some_and(|(known, at)| known == offsets && at.elapsed() < CONFIRMATION_VALID);
+        self.0.has_progress.fetch_or(!is_known, Ordering::Relaxed);
     }
 }
 
@@ -153,7 +158,7 @@ impl Scrubber {
     /// Confirms the offsets up to the first segment that is not intact, which becomes a suspect.
     async fn confirm(&self, key: PartitionKey, offsets: Range<Offset>) {
         let began = Instant::now();
-        let mut end = offsets.start;
+        let (mut end, mut has_read) = (offsets.start, false);
         let manifest = match self.current_manifest(key).await {
             Ok(Some((source, manifest))) => {
                 // Total retention has deleted the records below, in both tiers.
@@ -165,20 +170,27 @@ impl Scrubber {
         };
         // The rest waits for the next request, so that the first segments are still confirmed when retention runs.
         while end < offsets.end
-            && (end == offsets.start || began.elapsed() < CONFIRMATION_VALID / 4)
+            && (!has_read || began.elapsed() < CONFIRMATION_VALID / 4)
             && let Some(segment) = manifest.segment_from(end).filter(|segment| segment.id.base <= end)
         {
-            // A suspect may have a damaged batch, which this check would not see. Its repair needs the local copy.
+            // The repair of a suspect needs the local copy.
             let is_suspect =
                 self.scrub.0.state.lock().suspects.range((key, segment.id.base)..(key, segment.end)).next().is_some();
             if is_suspect {
                 break;
             }
-            if let Err(failure) = self.verify(key, segment, Sample::None).await {
+            let verified = self.scrub.0.state.lock().verified.get(&key).cloned().filter(|range| range.contains(&end));
+            let is_known = verified.is_some() || planted::is("local-retention-trusts-the-store");
+            if let Err(failure) =
+                self.verify(key, segment, if is_known { Sample::None } else { Sample::From(end) }).await
+            {
                 self.scrub.suspect(key, failure.offset);
                 break;
             }
             end = segment.end;
+            has_read |= !is_known;
+            let verified_end = verified.map_or(end, |range| range.end.max(end));
+            self.scrub.0.state.lock().verified.insert(key, offsets.start..verified_end);
         }
         if end > offsets.start {
             self.scrub.confirm(key, offsets.start..end, Instant::now());

@@ -14,6 +14,8 @@ use crate::tier::Manifests;
 
 /// How much of a segment's batches one pass reads.
 pub(super) const SAMPLE_BYTES: u64 = 1 << 20;
+/// The size of one request for a segment that is read whole.
+const READ_BYTES: u64 = 4 << 20;
 /// A segment has three objects to repair, and is checked again after each.
 const CHECKS_MAX: usize = 4;
 
@@ -21,6 +23,8 @@ const CHECKS_MAX: usize = 4;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Sample {
     None,
+    /// All from this offset on.
+    From(Offset),
     /// Those around this offset.
     At(Offset),
     /// Those whose turn it is in this round, from this log start on.
@@ -70,10 +74,11 @@ impl Scrubber {
         }
         let index = self.read(key.index(&segment.id), |bytes| SegmentIndex::decode(bytes, &segment.id)).await;
         let index = index.map_err(failed(Object::Index))?;
-        if let Some(index) = index
-            && let Some((from, bytes)) = sample.choose(segment, &index)
+        let mut next = sample;
+        while let Some(index) = &index
+            && let Some((from, bytes)) = next.choose(segment, index)
         {
-            let span = span(key, segment, &index, from, bytes as usize).map_err(failed(Object::Index))?;
+            let span = span(key, segment, index, from, bytes as usize).map_err(failed(Object::Index))?;
             let bytes = self.store.get_range(&log, span.positions.clone()).await.map_err(failed(Object::Log))?;
             self.scrub.tier().add_bytes(bytes.len() as u64);
             // A chunk ends before a damaged batch, and the next one then fails.
@@ -83,6 +88,7 @@ impl Scrubber {
                     |reason| Failure { object: Object::Log, offset, error: StoreError::damaged(&log, reason) };
                 offset = Chunk::verify(&bytes, &span, offset).map_err(damaged)?.end;
             }
+            next = if matches!(sample, Sample::From(_)) && offset > from { Sample::From(offset) } else { Sample::None };
         }
         let state = self.read(key.state(&segment.id), |bytes| SegmentState::decode(bytes, &segment.id)).await;
         state.map(drop).map_err(failed(Object::State))
@@ -150,6 +156,7 @@ impl Sample {
     fn choose(self, segment: &RemoteSegment, index: &SegmentIndex) -> Option<(Offset, u64)> {
         match self {
             Sample::None => None,
+            Sample::From(offset) => (offset < segment.end).then_some((offset, READ_BYTES)),
             Sample::At(offset) => Some((offset, 1)),
             Sample::Round(round, log_start) => {
                 let start = round % segment.size.div_ceil(SAMPLE_BYTES).max(1) * SAMPLE_BYTES;

@@ -28,23 +28,11 @@ pub(super) const REFUSED: &[&[Part]] = &[
 /// Combinations that are known to break a rule, and how. This is the only such list, and a fix removes its row.
 pub const EXCLUDED: &[(&[Part], &str)] = &[
     (
-        &[SoleReplica, Meets(DamageAfterCrash)],
-        "the log is truncated without a look at the backup, and offsets are reused",
-    ),
-    (&[SoleReplica, Has(Compaction), Meets(DamagedSegment)], COMPACTED),
-    (&[SoleReplica, Has(Compaction), Meets(RemovedSegments)], COMPACTED),
-    (
         &[SoleReplica, Has(Standby), Meets(LostSegment)],
         "a standby takes its source's loss for retention, and deletes the last copy",
     ),
     (&[ThreeBrokers, Has(Standby), Has(Snapshot)], "a standby follows its source back to an earlier configuration"),
-    (&[Has(Tiering), Meets(DamagedDerivedFiles)], TIERED_PRODUCERS),
-    (&[Has(Tiering), Meets(DamagedFiles)], TIERED_PRODUCERS),
 ];
-
-const COMPACTED: &str = "a compacted range is not repaired from the backup";
-const TIERED_PRODUCERS: &str =
-    "lost producer snapshots are rebuilt from the local log only, so the retry of a tiered batch is stored twice";
 
 const FIRST_EXCLUDED_SEED: u64 = 9_000_000_000;
 const SEEDS_PER_ROW: u64 = 1_000;

@@ -31,7 +31,7 @@ async fn write(cluster: &Cluster, segment: i64, values: &mut Values) {
     }
 }
 
-fn remove_files(cluster: &Cluster, node: i32, suffix: &str) {
+pub(crate) fn remove_files(cluster: &Cluster, node: i32, suffix: &str) {
     let (disk, dir) = (cluster.disk(node), cluster.partition_dir(node, LOG));
     let mut files = disk.list(&dir).expect("the replica is there");
     files.retain(|file| file.name.ends_with(suffix));
@@ -56,7 +56,10 @@ async fn assert_nothing_is_lost(cluster: &Cluster, values: &Values) {
 
 #[test]
 fn a_replica_that_has_lost_its_oldest_files_truncates_no_other() {
-    script_finds(&[(UNVERIFIED, "records are lost")], async |bugs| {
+    // Either check alone keeps the records.
+    let both = format!("{UNVERIFIED},a-follower-believes-any-leader");
+    let bugs = [(UNVERIFIED, "replica-diverged"), (&*both, "records are lost")];
+    script_finds(&bugs, async |bugs| {
         let (cluster, mut values) = (Cluster::with_controller(REPLICATED, bugs).await, Values::new());
         cluster.create_topic("orders", &[&ALL], SEGMENTED).await;
         write(&cluster, 0, &mut values).await;
@@ -238,9 +241,11 @@ enum Way {
     TopicRestore,
     LostDisk,
     Repair,
+    /// The only segment is gone after a crash.
+    Comparison,
 }
 
-/// What happens to the checkpoint's object that has them.
+/// What happens to the object that has them.
 #[derive(Clone, Copy, Debug)]
 enum Harm {
     FlippedRecord,
@@ -250,7 +255,7 @@ enum Harm {
     Removed,
 }
 
-const WAYS: [Way; 4] = [Way::Restore, Way::TopicRestore, Way::LostDisk, Way::Repair];
+const WAYS: [Way; 5] = [Way::Restore, Way::TopicRestore, Way::LostDisk, Way::Repair, Way::Comparison];
 const HARMS: [Harm; 4] = [Harm::FlippedRecord, Harm::FlippedOffset, Harm::Truncated, Harm::Removed];
 const MARKED: &str = "the marked record";
 
@@ -275,8 +280,19 @@ fn harm_backup(scratch: &Scratch, harm: Harm) {
     std::fs::write(path, content).expect("the store is writable");
 }
 
-/// Five records on broker 1, in a checkpoint. With `has_tail`, they are in the tail of the checkpoint before it too.
-async fn backed_up(way: Way, has_tail: bool, scratch: &Scratch, bugs: &'static str) -> (Cluster, Values) {
+/// Which objects have the records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Copies {
+    Checkpoint,
+    /// Each record is in an object of its own.
+    Tail,
+    /// A checkpoint, and the tail of the one before it.
+    Both,
+}
+
+/// Five records on broker 1, and in the store.
+async fn backed_up(way: Way, copies: Copies, scratch: &Scratch, bugs: &'static str) -> (Cluster, Values) {
+    let has_tail = copies != Copies::Checkpoint;
     let store = format!("hanzo.journal.bytes=0 hanzo.scrub.bytes.per.second=0 {}", scratch.store("store"));
     let settings = if has_tail { CONTINUOUS } else { crate::backup::TIERING };
     // A lost disk is filled only while the metadata survives elsewhere.
@@ -295,9 +311,12 @@ async fn backed_up(way: Way, has_tail: bool, scratch: &Scratch, bugs: &'static s
     for value in ["first", "second", MARKED, "fourth", "fifth"] {
         let batch = batch_at(BatchBuilder::new(), stream_client::wall_millis(), "key", value);
         values.insert(cluster.produce_batch("orders", 0, &batch).await, value.to_owned());
+        if has_tail {
+            cluster.wait_for_tail(&[1]).await;
+        }
     }
-    if has_tail {
-        cluster.wait_for_tail(&[1]).await;
+    if copies == Copies::Tail {
+        return (cluster, values);
     }
     // The second shares the object with the first, so the previous backup is no way around it.
     for _ in 0..2 {
@@ -325,8 +344,12 @@ async fn bring_back(way: Way, cluster: &Cluster, scratch: &Scratch) -> Values {
             cluster.replace_disk(1);
             cluster.start(&[1]).await;
         }
-        Way::Repair => {
-            cluster.stop(&[1]).await;
+        Way::Repair | Way::Comparison => {
+            if matches!(way, Way::Repair) {
+                cluster.stop(&[1]).await
+            } else {
+                cluster.kill(&[1]).await
+            }
             assert!(cluster.remove_segment(1, LOG, 0));
             cluster.start(&[1]).await;
             cluster.wait_for_line("are restored from the object store").await;
@@ -341,7 +364,7 @@ fn every_way_back_reads_around_a_damaged_object() {
     script_finds(&[("only-one-object-has-a-piece", "records are missing")], async |bugs| {
         for (way, harm) in WAYS.into_iter().flat_map(|way| HARMS.map(|harm| (way, harm))) {
             let scratch = Scratch::create();
-            let (cluster, values) = backed_up(way, true, &scratch, bugs).await;
+            let (cluster, values) = backed_up(way, Copies::Both, &scratch, bugs).await;
             harm_backup(&scratch, harm);
             let found = Box::pin(bring_back(way, &cluster, &scratch)).await;
             assert_eq!(found, values, "records are missing after {way:?} with {harm:?}");
@@ -352,16 +375,30 @@ fn every_way_back_reads_around_a_damaged_object() {
 #[test]
 fn a_damaged_batch_without_another_copy_costs_no_other() {
     on_virtual_host(async || {
-        // `topics restore` stalls instead, and names the object.
-        for way in [Way::Restore, Way::LostDisk, Way::Repair] {
+        for way in WAYS {
             let scratch = Scratch::create();
-            let (cluster, mut values) = backed_up(way, false, &scratch, "").await;
+            let (cluster, mut values) = backed_up(way, Copies::Checkpoint, &scratch, "").await;
             harm_backup(&scratch, Harm::FlippedRecord);
             values.retain(|_, value| value != MARKED);
             assert_eq!(Box::pin(bring_back(way, &cluster, &scratch)).await, values, "after {way:?}");
-            if matches!(way, Way::LostDisk) {
+            if matches!(way, Way::LostDisk | Way::TopicRestore) {
                 cluster.wait_for_problem(&["has lost its records at offsets 2 to 2"]).await;
             }
+        }
+    });
+}
+
+#[test]
+fn a_damaged_object_of_the_tail_costs_only_its_own_records() {
+    on_virtual_host(async || {
+        // `topics restore` and a clean stop take a checkpoint first.
+        let ways = [Way::Restore, Way::LostDisk, Way::Comparison];
+        for (way, harm) in ways.into_iter().flat_map(|way| HARMS.map(|harm| (way, harm))) {
+            let scratch = Scratch::create();
+            let (cluster, mut values) = backed_up(way, Copies::Tail, &scratch, "").await;
+            harm_backup(&scratch, harm);
+            values.retain(|_, value| value != MARKED);
+            assert_eq!(Box::pin(bring_back(way, &cluster, &scratch)).await, values, "after {way:?} with {harm:?}");
         }
     });
 }

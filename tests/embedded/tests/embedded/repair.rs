@@ -445,10 +445,15 @@ impl<'a> Producer<'a> {
     }
 
     pub(crate) async fn begin(&self, value: &str) -> i64 {
+        self.begin_in(1, 0, value).await
+    }
+
+    pub(crate) async fn begin_in(&self, leader: i32, partition: i32, value: &str) -> i64 {
         let builder = BatchBuilder::new().producer(self.id, self.epoch, Sequence(0)).transactional(true);
-        let mut request = produce_request("orders", 0, &batch_at(builder, stream_client::wall_millis(), "key", value));
+        let mut request =
+            produce_request("orders", partition, &batch_at(builder, stream_client::wall_millis(), "key", value));
         request.transactional_id = Some(self.name.into());
-        retry("the record is acknowledged", async || self.cluster.try_to_produce(1, 12, &request).await).await
+        retry("the record is acknowledged", async || self.cluster.try_to_produce(leader, 12, &request).await).await
     }
 
     /// Returns when the marker is at `offset`.

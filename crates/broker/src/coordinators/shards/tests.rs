@@ -38,6 +38,7 @@ impl Running {
         let clock = Clock::start();
         let context = WorkerContext {
             clock,
+            is_same_boot: false,
             flusher: Flusher::start(crate::linux_host(), clock, Arc::default()).unwrap(),
             shared: Shared {
                 flush_policy: FlushPolicy::Auto,

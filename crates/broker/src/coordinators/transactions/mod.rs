@@ -4,6 +4,7 @@
 mod append_markers;
 mod hanging;
 mod incidents;
+mod last_transactions;
 mod rejected_batch;
 mod send_markers;
 mod verify;
@@ -16,6 +17,7 @@ use crate::context::Context;
 use crate::coordinators::shards::{GroupCoordinator, TransactionCoordinator};
 use incidents::Incidents;
 
+pub(crate) use last_transactions::LastTransactionsRequest;
 pub(crate) use rejected_batch::RejectedBatch;
 pub(crate) use verify::Verification;
 

@@ -17,7 +17,9 @@ use stream_types::{Offset, TopicPartition, WallMillis};
 
 use super::StoreState;
 use crate::clock;
+use crate::context::Context;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::storage::partitions::Partition;
 use crate::tasks;
 
 struct BrokerHost(Arc<StoreState>, EncodedImage);
@@ -67,6 +69,18 @@ pub fn contents(image: &MetadataImage, config: &StaticConfig, is_continuous: boo
         }
         _ => Contents::Bounds,
     }
+}
+
+/// Whether the partition has no other replica, and its records are backed up. The backup is then its second replica.
+pub(crate) fn is_only_backed_up(context: &Context, image: &MetadataImage, partition: &Partition) -> bool {
+    let config = &context.config;
+    let assigned = || image.topics().by_id(partition.topic_id)?.partition(partition.id.partition);
+    let is_continuous = config.backup_tail_interval.is_some();
+    config.store.is_some()
+        && config.backup_interval.is_some()
+        && !image.is_clone()
+        && assigned().is_some_and(|assigned| assigned.replicas == [context.node_id()])
+        && contents(image, &context.static_config, is_continuous, &partition.id.topic) != Contents::Bounds
 }
 
 /// The topics that a restore would return without their records, apart from what is tiered.

@@ -13,9 +13,10 @@ use stream_store::backup::Backups;
 use stream_store::{Claim, Cluster, ClusterState, Owner, Store, StoreError, Task};
 use stream_types::{ErrorCode, StoreClaim};
 
-use super::backup::read_image;
+use super::backup::{is_only_backed_up, read_image};
 use crate::clock;
 use crate::context::Context;
+use crate::storage::partitions::Partition;
 
 /// How often the claim is checked, so that a broken or lost store is reported before a task needs it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -78,6 +79,16 @@ impl OwnCluster {
         }
     }
 
+    /// Whether a log lacks records that earlier backups may have. An empty store is then more likely a volume that is not mounted.
+    fn needs_backups(&self, image: &MetadataImage) -> bool {
+        let needs = |partition: &Arc<Partition>| {
+            let assigned = image.topics().by_id(partition.topic_id).and_then(|it| it.partition(partition.id.partition));
+            let is_lost = assigned.is_some_and(|assigned| assigned.awaits_sole_replica(self.context.node_id()));
+            (is_lost || partition.has_proven_damage()) && is_only_backed_up(&self.context, image, partition)
+        };
+        image.store_claim().sequence > 0 && self.context.partitions.all().iter().any(needs)
+    }
+
     async fn compare_backups(&self, store: &Store) -> Result<bool, StoreError> {
         let generation = self.context.image().store_generation();
         let Some(newest) = newest_image(store, generation).await? else { return Ok(true) };
@@ -112,7 +123,7 @@ impl Cluster for OwnCluster {
         let has_remote_data = image.tiered_partitions().any(|(_, _, range)| range.segments > 0);
         ClusterState {
             owner: owner(&image),
-            if_unowned: if has_remote_data { Claim::Never } else { Claim::IfUnowned },
+            if_unowned: if has_remote_data || self.needs_backups(&image) { Claim::Never } else { Claim::IfUnowned },
             claim: image.store_claim(),
             makes_claims: are_identity_checks_enabled(&image),
         }

@@ -19,11 +19,12 @@ mod stored;
 mod tier;
 pub(crate) mod undo;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use stream_log::disk::Disk;
 use stream_store::Store;
-use stream_store::backup::BackupStatus;
+use stream_store::backup::{BackupStatus, SharedBackups};
 use stream_store::scrub::Scrub;
 use stream_store::tier::TierStatus;
 
@@ -59,6 +60,8 @@ pub(crate) struct StoreState {
     /// Ends the backups, which outlast the other tasks.
     pub(crate) backups_end: Stopping,
     oldest_backup: OldestImage,
+    /// Alive while a repair runs.
+    shared_backups: Mutex<Weak<SharedBackups>>,
     undos: undo::PendingUndos,
     disk: Arc<dyn Disk>,
 }
@@ -87,6 +90,7 @@ impl StoreState {
             backups,
             backups_end,
             oldest_backup,
+            shared_backups: Mutex::default(),
             undos,
             disk,
         }

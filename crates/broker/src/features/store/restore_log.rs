@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, BatchIter, Marker};
 use stream_log::{AbortedTransaction, EpochStart, Log, LogError, LogState, OpenTransaction};
+use stream_remote::backup::Outcome;
 use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
 use stream_store::backup::StoredPiece;
@@ -24,13 +25,14 @@ pub enum RestoreError {
 }
 
 /// Appends the batches of a piece that are not tiered, and that begin below `until`. Absent offsets become an empty batch. `false` if
-/// the log has to end at those.
+/// the log has to end at those. The transactions that are open there are added to `aborted`.
 pub fn append_piece(
     log: &mut Log,
     name: &TopicPartition,
     piece: &StoredPiece,
     until: Offset,
     now: Now,
+    aborted: &mut Vec<OpenTransaction>,
 ) -> Result<bool, RestoreError> {
     let size_below = |offset: Offset| -> usize {
         let batches = BatchIter::new(piece.bytes.clone()).map_while(Result::ok);
@@ -42,7 +44,7 @@ pub fn append_piece(
     };
     for absent in &piece.absent {
         append_below(log, absent.start)?;
-        if !skip_absent(log, name, absent.end, now)? {
+        if !skip_absent(log, name, absent.end, now, aborted)? {
             return Ok(false);
         }
     }
@@ -51,7 +53,13 @@ pub fn append_piece(
 
 /// Continues the log at `end`. Open transactions are aborted first: their markers may be absent, and their producers' next ones would
 /// decide them. `false` if the offsets are too few for that, or the tier has decided one.
-fn skip_absent(log: &mut Log, name: &TopicPartition, end: Offset, now: Now) -> Result<bool, RestoreError> {
+fn skip_absent(
+    log: &mut Log,
+    name: &TopicPartition,
+    end: Offset,
+    now: Now,
+    aborted: &mut Vec<OpenTransaction>,
+) -> Result<bool, RestoreError> {
     let reader = log.reader();
     if reader.log_end() >= end {
         return Ok(true);
@@ -61,6 +69,7 @@ fn skip_absent(log: &mut Log, name: &TopicPartition, end: Offset, now: Now) -> R
             return Ok(false);
         }
         append_marker(log, name, &open, false, now)?;
+        aborted.push(open);
     }
     if reader.log_end() < end {
         let start = reader.log_end().max(end.plus(-i64::from(i32::MAX)));
@@ -91,28 +100,31 @@ impl TieredOutcomes {
         }
     }
 
-    fn is_commit(&self, open: &OpenTransaction) -> Option<bool> {
+    fn outcome(&self, open: &OpenTransaction) -> Option<Outcome> {
         let is_it =
             |aborted: &AbortedTransaction| aborted.producer_id == open.producer_id && aborted.last_offset >= self.end;
-        (open.first_offset < self.end).then(|| !self.aborted.iter().any(is_it))
+        let outcome = if self.aborted.iter().any(is_it) { Outcome::Abort } else { Outcome::Commit };
+        (open.first_offset < self.end && !planted::is("a-restore-aborts-a-tiered-transaction")).then_some(outcome)
     }
 }
 
-/// Appends a marker for each open transaction. `is_commit` decides, and is told the outcome if the tier knows it.
+/// Appends a marker for each open transaction that has an outcome, and returns those. `decide` is asked where the tier does not know.
 pub fn end_open_transactions(
     log: &mut Log,
     name: &TopicPartition,
     now: Now,
     tiered: &TieredOutcomes,
-    mut is_commit: impl FnMut(&OpenTransaction, Option<bool>) -> bool,
-) -> Result<(), RestoreError> {
-    let reader = log.reader();
-    while let Some(open) = reader.oldest_open_transaction() {
-        let is_commit =
-            is_commit(&open, tiered.is_commit(&open).filter(|_| !planted::is("a-restore-aborts-a-tiered-transaction")));
-        append_marker(log, name, &open, is_commit, now)?;
+    decide: impl Fn(&OpenTransaction) -> Outcome,
+) -> Result<Vec<(OpenTransaction, Outcome)>, RestoreError> {
+    let mut ended = Vec::new();
+    for open in log.reader().open_transactions() {
+        let outcome = tiered.outcome(&open).unwrap_or_else(|| decide(&open));
+        if outcome != Outcome::Open {
+            append_marker(log, name, &open, outcome == Outcome::Commit, now)?;
+            ended.push((open, outcome));
+        }
     }
-    Ok(())
+    Ok(ended)
 }
 
 fn append_marker(

@@ -1,21 +1,20 @@
 //! A leader copies one partition from the store. The followers replicate it as they do any other batches.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use stream_client::RestoreRefusal;
 use stream_codec::batch::{Batch, BatchIter};
 use stream_log::LogReader;
 use stream_mirror::{abort_markers, placeholder};
 use stream_partition::MirrorAppend;
-use stream_remote::backup::PartitionId;
+use stream_remote::backup::RestorePlan;
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::PieceReader;
-use stream_store::{StoreError, backoff};
-use stream_types::{LeaderEpoch, Offset, Uuid};
+use stream_store::backoff;
+use stream_store::read::{Stored, StoredBatches};
+use stream_types::{LeaderEpoch, Offset};
 
-use super::plan::PartitionPlan;
 use super::{TopicRestores, refusal};
 use crate::storage::partitions::{Partition, blocking};
 
@@ -34,7 +33,7 @@ pub(super) struct Fill {
 }
 
 /// Whether the log has all that was planned, and every replica that can be elected has it too.
-pub(super) fn is_filled(partition: &Partition, reader: &LogReader, plan: &PartitionPlan) -> bool {
+pub(super) fn is_filled(partition: &Partition, reader: &LogReader, plan: &RestorePlan) -> bool {
     let end = reader.log_end();
     end >= plan.end
         && reader.last_stable_offset() == end
@@ -79,11 +78,20 @@ impl Fill {
             whole.partitions.get(index).ok_or_else(|| RestoreRefusal::permanent("its plan lacks the partition"))?;
         let offline = |_| RestoreRefusal::retriable(format!("the log of {} is offline", self.partition.id));
         let reader = Arc::clone(self.partition.online_reader().map_err(offline)?);
+        let source = PartitionKey { topic_id: whole.source_id, partition: self.partition.id.partition };
         let mut next = reader.log_end().max(plan.log_start);
         while next < plan.end {
             // For one piece, so that a stalled partition holds up no other.
             let _permit = self.restores.context.permits.refills.acquire().await;
-            let (bytes, end) = self.read(whole.source_id, plan, next).await.map_err(refusal)?;
+            let read = self.restores.store.read_planned(source, plan, next);
+            let StoredBatches { bytes, end, .. } = match read.await.map_err(refusal)? {
+                Stored::Batches(batches) => batches,
+                Stored::Absent { until } => {
+                    self.skip_absent(&reader, next..until).await?;
+                    next = until;
+                    continue;
+                }
+            };
             let wanted = |batch: &Batch| batch.header().next_offset() > next && batch.header().base_offset < end;
             self.append(&reader, BatchIter::new(bytes).map_while(Result::ok).filter(wanted).collect()).await?;
             next = end.max(reader.log_end());
@@ -94,29 +102,22 @@ impl Fill {
         self.set_log_start(&reader, plan.log_start).await
     }
 
-    /// The batches from `from` on, and the offset up to which they are all there is.
-    async fn read(&self, source_id: Uuid, plan: &PartitionPlan, from: Offset) -> Result<(Bytes, Offset), StoreError> {
-        assert!(from >= plan.log_start, "a restore reads from the planned log start on");
-        assert!(from < plan.end, "a restore stops reading at the planned end");
-        let (Some(store), Some(tier)) =
-            (self.restores.store.client.clone(), self.restores.store.remote_reads.reader().cloned())
-        else {
-            return Err(StoreError::Other("hanzo.store.url is not set".to_owned()));
-        };
-        let key = PartitionKey { topic_id: source_id, partition: self.partition.id.partition };
-        let (tiered, end) = (plan.tiered.filter(|range| from < range.end), plan.end);
-        let piece = plan.pieces.iter().find(|(_, piece)| piece.end > from).copied();
-        let read = store.clone().spawn(async move {
-            match (tiered, piece) {
-                (Some(range), _) => tier.read_tiered_batches(key, range, from).await,
-                (None, Some((writer, piece))) => {
-                    let id = PartitionId { topic_id: key.topic_id, index: key.partition };
-                    Ok((PieceReader::new(&store).read(id, writer, &piece).await?.complete()?.bytes, piece.end))
-                }
-                (None, None) => Ok((Bytes::new(), end)),
-            }
-        });
-        read.await.map_err(|error| StoreError::Other(error.to_string()))?
+    /// Continues the log behind offsets that no object has. Open transactions are aborted there, because their markers may be absent.
+    async fn skip_absent(&self, reader: &LogReader, absent: Range<Offset>) -> Result<(), RestoreRefusal> {
+        let (name, lost) = (&self.partition.id, format!("offsets {} to {}", absent.start, absent.end.plus(-1)));
+        let (markers, end) = (abort_markers(reader, self.restores.context.clock.wall()), absent.end);
+        if reader.log_end().plus(markers.len() as i64) > end {
+            let reason =
+                format!("an object with the {lost} of {name} is damaged, and may have ended open transactions");
+            return Err(RestoreRefusal::permanent(reason));
+        }
+        // First, so that no crash leaves a loss that nothing reports.
+        let noted = self.partition.with_writer(move |log| log.note_loss(absent)).await;
+        noted.map_err(|error| RestoreRefusal::retriable(format!("{name}: {error}")))?;
+        tracing::error!(partition = %name,
+            "{lost} are not restored, because no intact object has them; {} transactions that were open there are aborted", markers.len());
+        self.append(reader, markers).await?;
+        self.append(reader, Vec::from_iter((reader.log_end() < end).then(|| placeholder(end)))).await
     }
 
     /// Returns when the batches are committed, so that the followers stay in sync.

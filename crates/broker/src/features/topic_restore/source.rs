@@ -10,13 +10,12 @@ use stream_client::{RestoreRefusal, RestoreTopic};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
 use stream_remote::backup::{
-    AmbiguousTime, Contents, Entry, Manifest, PartitionId, TopicState, UndoCause, UndoPartition, Writer, select,
+    AmbiguousTime, Contents, Manifest, PartitionId, RestorePlan, TopicState, UndoCause, UndoPartition, Writer, select,
 };
 use stream_store::Store;
 use stream_store::backup::{Backups, Catalog, Change, PieceReader, Summary, read_manifest};
 use stream_types::{PartitionIndex, WallMillis};
 
-use super::plan::PartitionPlan;
 use super::refusal;
 use crate::features::store::backup::{ambiguity, contents, read_image};
 use crate::features::store::undo::topic_state;
@@ -35,7 +34,7 @@ pub(super) struct Source {
     pub(super) topic: TopicState,
     pub(super) time: WallMillis,
     pub(super) cause: Option<UndoCause>,
-    pub(super) partitions: Vec<PartitionPlan>,
+    pub(super) partitions: Vec<RestorePlan>,
     pub(super) other_changes: Vec<(i64, String)>,
     pub(super) warnings: Vec<String>,
     pub(super) around: Around,
@@ -116,7 +115,7 @@ impl Search<'_> {
         };
         // Where the clock makes the time ambiguous, the change's own entries have to do.
         let mut around = match catalog.at(chosen.time) {
-            Ok(point) => self.around(&Backups::find(self.store, Some(&point)).await.map_err(refusal)?),
+            Ok(point) => self.around(&Backups::find_skipping_damaged(self.store, Some(&point)).await.map_err(refusal)?),
             Err(_) => Around { before: Vec::new(), after: Vec::new(), reader: PieceReader::new(self.store) },
         };
         around.before.retain(|(manifest, _)| manifest.writer.generation == generation);
@@ -155,7 +154,7 @@ impl Search<'_> {
 
     async fn at_time(&self, catalog: &Catalog, name: &str, at: WallMillis) -> Result<Source, RestoreRefusal> {
         let point = catalog.at(at).map_err(|times: AmbiguousTime| RestoreRefusal::permanent(ambiguity(at, times)))?;
-        let backups = Backups::find(self.store, Some(&point)).await.map_err(refusal)?;
+        let backups = Backups::find_skipping_damaged(self.store, Some(&point)).await.map_err(refusal)?;
         let around = self.around(&backups);
         let manifests: Vec<&Manifest> = around.before.iter().map(|(manifest, _)| manifest).collect();
         let at_text = format_moment(at.0);
@@ -174,11 +173,10 @@ impl Search<'_> {
         }
         let time = around.before.iter().map(|(_, time)| *time).max().unwrap_or(at);
         let mut source = self.source(topic_state(&image, topic), (time, None), around, BTreeMap::new()).await?;
-        let damage = backups
-            .found()
-            .filter_map(|found| found.tail_damage.as_ref())
-            .chain(backups.rejected().map(|(_, damage, _)| damage));
-        source.warnings.extend(damage.map(|damage| format!("{damage}, so the records after it are missing")));
+        let damage = backups.found().filter_map(|found| found.tail_damage.as_ref());
+        source.warnings.extend(damage.map(|damage| format!("{damage}, so the records in it are missing")));
+        let rejected = backups.rejected().map(|(_, damage, _)| damage);
+        source.warnings.extend(rejected.map(|damage| format!("{damage}, so the records after it are missing")));
         Ok(source)
     }
 
@@ -251,7 +249,7 @@ impl Search<'_> {
                 }
                 (None, None) => {
                     warnings.push(format!("no backup has {name}"));
-                    partitions.push(PartitionPlan::default());
+                    partitions.push(RestorePlan::default());
                     continue;
                 }
             };
@@ -261,13 +259,11 @@ impl Search<'_> {
     }
 }
 
-fn partition_plan(writer: Writer, found: UndoPartition, name: &str, warnings: &mut Vec<String>) -> PartitionPlan {
-    let UndoPartition { entry: Entry { leader_epoch, log_start, pieces, .. }, tiered, archived, end } = found;
-    let log_start = tiered.map_or(log_start, |range| range.start.max(log_start));
-    let end = tiered.map_or(end, |range| range.end.max(end));
-    let mut plan = PartitionPlan { leader_epoch, log_start, end, tiered, pieces: Vec::new(), archived };
-    let local_start = plan.local_start();
-    plan.pieces = pieces.into_iter().filter(|piece| piece.end > local_start).map(|piece| (writer, piece)).collect();
+fn partition_plan(writer: Writer, found: UndoPartition, name: &str, warnings: &mut Vec<String>) -> RestorePlan {
+    let UndoPartition { entry, tiered, archived, end } = found;
+    let mut plan = RestorePlan { end, archived, ..RestorePlan::new(writer, &entry) };
+    tiered.into_iter().for_each(|range| plan.skip_tiered(range));
+    let (local_start, end) = (plan.local_start(), plan.end);
     // Their offsets are not used again: consumers may have committed them.
     let stored_end = plan.pieces.last().map_or(local_start, |(_, last)| last.end);
     if stored_end < end {

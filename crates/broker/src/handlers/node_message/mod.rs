@@ -31,7 +31,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::context::{PermitPool, TakePlanRequest};
 use crate::coordinators::internal_topics::{self, AppendRequest};
-use crate::coordinators::transactions::RejectedBatch;
+use crate::coordinators::transactions::{LastTransactionsRequest, RejectedBatch};
 use crate::features::lag::BacklogsRequest;
 use crate::features::mirror::PeerRequest;
 use crate::features::registry::{ForwardedRequest, ReadRequest};
@@ -145,7 +145,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups, their positions, mirrors, restored topics and previews.
+/// The kinds about groups, their positions, transactions, mirrors, restored topics and previews.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -183,6 +183,9 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::MirrorPeer => {
             serve(request, content, |peer: PeerRequest| async move { broker.mirrors.serve_peer(peer).await })
         }
+        MessageKind::LastTransactions => serve(request, content, |last: LastTransactionsRequest| async move {
+            broker.transactions.serve_last_transactions(&last).await
+        }),
         MessageKind::TakePlan => serve(request, content, |take: TakePlanRequest| async move {
             Ok(broker.plans.take(&take, broker.clock.monotonic()))
         }),

@@ -33,7 +33,7 @@ fn serve(broker: &Broker, deleted: Option<&BTreeSet<String>>, principal: &str) -
     let (disk, offline, mut copies) = (broker.host.disk(), broker.log_dirs.offline(), Vec::new());
     let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
     for dir in dirs.filter(|dir| offline.iter().all(|failed| failed.path != *dir)) {
-        for Kept { entry, bytes } in set_aside::list(&*disk, dir)? {
+        for Kept { entry, bytes, .. } in set_aside::list(&*disk, dir)? {
             let path = entry.dir.display().to_string();
             match deleted {
                 Some(paths) if !paths.contains(&path) => continue,

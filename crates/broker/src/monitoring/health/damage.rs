@@ -1,8 +1,9 @@
-//! Damaged logs, open or not, records that they have lost, and checkpoint files that were damaged at startup.
+//! Damaged logs, open or not, records that they have lost or wait for, and checkpoint files that were damaged at startup.
 
 use stream_client::Finding;
 use stream_log::LogError;
 use stream_metadata::MetadataImage;
+use stream_replica::Phase;
 
 use crate::broker::Broker;
 
@@ -22,9 +23,29 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             );
             findings.push(Finding::problem("records-lost", format!("{node}:{id}"), message));
         }
-        let Some(reason) = partition.damage() else { continue };
-        let obstacles: String = partition.repair_obstacles().iter().map(|obstacle| format!("{obstacle}; ")).collect();
+        let (phase, obstacles) = partition.recovery(|state| (state.phase(), state.obstacles.clone()));
+        let obstacles: String = obstacles.iter().map(|obstacle| format!("{obstacle}; ")).collect();
+        let force = format!("'hanzo-stream cluster accept-loss {id} --force'");
+        if let Phase::Diverged { offset, .. } = phase {
+            let message = format!(
+                "broker {node} has committed records of {id} from offset {offset} on that the leader lacks, and keeps them; \
+                 {obstacles}to go on with the leader's log and set these records aside, run {force}"
+            );
+            findings.push(Finding::problem("replica-diverged", format!("{node}:{id}"), message));
+        }
+        let Some(reason) = partition.damage() else {
+            if phase.delays_leadership() {
+                let message = format!(
+                    "{id} waits on broker {node} for records that its backup may have; {obstacles}to go on without them, run {force}"
+                );
+                findings.push(Finding::problem("awaited-backup", format!("{node}:{id}"), message));
+            }
+            continue;
+        };
         let remedy = match partition.reader() {
+            Some(_) if phase.delays_leadership() => {
+                format!("{obstacles}it serves once its backup has been read; to go on without that, run {force}")
+            }
             Some(_) => {
                 format!("{obstacles}if no copy has the records, run 'hanzo-stream cluster accept-loss {id} --dry-run'")
             }

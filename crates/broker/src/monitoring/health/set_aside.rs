@@ -1,4 +1,4 @@
-//! Records that were set aside. A note and no problem: the partitions work, and `cluster status --wait` has to end after a repair.
+//! Records that were set aside. They are a problem only if they were committed, nobody gave them up, and no log has them.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -9,23 +9,27 @@ use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
 
-/// Copies that a note names, the largest first.
+/// Copies that a finding names, the largest first.
 const NAMED_MAX: usize = 5;
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let node = broker.node_id();
-    let note = |(log_dir, mut kept): (&Path, Vec<Kept>)| {
+    let finding = |(log_dir, mut kept): (&Path, Vec<Kept>)| {
+        let is_problem = kept.iter().any(|kept| kept.committed_end.is_some());
+        kept.retain(|kept| kept.committed_end.is_some() == is_problem);
         kept.sort_by_key(|kept| Reverse(kept.bytes));
         let bytes: u64 = kept.iter().map(|kept| kept.bytes).sum();
         let named = kept.iter().take(NAMED_MAX).map(|kept| format!("{} ({} bytes)", kept.entry.name(), kept.bytes));
         let more = (kept.len() > NAMED_MAX).then(|| format!("{} more", kept.len() - NAMED_MAX));
+        let meaning = if is_problem { "were committed and are in no log" } else { "may be their only copy" };
         let message = format!(
-            "broker {node} has set {bytes} bytes of records aside in {}, which may be their only copy: {}; read the .log files with \
+            "broker {node} has set {bytes} bytes of records aside in {}, which {meaning}: {}; read the .log files with \
              `hanzo-stream dump --records`, then run `hanzo-stream cluster set-aside --broker {node} --delete-all`",
             log_dir.join(set_aside::DIR).display(),
             named.chain(more).collect::<Vec<_>>().join(", ")
         );
-        Finding::note("records-set-aside", format!("{node}:{}", log_dir.display()), message)
+        let finding = if is_problem { Finding::problem } else { Finding::note };
+        finding("records-set-aside", format!("{node}:{}", log_dir.display()), message)
     };
-    broker.disk_space.set_aside_copies().filter(|(_, kept)| !kept.is_empty()).map(note).collect()
+    broker.disk_space.set_aside_copies().filter(|(_, kept)| !kept.is_empty()).map(finding).collect()
 }

@@ -1,62 +1,21 @@
 //! Records that the disk has changed. A Fetch verifies every file range that is not both cached and trusted
-//! ([`stream_log::disk::TrustedRanges`]); `recovery/repair` fetches what is damaged from another copy.
+//! ([`stream_log::disk::TrustedRanges`]); `recovery` fetches what is damaged from another copy.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use stream_log::disk::DiskFile;
-use stream_log::{EmptyControlBatches, EpochStart, ReadError};
+use stream_log::{EmptyControlBatches, EpochStart, Log, ReadError, SetAsideReason};
 use stream_partition::FollowError;
+use stream_replica::{Phase, RecoveryState};
 use stream_types::{LeaderEpoch, Monotonic, Offset};
-
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 
 use super::log_dirs::LogDirs;
 use super::partition::Partition;
 
 /// Why a leader cannot be followed is said again after this time, if it is still the same.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-
-/// What is thought of a partition's files.
-#[derive(Debug)]
-pub(super) struct DamageState {
-    /// Damage was reported, and has not become a hole of the log yet.
-    is_damaged: AtomicBool,
-    /// The whole log was read for that report.
-    has_surveyed_all: AtomicBool,
-    /// The log is about to be replaced by a copy of its leader's.
-    awaits_copy: AtomicBool,
-    /// A staged copy is being appended to it.
-    is_installing: AtomicBool,
-    /// For the repair task and the operator's command.
-    turn: Semaphore,
-    /// When a repair last replaced segments.
-    repaired_at: Mutex<Option<Monotonic>>,
-    /// Why the last search for its holes was not conclusive.
-    obstacles: Mutex<Vec<String>>,
-    /// The first damage that was found.
-    damage: Mutex<Option<Box<str>>>,
-    /// Why the leader could not be followed, and when that was said.
-    last_replication_error: Mutex<Option<(String, Monotonic)>>,
-}
-
-impl Default for DamageState {
-    fn default() -> DamageState {
-        DamageState {
-            is_damaged: AtomicBool::new(false),
-            has_surveyed_all: AtomicBool::new(false),
-            awaits_copy: AtomicBool::new(false),
-            is_installing: AtomicBool::new(false),
-            turn: Semaphore::new(1),
-            repaired_at: Mutex::new(None),
-            obstacles: Mutex::default(),
-            damage: Mutex::new(None),
-            last_replication_error: Mutex::new(None),
-        }
-    }
-}
 
 impl Partition {
     /// Verifies a file range that a read at `offset` has returned; `None` if it must not be sent. May wait for the disk.
@@ -88,7 +47,7 @@ impl Partition {
             return self.found_damaged(&error.to_string());
         }
         let error = error.to_string();
-        let mut said = self.damage_state.last_replication_error.lock();
+        let mut said = self.last_replication_error.lock();
         let is_news = said.as_ref().is_none_or(|(text, at)| *text != error || now.since(*at) >= WARNING_INTERVAL);
         if is_news && !self.is_offline() {
             tracing::warn!(partition = %self.id, "cannot replicate from the partition's leader: {error}");
@@ -146,16 +105,29 @@ impl Partition {
 
     /// As [`Partition::found_damaged`], where somebody else says why; whether it is news.
     pub(crate) fn note_damaged(&self, reason: &str) -> bool {
-        self.damage_state.damage.lock().get_or_insert_with(|| reason.into());
-        let is_news = !self.damage_state.is_damaged.swap(true, Ordering::AcqRel);
-        self.worker.unopened.note_damaged();
+        let is_news = self.recovery(|state| state.report(reason));
+        self.schedule_recovery();
         is_news
+    }
+
+    /// Has `recovery` look at this partition soon.
+    pub(crate) fn schedule_recovery(&self) {
+        self.worker.unopened.note_damaged();
     }
 
     /// Whether the log has records that are damaged.
     pub(crate) fn is_damaged(&self) -> bool {
-        self.damage_state.is_damaged.load(Ordering::Acquire)
-            || self.reader().is_some_and(|reader| reader.missing_offsets().is_some())
+        self.has_reported_damage() || self.reader().is_some_and(|reader| reader.missing_offsets().is_some())
+    }
+
+    /// Whether there is damage other than holes.
+    pub(crate) fn has_reported_damage(&self) -> bool {
+        self.recovery(|state| state.reported().is_some())
+    }
+
+    /// Whether the log is known to lack records, also beyond its end.
+    pub(crate) fn has_proven_damage(&self) -> bool {
+        self.is_damaged() || self.recovery(|state| state.lacks_tail)
     }
 
     /// What is damaged in the log.
@@ -163,72 +135,48 @@ impl Partition {
         let missing = self.reader().and_then(|reader| reader.missing_offsets());
         missing
             .map(|offsets| ReadError::Missing { offsets }.to_string().into())
-            .or_else(|| self.damage_state.damage.lock().clone())
+            .or_else(|| self.recovery(|state| state.reported().map(Box::from)))
     }
 
     /// Nothing is left of the damage that was reported, but perhaps holes.
-    pub(crate) fn is_repaired(&self) {
-        *self.damage_state.damage.lock() = None;
-        self.damage_state.has_surveyed_all.store(false, Ordering::Release);
-        self.damage_state.is_damaged.store(false, Ordering::Release);
+    pub(crate) fn clear_damage_report(&self) {
+        self.recovery(RecoveryState::clear_report);
     }
 
-    /// Whether there is damage other than holes.
-    pub(crate) fn has_reported_damage(&self) -> bool {
-        self.damage_state.is_damaged.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn has_isolated_damage(&self, now: Monotonic) {
-        self.note_repair(now);
-        self.is_repaired();
-    }
-
-    pub(crate) fn note_repair(&self, now: Monotonic) {
-        *self.damage_state.repaired_at.lock() = Some(now);
-    }
-
-    pub(crate) fn was_repaired_within(&self, now: Monotonic, period: Duration) -> bool {
-        self.damage_state.repaired_at.lock().is_some_and(|repaired| now.since(repaired) < period)
-    }
-
-    pub(crate) fn has_surveyed_all(&self) -> bool {
-        self.damage_state.has_surveyed_all.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_surveyed_all(&self) {
-        self.damage_state.has_surveyed_all.store(true, Ordering::Release);
-    }
-
-    /// Whether this follower sends no Fetch: in sync, it could be elected with the empty log that it is about to have.
-    pub(crate) fn awaits_copy(&self) -> bool {
-        // From the reset on, the replica itself holds its Fetch back.
-        (self.damage_state.awaits_copy.load(Ordering::SeqCst) && self.is_damaged()) || self.is_installing()
-    }
-
-    /// Whether the log is shorter than the staged copy that is being appended to it.
-    pub(crate) fn is_installing(&self) -> bool {
-        self.damage_state.is_installing.load(Ordering::SeqCst)
-    }
-
-    pub(crate) fn set_installing(&self, is_installing: bool) {
-        self.damage_state.is_installing.store(is_installing, Ordering::SeqCst);
-    }
-
-    pub(crate) fn set_awaits_copy(&self, awaits_copy: bool) {
-        self.damage_state.awaits_copy.store(awaits_copy, Ordering::SeqCst);
+    /// Changes the phase, and the role with it; whether it was the `expected` one. May wait for the disk.
+    pub(crate) fn advance(self: &Arc<Self>, now: Monotonic, expected: Phase, next: Phase) -> bool {
+        let Some(effects) = self.writer().advance(now, expected, next) else { return false };
+        self.after_assignment(effects);
+        // A coordinator waits for its log to lead.
+        self.fetch_waiters.wake_all();
+        true
     }
 
     /// Waits until nothing else repairs the log.
     pub(crate) async fn turn_to_repair(&self) -> SemaphorePermit<'_> {
-        self.damage_state.turn.acquire().await.expect("the semaphore is never closed")
+        self.repair_turn.acquire().await.expect("the semaphore is never closed")
     }
 
-    pub(crate) fn repair_obstacles(&self) -> Vec<String> {
-        self.damage_state.obstacles.lock().clone()
+    /// Logs what the log has set aside, at the operator's request or as a damaged copy.
+    pub(crate) fn report_set_aside(&self, log: Option<&mut Log>) {
+        self.report_set_aside_unasked(log, Offset::ZERO);
     }
 
-    pub(crate) fn set_repair_obstacles(&self, obstacles: Vec<String>) {
-        *self.damage_state.obstacles.lock() = obstacles;
+    /// The same, and marks the records below `committed_end`: they are a problem until a log has them. Whether there are any.
+    pub(super) fn report_set_aside_unasked(&self, log: Option<&mut Log>, committed_end: Offset) -> bool {
+        let Some(log) = log else { return false };
+        let mut has_committed = false;
+        for set_aside in log.take_set_aside() {
+            tracing::error!(partition = %self.id, "{set_aside}");
+            let is_lost = matches!(set_aside.reason, SetAsideReason::Committed | SetAsideReason::Recovery);
+            if is_lost && set_aside.offset < committed_end {
+                has_committed = true;
+                if let Err(error) = log.reader().mark_committed(&set_aside, committed_end) {
+                    tracing::error!(partition = %self.id, "these records are reported only as a note: {error}");
+                }
+            }
+        }
+        has_committed
     }
 
     /// Whether compaction may have removed records at or behind `offset`. A replica that copied a compacted log has only its horizon.

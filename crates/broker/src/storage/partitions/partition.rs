@@ -13,10 +13,10 @@ use stream_partition::{
 };
 use stream_replica::{EpochEnd, FetchOrigin, FetchPosition, FetchResult};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, TopicPartition, Uuid};
+use tokio::sync::Semaphore;
 
 use super::append::Producing;
 use super::append_route::AppendRoute;
-use super::damage::DamageState;
 use super::dedup::DedupDriver;
 use super::fetch_waiter::{FetchWaiters, Progress};
 use super::log_dirs::LogDirs;
@@ -44,7 +44,10 @@ pub(crate) struct Partition {
     pub(crate) follower_waiters: FetchWaiters,
     /// Why the log is not open, since that was tried.
     pub(super) unopened: Mutex<Option<Unopened>>,
-    pub(super) damage_state: DamageState,
+    /// For the recovery task and the operator's command.
+    pub(super) repair_turn: Semaphore,
+    /// Why the leader could not be followed, and when that was said.
+    pub(super) last_replication_error: Mutex<Option<(String, Monotonic)>>,
     /// Why retention was overdue at its last check.
     pub(crate) overdue_retention: Mutex<Option<Box<str>>>,
     is_held: AtomicBool,
@@ -92,7 +95,8 @@ impl Partition {
             fetch_waiters: FetchWaiters::default(),
             follower_waiters: FetchWaiters::default(),
             unopened: Mutex::new(None),
-            damage_state: DamageState::default(),
+            repair_turn: Semaphore::new(1),
+            last_replication_error: Mutex::new(None),
             overdue_retention: Mutex::new(None),
             is_held: AtomicBool::new(settings.is_held),
             is_leader_throttled: AtomicBool::new(is_leader_throttled),
@@ -224,6 +228,7 @@ impl Partition {
     /// # Errors
     /// When the log cannot be opened.
     pub(super) fn open(&self, context: &WorkerContext, plan: OpenPlan) -> Result<Option<Unsynced>, LogError> {
+        let high_watermark = plan.high_watermark;
         let opened = self.replica.open(&context.shared, plan, context.clock.now())?;
         if let Some(Cut { offset, bytes, reason }) = opened.cut {
             tracing::info!(
@@ -234,7 +239,14 @@ impl Partition {
         for path in opened.rebuilt {
             tracing::warn!(partition = %self.id, "{} was damaged or contradicted the log's batches, and was rebuilt", path.display());
         }
-        self.report_set_aside(self.writer().log());
+        // The checkpoint is seconds old. Without a reboot no write was lost, so a sole replica may have acknowledged any of them.
+        let committed_end =
+            if context.is_same_boot && self.is_sole_replica() { Offset(i64::MAX) } else { high_watermark };
+        let mut writer = self.writer();
+        let lacks_tail = self.report_set_aside_unasked(writer.log(), committed_end)
+            || writer.log().is_some_and(|log| log.reader().log_end() < high_watermark);
+        drop(writer);
+        self.recovery(|state| state.lacks_tail |= lacks_tail && state.phase().delays_leadership());
         // Requests may be waiting for the log to open.
         self.fetch_waiters.wake_all();
         Ok(opened.unsynced)
@@ -257,6 +269,9 @@ impl Partition {
     pub(super) fn after_assignment(self: &Arc<Self>, effects: Effects<Producing>) {
         self.carry_out(effects);
         self.follower_waiters.wake_all();
+        if self.due_loss().is_some() {
+            self.schedule_recovery();
+        }
     }
 
     /// Applies the leader's response. Also returns what is to be synced.
@@ -270,14 +285,20 @@ impl Partition {
         log_dirs: &LogDirs,
     ) -> Result<(NextFetch, Option<SyncWork>), FollowError> {
         let mut writer = self.writer();
+        let may_truncate = matches!(fetched.result, FetchResult::Diverging { .. } | FetchResult::OutOfRange { .. });
+        let reader = self.reader().filter(|reader| may_truncate && !self.is_loss_accepted(reader.latest_epoch()));
+        let committed_end = reader.map_or(Offset::ZERO, |reader| reader.high_watermark());
         let followed = writer.follow(
             context.clock.now(),
             fetched,
             || log_dirs.first_dirty(self),
             |end| log_dirs.write_end(self, end),
         );
-        self.report_set_aside(writer.log());
+        self.report_set_aside_unasked(writer.log(), committed_end);
         drop(writer);
+        if may_truncate && self.pauses_fetch() {
+            self.schedule_recovery();
+        }
         if let FetchResult::Records { high_watermark, .. } = fetched.result {
             self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
         }
@@ -319,7 +340,7 @@ impl Partition {
         self.report_set_aside(self.writer().log());
         match emptied {
             Ok(true) => {
-                self.is_repaired();
+                self.clear_damage_report();
                 true
             }
             Ok(false) => false,
@@ -328,12 +349,6 @@ impl Partition {
                 self.report_failed_reset(&error);
                 false
             }
-        }
-    }
-
-    pub(crate) fn report_set_aside(&self, log: Option<&mut Log>) {
-        for set_aside in log.map(Log::take_set_aside).unwrap_or_default() {
-            tracing::error!(partition = %self.id, "{set_aside}");
         }
     }
 

@@ -143,8 +143,9 @@ impl Partition {
         if !is_reported && before.is_none_or(|(_, known)| *known != *reason) {
             self.worker.unopened.log(self, lack, &reason);
         }
-        let is_lost = matches!(error, LogError::EndsBelowRecoveryPoint { .. }) && pause > LOST_AFTER;
-        if is_lost || error.is_damage() {
+        let is_short = matches!(error, LogError::EndsBelowRecoveryPoint { .. });
+        self.recovery(|state| state.lacks_tail |= is_short && state.phase().delays_leadership());
+        if (is_short && pause > LOST_AFTER) || error.is_damage() {
             self.note_damaged(&error.to_string());
         }
         let retry = Some(Retry { plan, due: now.plus(pause) });
@@ -213,7 +214,7 @@ impl Partition {
                 return Err(error);
             }
         }
-        self.is_repaired();
+        self.clear_damage_report();
         let (reply, _) = oneshot::channel();
         let _ = self.worker.send(WorkerEvent::Open { partition: Arc::clone(self), plan, reply });
         Ok(())

@@ -152,6 +152,8 @@ pub(crate) struct WorkerContext {
     pub(crate) clock: Clock,
     pub(crate) flusher: Flusher,
     pub(crate) shared: Shared,
+    /// The machine has not rebooted since the previous process, so the logs have all that it wrote.
+    pub(crate) is_same_boot: bool,
 }
 
 /// How to reach one worker; cheap to clone.
@@ -374,7 +376,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
                 Ok(_) => {
                     partition.clear_unopened();
                     // The operator may have brought its files back.
-                    partition.is_repaired();
+                    partition.clear_damage_report();
                     partition.report_missing();
                 }
                 Err(error) => partition.report_open_error(error, again, context.clock.monotonic()),

@@ -211,7 +211,9 @@ impl Bench {
                 TxnReply::Initialized(producer) | TxnReply::Ended(producer) => show(producer),
                 TxnReply::Done => "done".to_owned(),
                 TxnReply::Verified(added) => format!("{added:?}"),
-                TxnReply::Described(DescribedTransaction { state, producer, timeout_ms, started, partitions }) => {
+                TxnReply::Described(DescribedTransaction {
+                    state, producer, timeout_ms, started, partitions, ..
+                }) => {
                     format!("{state:?} {} timeout={timeout_ms} started={} {partitions:?}", show(producer), started.0)
                 }
                 TxnReply::Listed(ids) => format!("{:?}", ids.iter().map(|id| &id.transactional_id).collect::<Vec<_>>()),

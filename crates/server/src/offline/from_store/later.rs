@@ -41,23 +41,25 @@ pub(super) async fn add(store: &Store, plan: &mut Plan, usual_lag: Duration) -> 
     for partition in &mut plan.partitions {
         let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
         let stored = StoredObjects { partition: key, keys: directories.remove(&key.directory()).unwrap_or_default() };
-        let Some(stored_end) = stored.end(plan.naming_generation).filter(|end| *end > partition.end) else { continue };
+        let Some(stored_end) = stored.end(plan.naming_generation).filter(|end| *end > partition.records.end) else {
+            continue;
+        };
         if !keeps_cut
             && plan.image.is_tiered(&partition.name.topic)
             && let Some(since) = leader_epoch(&plan.image, key)
             && let Some((range, state)) =
                 newest_manifest(store, &plan.image, &stored, plan.naming_generation, since).await?
-            && range.end > partition.end
+            && range.end > partition.records.end
         {
-            plan.later.push(format!("{} offsets {} to {}", partition.name, partition.end, range.end.plus(-1)));
+            plan.later.push(format!("{} offsets {} to {}", partition.name, partition.records.end, range.end.plus(-1)));
             set_remote_segments(&mut plan.image, key.topic_id, key.partition, &range)?;
-            partition.skip_tiered(range);
+            partition.records.skip_tiered(range);
             partition.remote = Some(state);
         }
-        if stored_end > partition.end {
+        if stored_end > partition.records.end {
             let (name, last) = (&partition.name, stored_end.plus(-1));
-            plan.unused.push(format!("{name} offsets {} to {last} in {}/", partition.end, key.directory()));
-            plan.unused_logs.extend(stored.logs_after(plan.naming_generation, partition.end));
+            plan.unused.push(format!("{name} offsets {} to {last} in {}/", partition.records.end, key.directory()));
+            plan.unused_logs.extend(stored.logs_after(plan.naming_generation, partition.records.end));
         }
     }
     let deleted: BTreeSet<Uuid> = plan.image.deleted_tiered_topics().collect();

@@ -20,10 +20,11 @@ use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::disk::Disk;
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
+use stream_remote::backup::{LastTransaction, Outcome};
 use stream_remote::tier::PartitionKey;
 use stream_store::Store;
 use stream_store::tier::Manifests;
-use stream_types::{Now, PartitionIndex, ProducerId, TopicPartition, Uuid, WallMillis};
+use stream_types::{Now, PartitionIndex, ProducerEpoch, ProducerId, TopicPartition, Uuid, WallMillis};
 
 use super::downloads::Downloads;
 use super::plan::{PartitionPlan, Plan};
@@ -44,7 +45,7 @@ pub(super) struct Ended {
 #[derive(Debug, Default)]
 struct Transactions {
     /// Those that the coordinator had decided to commit.
-    prepared: BTreeMap<ProducerId, TransactionLogValue>,
+    prepared: BTreeMap<ProducerId, LastTransaction>,
     /// The producers that got markers, and whether these commit.
     ended: BTreeSet<(ProducerId, bool)>,
 }
@@ -84,8 +85,8 @@ pub(super) fn write_all(
         if is_state(&partition.name) {
             transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
         }
-        written.load = (written.load.0 + partition.download_bytes(), written.load.1 + 1);
-        written.starts.insert(partition.name.clone(), partition.log_start.max(log.reader().log_start()));
+        written.load = (written.load.0 + partition.records.piece_bytes(), written.load.1 + 1);
+        written.starts.insert(partition.name.clone(), partition.records.log_start.max(log.reader().log_start()));
         written.ends.insert(partition.name.clone(), log.close()?);
         directories.insert((partition.id.topic_id, partition.id.index), dir.id);
     }
@@ -126,8 +127,10 @@ fn create(
     now: Now,
 ) -> Result<Log, OfflineError> {
     let (disk, topic_id) = (Arc::clone(disk), partition.id.topic_id);
-    Ok(match (&partition.remote, partition.pieces.first()) {
-        (Some(state), _) => Log::create_tiered(disk, dir, topic_id, config, partition.log_start, state, now.wall)?,
+    Ok(match (&partition.remote, partition.records.pieces.first()) {
+        (Some(state), _) => {
+            Log::create_tiered(disk, dir, topic_id, config, partition.records.log_start, state, now.wall)?
+        }
         (None, Some((_, first))) => Log::create_at(disk, dir, topic_id, config, first.from, now.wall)?,
         (None, None) => Log::create_at(disk, dir, topic_id, config, partition.log_end(), now.wall)?,
     })
@@ -144,11 +147,21 @@ fn fill(
 ) -> Result<(), OfflineError> {
     let (reader, name) = (log.reader(), &partition.name);
     let mut can_continue = true;
-    for (_, piece) in &partition.pieces {
+    for (_, piece) in &partition.records.pieces {
         let stored = store.block_on(downloads.take())?;
         let stored = if skips_damaged { stored } else { stored.complete()? };
-        if can_continue && !append_piece(log, name, &stored, piece.end, now)? {
-            can_continue = false;
+        if !can_continue {
+            continue;
+        }
+        let mut aborted = Vec::new();
+        can_continue = append_piece(log, name, &stored, piece.end, now, &mut aborted)?;
+        for OpenTransaction { producer_id, first_offset, .. } in aborted {
+            print_line(&format!(
+                "warning: in {name}, the transaction of producer {producer_id} from offset {first_offset} may have lost its marker, \
+                 and is aborted although it may have been committed"
+            ));
+        }
+        if !can_continue {
             print_line(&format!(
                 "warning: {name} lacks all its records from offset {}, because the damage may have taken the marker of a transaction",
                 reader.log_end()
@@ -165,7 +178,7 @@ fn fill(
 impl Transactions {
     fn note_prepared(&mut self, states: impl Iterator<Item = TransactionLogValue>) {
         let prepared = states.filter(|state| state.transaction_status == TxnState::PrepareCommit as i8);
-        self.prepared.extend(prepared.map(|state| (ProducerId(state.producer_id), state)));
+        self.prepared.extend(prepared.map(|state| (ProducerId(state.producer_id), prepared_commit(&state))));
     }
 
     fn end_open(
@@ -175,50 +188,24 @@ impl Transactions {
         tiered: &TieredOutcomes,
         now: Now,
     ) -> Result<(), OfflineError> {
-        Ok(end_open_transactions(log, name, now, tiered, |open, is_commit| {
-            let is_prepared = self.prepared.get(&open.producer_id).is_some_and(|state| includes(state, name, open));
-            let is_commit = is_commit.unwrap_or(is_prepared);
-            self.ended.insert((open.producer_id, is_commit));
-            is_commit
-        })?)
+        let last = |open: &OpenTransaction| Outcome::of(open, name, self.prepared.get(&open.producer_id), None);
+        let ended = end_open_transactions(log, name, now, tiered, last)?;
+        self.ended.extend(ended.iter().map(|(open, outcome)| (open.producer_id, *outcome == Outcome::Commit)));
+        Ok(())
     }
 }
 
-/// Whether `open` is a part of the prepared transaction, and not of the producer's next one.
-fn includes(prepared: &TransactionLogValue, name: &TopicPartition, open: &OpenTransaction) -> bool {
-    let mut topics = prepared.transaction_partitions.iter().flatten();
-    let is_listed = topics.any(|one| *one.topic == *name.topic && one.partition_ids.contains(&name.partition.get()));
-    // With transaction version 2, the prepare record has the epoch of the next transaction.
-    let last_epoch = i32::from(prepared.producer_epoch) - i32::from(prepared.client_transaction_version >= 2);
-    is_listed && i32::from(open.producer_epoch.get()) <= last_epoch
-}
-
-#[cfg(test)]
-mod tests {
-    use stream_codec::stored::transaction::PartitionsSchema;
-    use stream_types::{Offset, ProducerEpoch};
-
-    use super::*;
-
-    #[test]
-    fn the_next_transaction_of_a_producer_is_not_committed_with_the_prepared_one() {
-        let is_included = |version, partition, epoch| {
-            let prepared = TransactionLogValue {
-                producer_epoch: 5,
-                client_transaction_version: version,
-                transaction_partitions: Some(vec![PartitionsSchema { topic: "t".into(), partition_ids: vec![0] }]),
-                ..TransactionLogValue::default()
-            };
-            let open = OpenTransaction {
-                producer_id: ProducerId(1),
-                producer_epoch: ProducerEpoch(epoch),
-                coordinator_epoch: 0,
-                first_offset: Offset::ZERO,
-                started: WallMillis(0),
-            };
-            includes(&prepared, &TopicPartition::new("t", PartitionIndex(partition)), &open)
-        };
-        assert_eq!([is_included(2, 0, 4), is_included(2, 0, 5), is_included(2, 1, 4)], [true, false, false]);
-        assert_eq!([is_included(0, 0, 5), is_included(0, 0, 6)], [true, false]);
+/// The transaction whose commit the backup of its coordinator has prepared.
+fn prepared_commit(state: &TransactionLogValue) -> LastTransaction {
+    let topics = state.transaction_partitions.iter().flatten();
+    let partitions = topics
+        .flat_map(|one| one.partition_ids.iter().map(|index| TopicPartition::new(&*one.topic, PartitionIndex(*index))));
+    LastTransaction {
+        producer_id: ProducerId(state.producer_id),
+        producer_epoch: ProducerEpoch(state.producer_epoch),
+        bumps_epoch: state.client_transaction_version >= 2,
+        outcome: Outcome::Commit,
+        started: WallMillis(state.transaction_start_timestamp_ms),
+        partitions: Some(partitions.collect()),
     }
 }

@@ -11,12 +11,12 @@ use stream_broker::offline::{ambiguity, read_image};
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
-use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, Writer, select};
+use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Writer, select};
 use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, Catalog, Found, PieceReader, signs_of_life};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
-use stream_types::{NodeId, Offset, TieredRange, TopicPartition, WallMillis};
+use stream_types::{NodeId, Offset, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
@@ -58,15 +58,11 @@ pub(super) struct Plan {
 pub(super) struct PartitionPlan {
     pub(super) id: PartitionId,
     pub(super) name: TopicPartition,
-    pub(super) log_start: Offset,
-    /// Its end in the backup.
-    pub(super) end: Offset,
+    pub(super) records: RestorePlan,
     /// The offset after its last archived record.
     pub(super) archived_end: Offset,
     /// The state after its tiered records, if it has any.
     pub(super) remote: Option<LogState>,
-    /// The records to download, and the broker that uploaded them.
-    pub(super) pieces: Vec<(Writer, Piece)>,
     pub(super) has_backup: bool,
     /// The time of its backup, if that is older than the broker's.
     pub(super) as_of: Option<WallMillis>,
@@ -110,7 +106,10 @@ impl Plan {
             }
             None => None,
         };
-        let mut backups = Backups::find(store, point.as_ref()).await?;
+        let mut backups = match skips_damaged {
+            true => Backups::find_skipping_damaged(store, point.as_ref()).await?,
+            false => Backups::find(store, point.as_ref()).await?,
+        };
         if let Some(owner) = &owner {
             backups.forget_abandoned(owner.generation);
         }
@@ -150,27 +149,17 @@ impl Plan {
 }
 
 impl PartitionPlan {
-    /// Leaves the records in `range` to the store.
-    pub(super) fn skip_tiered(&mut self, range: TieredRange) {
-        (self.log_start, self.end) = (self.log_start.max(range.start), self.end.max(range.end));
-        self.pieces.retain(|(_, piece)| piece.end > range.end);
-    }
-
     /// The offset of the next record.
     pub(super) fn log_end(&self) -> Offset {
-        self.end.max(self.archived_end)
+        self.records.end.max(self.archived_end)
     }
 
     pub(super) fn has_records(&self) -> bool {
-        self.remote.is_some() || !self.pieces.is_empty()
+        self.remote.is_some() || !self.records.pieces.is_empty()
     }
 
     pub(super) fn downloads(&self) -> impl Iterator<Item = (PartitionId, Writer, Piece)> {
-        self.pieces.iter().map(|(writer, piece)| (self.id, *writer, *piece))
-    }
-
-    pub(super) fn download_bytes(&self) -> u64 {
-        self.pieces.iter().map(|(_, piece)| u64::from(piece.blob.size)).sum()
+        self.records.pieces.iter().map(|(writer, piece)| (self.id, *writer, *piece))
     }
 }
 
@@ -219,11 +208,10 @@ impl Verifier<'_> {
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
         for Found { manifest, time, tail_damage } in &used {
             let (node, time) = (manifest.writer.node, format_moment(time.0));
-            plan.warnings.extend(
-                tail_damage
-                    .iter()
-                    .map(|damage| format!("{damage}; the backup of broker {node} ends before it, at {time}")),
-            );
+            plan.warnings.extend(tail_damage.iter().map(|damage| match self.skips_damaged {
+                true => format!("{damage}; the backup of broker {node} lacks what is in it"),
+                false => format!("{damage}; the backup of broker {node} ends before it, at {time}"),
+            }));
         }
         plan.may_split_transactions = used.len() > 1
             || used.iter().any(|found| !found.manifest.is_consistent)
@@ -237,8 +225,8 @@ impl Verifier<'_> {
         for partition in &mut plan.partitions {
             let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
             let Some(range) = plan.image.tiered(key.topic_id, key.partition) else { continue };
-            partition.skip_tiered(range);
-            if range.end > partition.log_start {
+            partition.records.skip_tiered(range);
+            if range.end > partition.records.log_start {
                 tiered.push((partition, range));
                 requests.push((self.tiered.clone(), key, range));
             }
@@ -258,7 +246,7 @@ impl Verifier<'_> {
                     plan.image =
                         without_remote_segments(&plan.image, partition.id.topic_id, partition.id.index, range.end)
                             .map_err(|error| StoreError::Other(error.to_string()))?;
-                    partition.log_start = range.end;
+                    partition.records.log_start = range.end;
                 }
                 Ok((_, Some(error))) | Err(error) => return Err(error),
             }
@@ -301,16 +289,12 @@ impl Verifier<'_> {
 
 fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &Entry)>) -> PartitionPlan {
     let entry = chosen.map(|(_, entry)| entry);
-    let pieces = chosen.iter().flat_map(|(writer, entry)| entry.pieces.iter().map(|piece| (*writer, *piece)));
     PartitionPlan {
         id,
         name,
-        log_start: entry.map_or(Offset::ZERO, |entry| entry.log_start),
-        end: entry.map_or(Offset::ZERO, |entry| entry.end),
+        records: chosen.map(|(writer, entry)| RestorePlan::new(writer, entry)).unwrap_or_default(),
         archived_end: Offset::ZERO,
         remote: None,
-        // The tail may have moved the log start past some.
-        pieces: pieces.filter(|(_, piece)| entry.is_some_and(|entry| piece.end > entry.log_start)).collect(),
         has_backup: entry.is_some(),
         as_of: entry.and_then(|entry| entry.as_of),
     }

@@ -25,7 +25,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
     print_fact("topics", &format!("{topics} with {partitions} partitions, each with one replica"));
     let users: BTreeSet<&str> = security.scram.keys().map(|(user, _)| user.as_str()).collect();
     print_fact("security", &format!("{} SCRAM users, {} ACLs", users.len(), security.acls.len()));
-    let downloaded: u64 = plan.partitions.iter().map(PartitionPlan::download_bytes).sum();
+    let downloaded: u64 = plan.partitions.iter().map(|one| one.records.piece_bytes()).sum();
     let tiered: u64 = image.tiered_partitions().map(|(.., range)| range.bytes).sum();
     print_fact("records", &format!("{downloaded} bytes on disk; {tiered} tiered bytes stay in the object store"));
     for (name, segments) in [("tiered later", &plan.later), ("tiered, not used", &plan.unused)] {
@@ -36,7 +36,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
     let empty = empty_topics(config, plan);
     let empty = if empty.is_empty() { "none".to_owned() } else { format!("{} (at their last offsets)", list(&empty)) };
     print_fact("empty topics", &empty);
-    let advanced = names(plan, |partition| partition.archived_end > partition.end);
+    let advanced = names(plan, |partition| partition.archived_end > partition.records.end);
     if let Some(advanced) = advanced {
         print_fact("archive", &format!("ahead of the backup, so offsets are skipped in {advanced}"));
     }
@@ -68,8 +68,8 @@ fn empty_topics<'a>(config: &ServerConfig, plan: &'a Plan) -> Vec<&'a str> {
 fn archive_gaps(plan: &Plan) -> Vec<String> {
     let is_archived = |one: &&PartitionPlan| plan.image.archive_settings(&one.name.topic).is_some();
     let empty = plan.partitions.iter().filter(is_archived).filter(|one| !one.has_records());
-    let behind = empty.filter(|one| one.archived_end < one.end);
-    behind.map(|one| format!("{} offsets {} to {}", one.name, one.archived_end, one.end.plus(-1))).collect()
+    let behind = empty.filter(|one| one.archived_end < one.records.end);
+    behind.map(|one| format!("{} offsets {} to {}", one.name, one.archived_end, one.records.end.plus(-1))).collect()
 }
 
 fn warnings(plan: &Plan) -> Vec<String> {

@@ -33,7 +33,7 @@ async fn check_partition(
     let listing = store.list(&key.directory()).await?;
     let sizes: BTreeMap<String, u64> = listing.into_iter().map(|object| (object.key, object.size)).collect();
     let mut suspects = Vec::new();
-    for segment in manifest.segments().filter(|segment| segment.end > partition.log_start) {
+    for segment in manifest.segments().filter(|segment| segment.end > partition.records.log_start) {
         let (log, index) = (key.log(&segment.id), key.index(&segment.id));
         if sizes.get(&log) != Some(&segment.size) {
             suspects.push((log, Some(segment.size)));

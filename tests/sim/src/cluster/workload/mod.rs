@@ -100,6 +100,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::ClaimStore(())
         | Reply::CommitArchive(_)
         | Reply::StepAside(_)
+        | Reply::ReportReplica(_)
         | Reply::GrowInternalTopics(_)
         | Reply::AlterConsoleSession(_)
         | Reply::UnregisterController(_)

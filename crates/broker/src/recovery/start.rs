@@ -1,0 +1,130 @@
+//! What a starting broker asks the object store before it serves.
+//!
+//! Sole replicas that have crashed wait for the comparison with their backup. Without an answer in time they serve, unless they are
+//! known to lack records. The comparison then follows later, and no new backup supersedes the stored one before that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stream_remote::backup::{Comparison, Contents};
+use stream_replica::Phase;
+use stream_store::backoff;
+use stream_store::backup::Backups;
+use stream_types::planted;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use super::compare_backup::{compare, set_overlap_aside};
+use super::{advance, has_lost_disk, tiered_producers};
+use crate::broker::Broker;
+use crate::features::store::backup::is_only_backed_up;
+use crate::storage::partitions::{Partition, blocking};
+
+/// How long the start waits for the store, in all.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Returns when clients may connect. No backup begins while `first_backup` lives.
+pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'static) {
+    let deadline = Instant::now() + WAIT_MAX;
+    let (has_producers, producers) = oneshot::channel::<()>();
+    let shared = Arc::clone(broker);
+    broker.spawn("tiered producers", async move {
+        Box::pin(tiered_producers::restore_all(&shared)).await;
+        drop(has_producers);
+    });
+    let (image, partitions) = (broker.image(), broker.partitions.all());
+    let held: Vec<_> = partitions.iter().filter(|it| it.phase() == Phase::AwaitsBackup).cloned().collect();
+    let sole: Vec<_> = partitions.into_iter().filter(|it| is_only_backed_up(broker, &image, it)).collect();
+    let (answer, answered) = oneshot::channel();
+    if sole.is_empty() {
+        drop(answer);
+    } else {
+        broker.spawn("backup comparison", compare_all(Arc::clone(broker), sole, answer, first_backup));
+    }
+    if !held.is_empty() {
+        // The sender ends when the held replicas have been released, so that the comparison finds each in its final phase.
+        let (backups, _released) = timeout_at(deadline, answered).await.ok().and_then(Result::ok).unzip();
+        release(broker, held, backups).await;
+    }
+    let _ = timeout_at(deadline, producers).await;
+}
+
+/// Lets those lead that are not known to lack records. `repair` takes over the others.
+async fn release(broker: &Arc<Broker>, held: Vec<Arc<Partition>>, backups: Option<Arc<Backups>>) {
+    let (broker, mut unchecked) = (Arc::clone(broker), 0);
+    let release = move || {
+        let image = broker.image();
+        for partition in held {
+            let is_backed_up = is_only_backed_up(&broker, &image, &partition);
+            let compared = backups.as_ref().and_then(|backups| compare(&broker, &partition, backups));
+            let waits = partition.has_proven_damage()
+                || compared.is_some_and(|(_, comparison)| comparison != Comparison::Complete)
+                || (partition.reader().is_some() && has_lost_disk(&broker, &partition));
+            if !(is_backed_up && waits) {
+                unchecked += usize::from(is_backed_up && backups.is_none());
+                partition.advance(broker.clock.monotonic(), Phase::AwaitsBackup, Phase::Serving);
+            }
+        }
+        if unchecked > 0 {
+            tracing::warn!(
+                "{unchecked} partitions serve before they are compared with their backup, because the object store has not answered"
+            );
+        }
+        Ok(())
+    };
+    // It ends early only with the runtime.
+    let _ = blocking(release).await;
+}
+
+/// Sends the backups to `answer`, and compares those of `sole` that serve.
+async fn compare_all(
+    broker: Arc<Broker>,
+    sole: Vec<Arc<Partition>>,
+    answer: oneshot::Sender<(Arc<Backups>, oneshot::Sender<()>)>,
+    first_backup: impl Send,
+) {
+    let (_shared, mut answer, mut failures) = (broker.store.share_backups(), Some(answer), 0);
+    let backups = loop {
+        match broker.store.read_backups().await {
+            Ok(backups) => break backups,
+            // The check of the claim reports the error. This one does not pass in a moment.
+            Err(error) if error.kind() == "store-owner" => answer = None,
+            Err(_) => {}
+        }
+        failures += 1;
+        tokio::time::sleep(backoff(failures)).await;
+    };
+    let (released, is_released) = oneshot::channel();
+    if answer.is_some_and(|answer| answer.send((Arc::clone(&backups), released)).is_ok()) {
+        let _ = is_released.await;
+    }
+    for partition in sole.iter().filter(|_| !planted::is("a-late-answer-of-the-store-is-ignored")) {
+        Box::pin(compare_serving(&broker, partition, &backups)).await;
+    }
+    drop(first_backup);
+}
+
+async fn compare_serving(broker: &Arc<Broker>, partition: &Arc<Partition>, backups: &Backups) {
+    let Some((plan, comparison)) = compare(broker, partition, backups).filter(|_| partition.phase() == Phase::Serving)
+    else {
+        return;
+    };
+    // A coordinator has loaded its log, and would not see records that are added to it.
+    let is_loaded = !matches!(broker.store.contents(&broker.image(), &partition.id.topic), Contents::Records(_));
+    let from = match comparison {
+        Comparison::Complete => return,
+        Comparison::Shorter if !is_loaded => {
+            advance(broker, partition, Phase::Serving, Phase::AwaitsBackup).await;
+            return partition.schedule_recovery();
+        }
+        Comparison::Shorter => partition.reader().map_or(plan.end, |reader| reader.log_end()),
+        Comparison::Overlaps(from) => from,
+    };
+    for failures in 1.. {
+        let Err(error) = set_overlap_aside(broker, partition, &plan, from).await else { break };
+        if failures == 1 {
+            tracing::error!(partition = %partition.id, "no backup is taken until the lost records from offset {from} on are set aside: {error}");
+        }
+        tokio::time::sleep(backoff(failures)).await;
+    }
+}

@@ -1,0 +1,77 @@
+//! Set-aside records that were committed, and that nobody has given up. Their entry is marked until the log has them again.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use stream_types::{LeaderEpoch, Offset};
+
+use super::prune::files;
+use super::{Entry, SetAside, unless_removed};
+use crate::damage::SegmentFile;
+use crate::delete::remove_auxiliary;
+use crate::disk::Disk;
+use crate::error::{Context, DiskError};
+use crate::name;
+use crate::reader::LogReader;
+use crate::repair::IntactBatches;
+use crate::scan::{Step, WALK_CHUNK_BYTES};
+
+/// The last committed offset of each leader epoch in an entry. A log that has it in that epoch has the epoch's earlier records too.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct CommittedRecords(BTreeMap<LeaderEpoch, Offset>);
+
+impl CommittedRecords {
+    /// Reads the entry's batches below `end`.
+    pub fn read(disk: &dyn Disk, entry: &Entry, end: Offset) -> Result<CommittedRecords, DiskError> {
+        let mut found = CommittedRecords::default();
+        for (path, size) in files(disk, &entry.dir)? {
+            unless_removed(found.add_file(disk, &path, size, end)).context("read", &path)?;
+        }
+        Ok(found)
+    }
+
+    fn add_file(&mut self, disk: &dyn Disk, path: &Path, size: u64, end: Offset) -> io::Result<()> {
+        let name = path.file_name().and_then(|name| name::parse(name.to_str()?));
+        let Some((base_offset, name::LOG)) = name else { return Ok(()) };
+        let file = SegmentFile { file: disk.open(path)?, base_offset, size };
+        // The first batch is often the damaged one. Its header counts if it has the expected offset.
+        if let Step::Batch(header) = file.scanner(0, WALK_CHUNK_BYTES).step()?
+            && header.base_offset == base_offset
+            && base_offset < end
+        {
+            self.0.insert(header.partition_leader_epoch, base_offset);
+        }
+        let mut batches = IntactBatches::from(&file, 0);
+        while let Some((_, header)) = batches.next()?.filter(|(_, header)| header.base_offset < end) {
+            self.0.insert(header.partition_leader_epoch, header.last_offset());
+        }
+        Ok(())
+    }
+
+    /// Whether the log has them all, or has deleted their offsets. A hole among them is a problem of its own.
+    pub fn are_in(&self, log: &LogReader) -> bool {
+        self.0.iter().all(|(epoch, last)| {
+            *last < log.log_start() || (*last < log.log_end() && log.epoch_of(*last) == Some(*epoch))
+        })
+    }
+}
+
+impl LogReader {
+    /// Marks the records of an entry that are below `end`, durably.
+    pub fn mark_committed(&self, set_aside: &SetAside, end: Offset) -> Result<(), DiskError> {
+        let path = name::path(&set_aside.dir, end.min(name::OFFSET_MAX), name::COMMITTED);
+        self.disk.create(&path).and_then(|_| self.disk.sync_dir(&set_aside.dir)).context("create", &path)
+    }
+}
+
+/// Removes the mark: the log has the records again.
+pub fn clear_committed(disk: &dyn Disk, entry: &Entry, end: Offset) -> Result<(), DiskError> {
+    remove_auxiliary(disk, &name::path(&entry.dir, end, name::COMMITTED))
+}
+
+pub(super) fn committed_end(disk: &dyn Disk, entry: &Entry) -> Result<Option<Offset>, DiskError> {
+    let files = unless_removed(disk.list(&entry.dir)).context("list", &entry.dir)?;
+    let names = files.iter().filter_map(|file| name::parse(&file.name));
+    Ok(names.filter(|(_, suffix)| *suffix == name::COMMITTED).map(|(end, _)| end).max())
+}
