@@ -144,6 +144,11 @@ impl Cluster {
 
     /// The problems that `cluster status` names, and the checks that it could not run.
     pub async fn problems(&self) -> Vec<String> {
+        self.status(&["problems", "not_seen"]).await
+    }
+
+    /// The entries of these lists of `cluster status -o json`.
+    pub(crate) async fn status(&self, lists: &[&str]) -> Vec<String> {
         let config = stream_client::ClientConfig::new(
             self.client.config().bootstrap.clone(),
             std::time::Duration::from_secs(10),
@@ -151,11 +156,7 @@ impl Cluster {
         let status =
             retry("the status is reported", async || stream_cli::cluster_status(&Client::new(config.clone())).await)
                 .await;
-        ["problems", "not_seen"]
-            .iter()
-            .flat_map(|list| status[list].as_array().expect("a list"))
-            .map(ToString::to_string)
-            .collect()
+        lists.iter().flat_map(|list| status[list].as_array().expect("a list")).map(ToString::to_string).collect()
     }
 
     /// Waits until `cluster status` has a problem that contains one of these texts.

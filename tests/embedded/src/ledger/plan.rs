@@ -6,6 +6,7 @@ use self::Feature::*;
 use super::exclusions::{EXCLUDED, Part, REFUSED, forced_parts};
 use super::faults::Fault;
 use super::operator::Action;
+use super::procedures::Complication;
 use super::settings::Settings;
 use crate::virtual_host::is_virtual;
 
@@ -99,6 +100,8 @@ pub struct Plan {
     pub(super) steps: Vec<Step>,
     /// Each any number of times.
     pub(super) actions: Vec<Action>,
+    /// Of its procedures.
+    pub(super) complications: Vec<Complication>,
     pub(super) settings: Settings,
 }
 
@@ -114,6 +117,7 @@ impl Plan {
             voters: brokers,
             steps: Vec::new(),
             actions: Action::ALL.into_iter().filter(|_| random.chance(500)).collect(),
+            complications: Vec::new(),
             settings: Settings::draw(&mut random),
         };
         plan.draw_features(&mut random);
@@ -126,6 +130,8 @@ impl Plan {
             plan.settings.segment_ms.get_or_insert(300);
         }
         plan.draw_faults(if is_lone { 12 } else { 5 }, &mut random);
+        plan.complications =
+            Complication::ALL.into_iter().filter(|it| random.chance(700) && it.applies(&plan)).collect();
         plan
     }
 

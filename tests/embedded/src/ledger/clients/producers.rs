@@ -85,15 +85,13 @@ impl Run {
         while self.next_turn(&mut random, 400).await {
             let Some(partition) = self.busy_partition(&mut random) else { continue };
             let Ok(state) = link.locate((TOPIC, partition)).await else { continue };
-            let record = self.model.borrow_mut().new_record(Fate::Unconfirmed);
-            let batch = self.encode(BatchBuilder::new(), partition, &[record], &mut random);
-            let request = ProduceRequest { acks: 1, ..produce_request(TOPIC, partition, &batch) };
-            if let Ok(response) = link.send(state.leader, BY_NAME, &request).await
-                && let Ok(error) = link.classify(response.responses[0].partition_responses[0].error_code)
-            {
-                let _ = tolerate("Produce", error, &[]);
-            }
+            self.send_unconfirmed(&mut link, state.leader, partition, &mut random).await;
         }
+    }
+
+    /// One such record, also to an idle partition.
+    pub(in crate::ledger) async fn append_unconfirmed(&self, leader: i32, partition: i32, random: &mut Random) {
+        self.send_unconfirmed(&mut Link::new(self), leader, partition, random).await;
     }
 
     /// Every invalid record that was acknowledged has a dead letter.
@@ -158,6 +156,17 @@ impl Run {
             model.unacknowledged.insert(record.value.clone(), record.clone());
         }
         batch.build().expect("a few records make a batch")
+    }
+
+    async fn send_unconfirmed(&self, link: &mut Link<'_>, leader: i32, partition: i32, random: &mut Random) {
+        let record = self.model.borrow_mut().new_record(Fate::Unconfirmed);
+        let batch = self.encode(BatchBuilder::new(), partition, &[record], random);
+        let request = ProduceRequest { acks: 1, ..produce_request(TOPIC, partition, &batch) };
+        if let Ok(response) = link.send(leader, BY_NAME, &request).await
+            && let Ok(error) = link.classify(response.responses[0].partition_responses[0].error_code)
+        {
+            let _ = tolerate("Produce", error, &[]);
+        }
     }
 
     fn next_record(&self, partition: i32, random: &mut Random) -> Record {

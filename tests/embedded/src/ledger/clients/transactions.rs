@@ -13,7 +13,7 @@ use super::TOTALS;
 use super::commits::Commit;
 use super::transactional::{LONG_TIMEOUT_MS, SHORT_TIMEOUT_MS, Transactional};
 use crate::ledger::model::{Fate, Record};
-use crate::ledger::{Feature, Run, TOPIC, sleep_ms};
+use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, sleep_ms};
 use crate::retry;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,6 +54,26 @@ impl Run {
                 assert_eq!(writer.stored_number().await, last_committed, "rule 3: the offset of {}", writer.group);
             }
         }
+    }
+
+    /// Commits one record in each partition, with a new producer. Returns their offsets, and the result of `before_commit`.
+    pub(in crate::ledger) async fn commit_one_transaction<T>(
+        &self,
+        random: &mut Random,
+        before_commit: impl FnOnce() -> T,
+    ) -> (Vec<i64>, T) {
+        let number = self.model.borrow_mut().new_id();
+        let mut producer = Transactional::init(self, &format!("single-{number}"), LONG_TIMEOUT_MS).await;
+        let mut offsets = Vec::new();
+        for partition in PARTITIONS {
+            let record = Record { transaction: Some(number), ..self.model.borrow_mut().new_record(Fate::Open) };
+            let sent = self.send_record(&mut producer, partition, record, random).await;
+            offsets.push(sent.expect("rule 4: nothing fences this producer"));
+        }
+        let result = before_commit();
+        self.model.borrow_mut().end_transaction(number, true);
+        producer.end(true).await.expect("rule 4: nothing fences this producer");
+        (offsets, result)
     }
 
     /// Returns the number that the group's offset now has, if it has changed.
@@ -134,14 +154,25 @@ impl Run {
     ) -> Result<(), ErrorCode> {
         for _ in 0..random.between(1, 3) {
             let record = Record { transaction: Some(number), ..self.new_record(Fate::Open, random) };
-            let batch =
-                self.encode(producer.batch((TOPIC, partition)), partition, std::slice::from_ref(&record), random);
-            let offset = producer.send((TOPIC, partition), &batch).await?;
-            self.model.borrow_mut().acknowledged(partition, offset, record);
+            self.send_record(producer, partition, record, random).await?;
             sleep_ms(random.below(60)).await;
             partition = self.busy_partition(random).unwrap_or(partition);
         }
         Ok(())
+    }
+
+    /// Returns its offset.
+    async fn send_record(
+        &self,
+        producer: &mut Transactional<'_>,
+        partition: i32,
+        record: Record,
+        random: &mut Random,
+    ) -> Result<i64, ErrorCode> {
+        let batch = self.encode(producer.batch((TOPIC, partition)), partition, std::slice::from_ref(&record), random);
+        let offset = producer.send((TOPIC, partition), &batch).await?;
+        self.model.borrow_mut().acknowledged(partition, offset, record);
+        Ok(offset)
     }
 }
 

@@ -9,6 +9,7 @@ use stream_sim::random::Random;
 use super::{Fault, for_at_most};
 use crate::damage::base_offset;
 use crate::disk::Jitter;
+use crate::ledger::clients::read_log;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, log_name, sleep_ms};
 use crate::{eventually, retry};
 
@@ -18,6 +19,8 @@ const DAMAGE_DISTANCE: i64 = 4;
 const STORE_SCRUB_PERIOD_MS_MAX: u64 = 20_000;
 const DERIVED_FILES: [&str; 5] = [".index", ".timeindex", ".txnindex", ".snapshot", EPOCHS];
 const EPOCHS: &str = "leader-epoch-checkpoint";
+/// Older ones may be about to be deleted.
+const RECENT_SEGMENTS: usize = 8;
 const BLOCK_BYTES: usize = 512;
 /// Positions in a batch's header that no checksum covers: in the base offset, the length and the magic byte. The offset becomes
 /// one that compaction cannot have freed.
@@ -134,6 +137,43 @@ impl Run {
         let is_healed = async || cluster.brokers().iter().all(|node| cluster.has_only_intact_batches(*node, &log));
         eventually("rule 4: the damage is found", is_healed).await;
         cluster.wait_until_healthy().await;
+        self.model.borrow_mut().resume_event_ids();
+    }
+
+    /// The first replica can fill only a part of its hole until the third returns. It then leads, and must serve all of it.
+    pub(super) async fn repair_partially(&self, random: &mut Random) {
+        let cluster = &self.cluster;
+        let partition = *random.pick(&PARTITIONS);
+        let log = log_name(partition);
+        // A lull also keeps the operator from draining the only intact replica.
+        self.is_idle.set([true; 2]);
+        sleep_ms(500).await;
+        let mut brokers = cluster.brokers().to_vec();
+        cluster.reassign(TOPIC, partition, &brokers).await;
+        cluster.wait_for_partition(TOPIC, partition, |state| state.isr.len() == brokers.len()).await;
+        cluster.wait_until_healthy().await;
+        brokers.rotate_left(random.below(3) as usize);
+        let [holed, damaged, intact] = brokers[..] else { return };
+        cluster.stop(&[holed]).await;
+        let segments = cluster.segments(holed, &log);
+        let recent = segments.iter().rev().skip(1).take(RECENT_SEGMENTS).map(|it| cluster.headers(holed, it));
+        let Some(headers) = recent.max_by_key(Vec::len).filter(|headers| headers.len() > 1) else {
+            return cluster.start(&[holed]).await;
+        };
+        let offset = random.pick(&headers[1..]).1.base_offset.get();
+        cluster.stop(&[intact]).await;
+        self.forget_ids_in_segment(holed, partition, offset);
+        self.forget_ids_in_segment(damaged, partition, offset);
+        cluster.remove_segment(holed, &log, offset);
+        cluster.flip_bit(damaged, &log, offset);
+        cluster.start(&[holed]).await;
+        sleep_ms(random.between(500, 2_000)).await;
+        cluster.start(&[intact]).await;
+        cluster.wait_until_healthy().await;
+        cluster.elect(TOPIC, partition, holed).await;
+        let read = read_log(cluster, (TOPIC, partition)).await;
+        self.model.borrow_mut().read_committed(read);
+        self.reach("partial repair");
         self.model.borrow_mut().resume_event_ids();
     }
 

@@ -7,6 +7,7 @@ use super::for_at_most;
 use crate::disk::Operation;
 use crate::ledger::operator::Action;
 use crate::ledger::{PARTITIONS, Run, TOPIC, log_name, sleep_ms};
+use crate::virtual_host::is_virtual;
 use crate::{Cluster, retry};
 
 /// Longer than a leader needs to notice a lagging follower, and then waits for the controller.
@@ -35,20 +36,42 @@ impl Run {
         }
     }
 
-    /// The preferred replica is down during a DeleteRecords. Then all crash, and its log is as long as any.
+    /// A replica is down during a DeleteRecords. Then all crash, and its log is as long as any, or longer.
     pub(super) async fn miss_deletion(&self, random: &mut Random) {
         let cluster = &self.cluster;
         let partition = *random.pick(&PARTITIONS);
         self.is_idle.set([true; 2]);
         cluster.wait_until_healthy().await;
         sleep_ms(1_000).await;
-        let absent = cluster.wait_for_partition(TOPIC, partition, |_| true).await.replicas[0];
-        cluster.kill(&[absent]).await;
+        let state = cluster.wait_for_partition(TOPIC, partition, |_| true).await;
+        // Of equally long logs, the one with the deletion wins the election.
+        let is_longer = is_virtual() && random.chance(700);
+        let absent = if is_longer { state.leader } else { state.replicas[0] };
+        let others: Vec<i32> = cluster.nodes().into_iter().filter(|node| *node != absent).collect();
+        if is_longer {
+            cluster.cut(&others, &[absent]);
+            // A Fetch that waits at the leader would still get the record.
+            sleep_ms(self.plan.settings.replica_fetch_wait_ms + 100).await;
+            self.append_unconfirmed(absent, partition, random).await;
+            cluster.kill(&[absent]).await;
+            cluster.heal(&others, &[absent]);
+        } else {
+            cluster.kill(&[absent]).await;
+        }
         cluster.wait_for_partition(TOPIC, partition, |state| !state.isr.contains(&absent)).await;
         self.delete_records(&cluster.new_client(), partition, self.ends()[partition as usize] / 2).await;
-        let others: Vec<i32> = cluster.nodes().into_iter().filter(|node| *node != absent).collect();
         cluster.kill(&others).await;
-        cluster.start_all().await;
+        // Two replicas of the last ISR would elect a leader without the absent one.
+        let last = *others.iter().find(|node| cluster.brokers().contains(node)).expect("there are three brokers");
+        let first: Vec<i32> = cluster.nodes().into_iter().filter(|node| *node != last).collect();
+        cluster.launch(&first);
+        for_at_most(4_000, cluster.wait_until_serving(&first)).await;
+        cluster.start(&[last]).await;
+        cluster.wait_for_quorum().await;
+        // Now, because the replica learns the log start as soon as it follows another.
+        let deleted_below = self.model.borrow_mut().partition(partition).deleted_below;
+        let start = offsets(cluster, OffsetSpec::Earliest).await[partition as usize];
+        assert!(start >= deleted_below, "rule 1: undeleted: offsets {start}..{deleted_below} of partition {partition}");
     }
 
     /// The only controller is down when a follower stalls, so that the leader's first AlterPartition is lost.

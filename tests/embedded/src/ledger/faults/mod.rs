@@ -83,6 +83,8 @@ pub enum Fault {
     MissedDeletion,
     /// A follower stalls while there is no controller.
     MissedIsrChange,
+    /// A replica loses a segment, the second has damage in the middle of it, and the intact third is down for a while.
+    PartialRepair,
 
     /// This and the next are the operator's, but must not overlap with a fault.
     VoterChange,
@@ -133,7 +135,7 @@ impl Fault {
         Toggle,
     ];
     /// Few plans can have these, so they are not drawn: each such plan ends with them.
-    pub const SPECIFIC: [Fault; 3] = [LaggingMetadata, MissedDeletion, MissedIsrChange];
+    pub const SPECIFIC: [Fault; 4] = [LaggingMetadata, MissedDeletion, MissedIsrChange, PartialRepair];
     /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
     pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
     pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
@@ -187,6 +189,10 @@ impl Fault {
             LaggingMetadata => is_replicated && (plan.has(Feature::Transactions) || plan.has(Feature::Aggregator)),
             MissedDeletion => is_replicated && plan.actions.contains(&Action::DeleteRecords),
             MissedIsrChange => is_replicated && plan.voters.len() == 1 && !plan.actions.contains(&Action::Elect),
+            // A store would have the rest of the segment, and a compacted log is copied whole.
+            PartialRepair => {
+                is_replicated && has_closed_segments && !plan.has_store() && !plan.has(Feature::Compaction)
+            }
             VoterChange => brokers > 1 && plan.voters.len() > 1,
             Toggle => maintenance::TOGGLED.iter().any(|feature| plan.has(*feature)),
         }
@@ -205,6 +211,7 @@ impl Fault {
                 | DamageAfterCrash
                 | DamagedEpoch
                 | LostSegment
+                | PartialRepair
         )
     }
 
@@ -305,6 +312,7 @@ impl Run {
             MissedIsrChange => Box::pin(self.miss_isr_change(random)).await,
             RemovedSegments => Box::pin(self.remove_segments(random)).await,
             DamagedReplicas => Box::pin(self.damage_replicas(random)).await,
+            PartialRepair => Box::pin(self.repair_partially(random)).await,
             DamagedSegment | DamagedDerivedFiles | DamagedFiles | DamageAfterCrash | DamagedEpoch => {
                 Box::pin(self.damage_files(fault, random)).await
             }
@@ -329,6 +337,6 @@ impl Run {
 }
 
 /// Gives up without an error.
-async fn for_at_most(millis: u64, work: impl Future) {
+pub(super) async fn for_at_most(millis: u64, work: impl Future) {
     let _ = tokio::time::timeout(Duration::from_millis(millis), Box::pin(work)).await;
 }

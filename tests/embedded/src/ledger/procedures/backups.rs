@@ -11,13 +11,13 @@ use stream_mirror::api::Change;
 use stream_sim::random::Random;
 use stream_types::WallMillis;
 
-use super::delete_topic;
+use super::{Complication, delete_topic};
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, setup, sleep_ms};
 use crate::retry;
 use crate::virtual_host::is_virtual;
 
 /// For markers, replication and an upload, while there is no fault.
-const SLACK_MS: u64 = 700;
+pub(super) const SLACK_MS: u64 = 700;
 
 impl Run {
     /// The object store of the cluster that clients use.
@@ -57,8 +57,14 @@ impl Run {
         } else {
             self.load_until_disaster(random, self.watch_backup(&safe_ends)).await;
         }
+        if self.is_due(Complication::FalseStart) {
+            self.start_without_replication().await;
+        }
         self.restore_cluster(None).await;
         self.take_stock(safe_ends.get(), is_atomic).await;
+        if self.is_due(Complication::StalledMarker) {
+            Box::pin(self.restore_without_marker(random)).await;
+        }
     }
 
     /// Replaces the cluster that clients use.

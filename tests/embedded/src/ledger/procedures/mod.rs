@@ -4,17 +4,19 @@
 //! them: the audit before has shown that all earlier records were safe, and only the records of [`Run::load_until_disaster`] are in doubt.
 
 mod backups;
+mod complications;
 mod rollbacks;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use stream_client::ConfigResource;
 use stream_mirror::api::Change;
 use stream_sim::random::Random;
 use stream_types::ErrorCode;
 
+pub(super) use self::complications::Complication;
 use super::clients::read_log;
+use super::faults::for_at_most;
 use super::model::Record;
 use super::{Feature, Run, TOPIC, log_name, setup, sleep_ms};
 use crate::requests::unless;
@@ -46,6 +48,9 @@ impl Run {
     /// One broker may miss both steps, and return with the old topic's files.
     async fn recreate_topic(&self, random: &mut Random) {
         let cluster = &self.cluster;
+        if self.is_due(Complication::LostPartition) {
+            Box::pin(self.lose_partition(&mut self.new_random())).await;
+        }
         let misses = !self.has_sole_replicas() && random.chance(700);
         let down = Vec::from_iter(misses.then(|| *random.pick(cluster.brokers())));
         cluster.kill(&down).await;
@@ -157,17 +162,29 @@ impl Run {
 
     /// Runs the clients and `watch` for a moment, and then kills every node.
     async fn load_until_disaster(&self, random: &mut Random, watch: impl Future) {
+        // `watch` may end early.
+        let watch = futures_util::future::join(Box::pin(watch), std::future::pending::<()>());
+        self.load_until(for_at_most(random.between(500, 3_500), watch)).await;
+    }
+
+    /// The same until `last_moments` has ended.
+    async fn load_until<T>(&self, last_moments: impl Future<Output = T>) -> T {
         let before = self.model.borrow().clone();
         self.begin_load();
         self.is_before_disaster.set(true);
-        let clients = async { tokio::join!(Box::pin(self.write()), Box::pin(self.process()), Box::pin(watch)) };
-        let _ = tokio::time::timeout(Duration::from_millis(random.between(500, 3_500)), clients).await;
+        let clients = async { tokio::join!(Box::pin(self.write()), Box::pin(self.process())) };
+        let result = tokio::select! {
+            biased;
+            _ = Box::pin(clients) => unreachable!("the round is not over"),
+            result = Box::pin(last_moments) => result,
+        };
         self.cluster.kill(&self.cluster.nodes()).await;
         self.is_before_disaster.set(false);
         // The group may return to any of its commits since.
         let mut model = self.model.borrow_mut();
         model.commits = before.commits;
         model.totals = before.totals;
+        result
     }
 
     /// Tells the model what has survived. Returns the acknowledged records that have not.

@@ -82,6 +82,9 @@ impl Run {
             return self.assert_set_aside(cluster, &tiered, self.take_stock(safe_ends, false).await);
         }
         let lost = self.model.borrow().clone().go_back(earlier.clone());
+        for same in lost.chunk_by(|left, right| left.0 == right.0) {
+            self.wait_for_loss_note(same[0].0, same[0].1).await;
+        }
         self.assert_set_aside(cluster, &tiered, lost);
         Box::pin(self.go_back(earlier)).await;
     }
