@@ -71,7 +71,8 @@ impl SetAsidePruner {
             let known = self.committed.remove(&entry.dir);
             let Ok(records) = known.map_or_else(|| CommittedRecords::read(&*disk, entry, end), Ok) else { continue };
             let replica = broker.partitions.get(entry.topic_id, entry.partition);
-            let is_in_log = replica.is_some_and(|replica| replica.reader().is_some_and(|log| records.are_in(log)));
+            let is_in_log =
+                replica.is_some_and(|replica| replica.reader().is_some_and(|log| records.are_in(&*disk, log)));
             if is_in_log && set_aside::clear_committed(&*disk, entry, end).is_ok() {
                 *committed_end = None;
             } else {

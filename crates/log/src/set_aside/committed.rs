@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use stream_types::{LeaderEpoch, Offset};
 
@@ -19,41 +19,51 @@ use crate::scan::{Step, WALK_CHUNK_BYTES};
 
 /// The last committed offset of each leader epoch in an entry. A log that has it in that epoch has the epoch's earlier records too.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct CommittedRecords(BTreeMap<LeaderEpoch, Offset>);
+pub struct CommittedRecords {
+    ends: BTreeMap<LeaderEpoch, Offset>,
+    /// The entry's file, if that has one batch.
+    single_batch: Option<PathBuf>,
+}
 
 impl CommittedRecords {
     /// Reads the entry's batches below `end`.
     pub fn read(disk: &dyn Disk, entry: &Entry, end: Offset) -> Result<CommittedRecords, DiskError> {
         let mut found = CommittedRecords::default();
+        let mut batches = 0;
         for (path, size) in files(disk, &entry.dir)? {
-            unless_removed(found.add_file(disk, &path, size, end)).context("read", &path)?;
+            batches += unless_removed(found.add_file(disk, &path, size, end)).context("read", &path)?;
+            found.single_batch = found.single_batch.or(Some(path)).filter(|_| batches == 1);
         }
         Ok(found)
     }
 
-    fn add_file(&mut self, disk: &dyn Disk, path: &Path, size: u64, end: Offset) -> io::Result<()> {
+    /// Returns the number of its intact batches.
+    fn add_file(&mut self, disk: &dyn Disk, path: &Path, size: u64, end: Offset) -> io::Result<u64> {
         let name = path.file_name().and_then(|name| name::parse(name.to_str()?));
-        let Some((base_offset, name::LOG)) = name else { return Ok(()) };
+        let Some((base_offset, name::LOG)) = name else { return Ok(0) };
         let file = SegmentFile { file: disk.open(path)?, base_offset, size };
         // The first batch is often the damaged one. Its header counts if it has the expected offset.
         if let Step::Batch(header) = file.scanner(0, WALK_CHUNK_BYTES).step()?
             && header.base_offset == base_offset
             && base_offset < end
         {
-            self.0.insert(header.partition_leader_epoch, base_offset);
+            self.ends.insert(header.partition_leader_epoch, base_offset);
         }
-        let mut batches = IntactBatches::from(&file, 0);
+        let (mut batches, mut count) = (IntactBatches::from(&file, 0), 0);
         while let Some((_, header)) = batches.next()?.filter(|(_, header)| header.base_offset < end) {
-            self.0.insert(header.partition_leader_epoch, header.last_offset());
+            self.ends.insert(header.partition_leader_epoch, header.last_offset());
+            count += 1;
         }
-        Ok(())
+        Ok(count)
     }
 
     /// Whether the log has them all, or has deleted their offsets. A hole among them is a problem of its own.
-    pub fn are_in(&self, log: &LogReader) -> bool {
-        self.0.iter().all(|(epoch, last)| {
+    pub fn are_in(&self, disk: &dyn Disk, log: &LogReader) -> bool {
+        let is_in = |(epoch, last): (&LeaderEpoch, &Offset)| {
             *last < log.log_start() || (*last < log.log_end() && log.epoch_of(*last) == Some(*epoch))
-        })
+        };
+        // Recovery may have given a log's last batch another epoch, which no checksum covers.
+        self.ends.iter().all(is_in) || self.single_batch.as_ref().is_some_and(|path| log.holds_file(disk, path))
     }
 }
 

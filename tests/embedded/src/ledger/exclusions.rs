@@ -32,6 +32,18 @@ pub const EXCLUDED: &[(&[Part], &str)] = &[
         "a standby takes its source's loss for retention, and deletes the last copy",
     ),
     (&[ThreeBrokers, Has(Standby), Has(Snapshot)], "a standby follows its source back to an earlier configuration"),
+    (
+        &[Has(Standby), Has(Snapshot), Has(Failover)],
+        "a cluster that rejoins from a snapshot keeps an ACL that was deleted",
+    ),
+    (
+        &[Has(Standby), Has(RestoreToTime), Has(Compaction)],
+        "a restored cluster that rejoins keeps a key that was deleted",
+    ),
+    (
+        &[Has(Standby), Has(Holds), Meets(LongOutage)],
+        "after a missed offset, a standby keeps records that were deleted",
+    ),
 ];
 
 const FIRST_EXCLUDED_SEED: u64 = 9_000_000_000;

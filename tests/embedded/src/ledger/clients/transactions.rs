@@ -57,6 +57,7 @@ impl Run {
     }
 
     /// Commits one record in each partition, with a new producer. Returns their offsets, and the result of `before_commit`.
+    /// There are no offsets if the commit is not acknowledged: `before_commit` may stall the thread that writes the coordinator's log too.
     pub(in crate::ledger) async fn commit_one_transaction<T>(
         &self,
         random: &mut Random,
@@ -72,7 +73,10 @@ impl Run {
         }
         let result = before_commit();
         self.model.borrow_mut().end_transaction(number, true);
-        producer.end(true).await.expect("rule 4: nothing fences this producer");
+        match timeout(Duration::from_secs(3), producer.end(true)).await {
+            Ok(ended) => ended.expect("rule 4: nothing fences this producer"),
+            Err(_) => offsets.clear(),
+        }
         (offsets, result)
     }
 

@@ -56,6 +56,9 @@ impl Run {
         let safe_ends = self.ends();
         let (offsets, _) = self.load_until(Box::pin(self.stall_marker(random))).await;
         self.restore_cluster(None).await;
+        if !offsets.is_empty() {
+            self.reach("stalled marker");
+        }
         for (partition, offset) in PARTITIONS.into_iter().zip(offsets) {
             let values = read_log(&self.cluster, (TOPIC, partition)).await.values;
             assert!(
@@ -65,7 +68,6 @@ impl Run {
         }
         // The first restore has left one broker.
         self.take_stock(safe_ends, !self.plan.has(Feature::Tiering)).await;
-        self.reach("stalled marker");
     }
 
     /// The crashed nodes elect leaders and take backups, and are killed again. No follower fetches meanwhile, so the high watermarks stay
