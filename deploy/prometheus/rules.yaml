@@ -153,13 +153,22 @@ groups:
           action: "Act now, as for KafkaDiskFilling: when only hanzo.disk.reserve.bytes is left, produce requests are rejected."
 
       - alert: KafkaRecordsSetAside
-        expr: hanzo_log_set_aside_bytes > 0
+        expr: hanzo_problems{kind="records-set-aside"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has set records aside in {{ $labels.directory }}/hanzo-set-aside"
+          summary: "{{ $labels.instance }} has set committed records aside, and no log has them"
           runbook: docs/storage.md#records-that-were-set-aside
-          action: "They may be the only copy of acknowledged records; the broker's log says why. Read them with `hanzo-stream dump --records SEGMENT`, produce again what is missing, then delete them with `hanzo-stream cluster set-aside --delete-all`."
+          action: "`hanzo-stream cluster status` names the copies, and the broker's log says why. Read them with `hanzo-stream dump --records SEGMENT`, produce again what is missing, then delete them with `hanzo-stream cluster set-aside --delete-all`."
+
+      - alert: KafkaReplicaDiverged
+        expr: hanzo_problems{kind="replica-diverged"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has committed records that their partition's leader lacks"
+          runbook: docs/storage.md#a-replica-has-records-that-its-leader-lacks
+          action: "Keep that broker's disk: it has the only copy. `hanzo-stream cluster status` names the partition, and the command that sets the records aside so that the replica can rejoin."
 
       - alert: KafkaDiskFull
         expr: hanzo_log_directory_full > 0

@@ -246,11 +246,12 @@ tests:
         eval_time: 16m
         exp_samples:
           - {labels: '{alertname="KafkaDiskAlmostFull"}', value: 1}
-  - name: "KafkaRecordsSetAside: until the files are removed"
+  - name: "KafkaRecordsSetAside: while no log has the records, although the copy stays"
     interval: 1m
     input_series:
       - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
-      - {series: 'hanzo_log_set_aside_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '0 4096x10 0x20'}
+      - {series: 'hanzo_log_set_aside_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '0 4096x30'}
+      - {series: 'hanzo_problems{job="hanzo-stream",instance="kafka-0:8080",kind="records-set-aside"}', values: '_ 1x10 stale'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m
@@ -259,6 +260,19 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
+  - name: "KafkaReplicaDiverged: unless the leader yields"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_problems{job="hanzo-stream",instance="kafka-0:8080",kind="replica-diverged"}', values: '1 stale _x3 1x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="KafkaReplicaDiverged"}', value: 1}
   - name: "KafkaDiskFull: producers are refused"
     interval: 1m
     input_series:
