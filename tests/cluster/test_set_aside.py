@@ -28,7 +28,7 @@ def entries(broker, topic: str) -> list:
 
 
 def dumped(entry) -> list[str]:
-    commands = [[release_binary(), "dump", "--records", file] for file in sorted(entry.iterdir())]
+    commands = [[release_binary(), "dump", "--records", file] for file in sorted(entry.glob("*.log"))]
     return re.findall(r"record-\d+", "".join(subprocess.check_output(command, text=True, timeout=60) for command in commands))
 
 

@@ -1,21 +1,25 @@
 """Capture, REST produce, the archive and a restore, from the overlay `pipeline` and from the chart (lib/pods.py)."""
 
+import itertools
 import json
 import re
 import shutil
 import subprocess
+import threading
+import time
 
 import kubernetes_validate
 import pytest
 import yaml
 
 from lib.archive import values, wait_for_archived
-from lib.broker import TOOLS, wait_for
+from lib.broker import TOOLS, release_binary, wait_for
 from lib.certificates import Authority
 from lib.manifests import DEPLOY, KUBERNETES, container, only, render, render_secured
 from lib.object_store import ACCESS_KEY, SECRET_KEY
 from lib.pods import PodNetwork, admitted_ports, secret, tls_secret
 from lib.s3_gateway import Gateway
+from lib.workload import spawn
 
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY.encode(), "AWS_SECRET_ACCESS_KEY": SECRET_KEY.encode()}
 ADMIN = ("--command-config", "/etc/hanzo-stream/admin/client.properties")
@@ -134,3 +138,63 @@ def test_the_chart(network, minio, endpoint):
     network.apply(objects)
     network.wait_until_ready()
     assert len(run(network, "consume", "events", "--from-beginning", "--exit-at-end").splitlines()) == 2
+
+
+@pytest.mark.parametrize("source", ["overlay", "chart"])
+def test_a_pod_restores_its_lost_volume_under_load(network, minio, endpoint, source):
+    bucket = minio.bucket()
+    if source == "overlay":
+        objects, service = render(KUBERNETES / "overlays/restore-if-empty"), "insights-kafka"
+        validate(objects)
+        objects.append(secret("insights-kafka-store", {"url": bucket.url.encode(), "endpoint": endpoint.encode(), **KEYS}))
+    else:
+        store = f"objectStore.url={bucket.url},objectStore.endpoint={endpoint},objectStore.existingSecret=keys"
+        objects, service = chart(store, "objectStore.continuousBackup=true,objectStore.restoreIfEmpty=true"), "orders"
+    network.apply(objects)
+    network.wait_until_ready()
+    assert "so this is a new cluster" in network.logs()
+    run(network, "topics", "create", "events")
+    acknowledged, stop = [], threading.Event()
+
+    def produce() -> None:
+        for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+            values = [f"{number}-{index}" for index in range(100)]
+            command = (release_binary(), "produce", "events", "-b", f"{service}.hanzo.svc:9092", "--timeout", "2s")
+            if network.client(*command, stdin="\n".join(values) + "\n").returncode == 0:
+                acknowledged.extend((time.monotonic(), value) for value in values)
+
+    def covered_until() -> float:
+        asked, lag = time.monotonic(), re.search(r"(?m)^backup .* older than (\S+) s$", run(network, "cluster", "status"))
+        return asked - float(lag[1]) - 0.05 if lag else 0
+
+    producing = spawn(produce)
+    try:
+        wait_for(lambda: len(acknowledged) > 1000 and covered_until() > acknowledged[1000][0], 90, network.logs)
+        promised = covered_until()
+        network.pods[0].kill()
+        shutil.rmtree(network.pods[0].root / "bitnami/kafka/data")
+        lost_at = time.monotonic()
+        network.apply(objects)
+        network.wait_until_ready()
+        wait_for(lambda: acknowledged[-1][0] > lost_at + 3, 90, network.logs)
+    finally:
+        stop.set()
+    producing.result()
+    assert "was restored at" in run(network, "cluster", "status")
+    network.apply(objects)
+    network.wait_until_ready()
+    assert "the node has data" in network.logs()
+    stored = set(run(network, "consume", "events", "--from-beginning", "--exit-at-end").splitlines())
+    assert [value for when, value in acknowledged if not promised <= when <= lost_at + 3 and value not in stored] == []
+
+
+def test_a_restore_at_each_start_is_refused_where_it_is_unsafe_and_left_out_for_diagnosis(tmp_path):
+    settings = "objectStore.continuousBackup=true,objectStore.restoreIfEmpty=true,objectStore.existingSecret=keys,objectStore.url=s3://a/b"
+    for more, reason in [("objectStore.url=file:///mnt", "not mounted"), ("replicaCount=3,clusterId=a", "for one broker")]:
+        with pytest.raises(subprocess.CalledProcessError) as refused:
+            chart(settings, more)
+        assert reason in refused.value.stderr
+    overlay = shutil.copytree(KUBERNETES, tmp_path / "kubernetes") / "overlays/restore-if-empty/kustomization.yaml"
+    overlay.write_text(overlay.read_text() + "  - ../../components/diagnostic-mode\n")
+    for objects in (chart(settings, "diagnosticMode.enabled=true"), render(overlay.parent)):
+        assert not only(objects, "StatefulSet")["spec"]["template"]["spec"].get("initContainers")

@@ -62,7 +62,7 @@ def objects_of(store: ObjectStore, manifest_key: str) -> tuple[str, list[str]]:
     manifest = json.loads(gzip.decompress(store.read(manifest_key)))
 
     def key(blob: dict) -> str:
-        return "backup/data/{generation}/{node}/{backup:020}-{number}".format(**manifest["writer"], **blob)
+        return "backup/data/{generation}/{node}/{backup:020}-{number}".format(**blob.get("inherited_from", manifest["writer"]), **blob)
 
     return key(manifest["image"]), [key(piece["blob"]) for entry in manifest["partitions"] for piece in entry["pieces"]]
 

@@ -127,9 +127,9 @@ class Pod:
         os.kill(self.pid, signal.SIGTERM)
         return self._unshare.wait(60)
 
-    def wait(self) -> int:
+    def wait(self, seconds: float = 30) -> int:
         """Until process 1 ends by itself, and its exit status."""
-        return self._unshare.wait(30)
+        return self._unshare.wait(seconds)
 
     def kill(self) -> None:
         """SIGKILL to process 1: with it everything in the pod ends."""

@@ -60,16 +60,16 @@ def pod_labels(objects: list[dict]) -> list[dict[str, str]]:
     return [labels | {"statefulset.kubernetes.io/pod-name": f"{name}-{ordinal}"} for ordinal in range(spec["replicas"])]
 
 
-def _variables(objects: list[dict], name: str, ordinal: int, kind: str = "StatefulSet") -> dict[str, str]:
+def _variables(objects: list[dict], name: str, ordinal: int, kind: str = "StatefulSet", init: dict | None = None) -> dict[str, str]:
     fields = {
         "metadata.name": name,
         "metadata.labels['apps.kubernetes.io/pod-index']": str(ordinal),
         "metadata.labels['topology.kubernetes.io/zone']": f"zone-{ordinal}",
     }
     variables: dict[str, str] = {}
-    for source in container(objects, kind).get("envFrom", []):
+    for source in (init or container(objects, kind)).get("envFrom", []):
         variables |= content(objects, "Secret", source["secretRef"]["name"])
-    for entry in container(objects, kind)["env"]:
+    for entry in (init or container(objects, kind))["env"]:
         if "valueFrom" not in entry:
             text = re.sub(r"\$\((\w+)\)", lambda found: variables[found.group(1)], entry["value"])
         elif key := entry["valueFrom"].get("secretKeyRef"):
@@ -207,6 +207,10 @@ class PodNetwork:
         for ordinal in ordinals or range(spec["replicas"]):
             _mount(objects, self._root(ordinal))
             full_name = f"{name}-{ordinal}.{spec['serviceName']}.hanzo.svc.cluster.local"
+            for init in spec["template"]["spec"].get("initContainers", []):
+                assert (init["image"], init["volumeMounts"]) == (container(objects)["image"], container(objects)["volumeMounts"])
+                variables = _variables(objects, f"{name}-{ordinal}", ordinal, init=init)
+                assert self.run(ordinal, full_name, variables, init["args"]).wait(120) == 0, self.logs()
             self.run(ordinal, full_name, _variables(objects, f"{name}-{ordinal}", ordinal), arguments or container(objects).get("args"))
 
     def apply_deployment(self, objects: list[dict], ordinal: int) -> NetworkedPod:

@@ -25,6 +25,8 @@ FAULT_RATE = float(os.environ.get("STORE_FAULT_RATE", "0"))
 # An error is a status and S3's code. The status 0 resets the connection.
 Error = tuple[int, str]
 TRANSIENT_ERRORS = [(500, "InternalError"), (503, "SlowDown"), (0, "")]
+# The request gets no response, and its connection stays open.
+UNANSWERED: Error = (-1, "")
 
 
 @dataclass
@@ -199,7 +201,11 @@ class _Handler(BaseHTTPRequestHandler):
         time.sleep(gateway.latency_seconds)
         headers = {name.lower(): text for name, text in self.headers.items()}
         if error := gateway.error_for(Request(self.command, self.path, headers)):
-            self.refuse(*error)
+            if error == UNANSWERED:
+                self.rfile.read()
+                self.close_connection = True
+            else:
+                self.refuse(*error)
             return
         listings = gateway.listings if "prefix=" in self.path else None
         target = listings.target(self.path) if listings else self.path

@@ -149,7 +149,10 @@ def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
         send(producer, "audit_log", value)
     wait_until_tiered(node, "audit_log", 27)
     wait_for_backup(node)
-    wait_for(lambda: not store.keys("backup/data/0/"), 60, "the backups of the old node are deleted")
+    wait_for(lambda: not store.keys("backup/manifests/0/"), 60, "the backups of the old node are deleted")
+    wait_for(lambda: len(manifests(store, 1)) == 2, 60, "the restored node keeps only its last two backups")
+    inherited = {key for manifest in manifests(store, 1) for key in objects_of(store, manifest)[1]}
+    wait_for(lambda: set(store.keys("backup/data/0/")) <= inherited, 60, "only the objects that those name stay")
     lose_volume(broker)
     assert "generation 2" in run(broker, "restore")
     broker.start()
@@ -204,7 +207,7 @@ def test_only_changes_are_uploaded_and_the_age_is_reported(node_on, bucket):
     wait_for_backup(node)
     seen = len(bucket.requests)
     wait_for_backup(node)
-    assert {path.rpartition("/")[2] for method, path in bucket.requests[seen:] if method != "GET"} == {"latest.json.gz"}
+    assert {path.rpartition("/")[2] for method, path in bucket.requests[seen:] if method not in ("GET", "HEAD")} == {"latest.json.gz"}
     kept = [objects_of(bucket, key) for key in manifests(bucket)]
     assert len(kept) == 2 and set(bucket.keys("backup/data/")) == {key for image, pieces in kept for key in (image, *pieces)}
     assert any(re.fullmatch(r"broker 1: the last backup is \d+ s old", note["message"]) for note in status(node)["notes"])

@@ -162,6 +162,10 @@ impl Console for Shown {
         Err("there is no record".to_owned().into())
     }
 
+    fn backups(&self) -> console::Backups {
+        console::Backups::default()
+    }
+
     fn reassignments(&self) -> console::Reassignments {
         console::Reassignments::default()
     }

@@ -86,6 +86,12 @@ pub fn generation_of(key: &str) -> Option<u64> {
     key.strip_prefix(CLAIMS)?.split('/').nth(1)?.parse().ok()
 }
 
+/// A claim that metadata with `own` never accounts for. Once it is stored, that cluster writes nothing until it takes the store over.
+pub fn foreign_claim(generation: u64, own: StoreClaim, token: u64) -> (String, Bytes) {
+    // Beyond the renewals that may be under way.
+    (key(generation, own.sequence.saturating_add(1_000)), encode(token))
+}
+
 impl Proof {
     /// `own` is the claim in the metadata. With a random `token`, the proof includes a renewal.
     pub fn begin(generation: u64, own: StoreClaim, token: Option<u64>) -> (Proof, Step) {
@@ -161,8 +167,12 @@ impl Proof {
     }
 
     fn key(&self, sequence: u64) -> String {
-        format!("{CLAIMS}/{}/{sequence:020}", self.generation)
+        key(self.generation, sequence)
     }
+}
+
+fn key(generation: u64, sequence: u64) -> String {
+    format!("{CLAIMS}/{generation}/{sequence:020}")
 }
 
 fn encode(token: u64) -> Bytes {

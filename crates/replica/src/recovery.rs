@@ -147,9 +147,10 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "does not go from")]
     fn a_follower_that_has_more_than_its_leader_is_not_replaced_by_a_copy() {
         let diverged = Phase::Diverged { offset: Offset(5), leader_epoch: LeaderEpoch(1) };
-        RecoveryState::default().advance(diverged, Phase::AwaitsCopy);
+        let step = std::panic::catch_unwind(|| RecoveryState::default().advance(diverged, Phase::AwaitsCopy));
+        let message = step.err().and_then(|payload| payload.downcast::<String>().ok());
+        assert!(message.is_some_and(|message| message.contains("does not go from")));
     }
 }

@@ -103,6 +103,8 @@ Examples:
       verifies the last backup in hanzo.store.url, and shows what it holds
   hanzo-stream restore --config server.properties
       fills the empty log.dirs from it; the old nodes can no longer write to the store
+  hanzo-stream restore --config server.properties --if-empty
+      before every start, as in an init container: restores only after the volume was lost
   hanzo-stream restore --config clone.properties --clone --at 30m
       the cluster of 30 minutes ago, to rehearse
   hanzo-stream restore --in-place --data-dir /var/lib/hanzo-stream
@@ -176,6 +178,10 @@ struct RestoreCommand {
     /// Do not watch for backups of a running cluster, and take the object store from it
     #[arg(long, conflicts_with_all = ["in_place", "clone"])]
     force: bool,
+
+    /// For every start of a single node: do nothing if it has data or the object store is empty, and fail rather than lose anything
+    #[arg(long, conflicts_with_all = ["in_place", "clone", "force", "at", "skip_damaged"])]
+    if_empty: bool,
 
     #[command(flatten)]
     node: StoppedNodeArguments,
@@ -328,9 +334,12 @@ fn main() -> ExitCode {
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
         Command::Restore(RestoreCommand { in_place: true, node, .. }) => repair(node, offline::restore_in_place),
-        Command::Restore(RestoreCommand { skip_damaged, at, clone, force, node, .. }) => {
+        Command::Restore(RestoreCommand { skip_damaged, at, clone, force, if_empty, node, .. }) => {
             repair(node, |config, dry_run| {
-                offline::restore_from_store(config, RestoreOptions { dry_run, skip_damaged, at, clone, force })
+                offline::restore_from_store(
+                    config,
+                    RestoreOptions { dry_run, skip_damaged, at, clone, force, if_empty },
+                )
             })
         }
         Command::RecoverQuorum(RecoverQuorumCommand { yes, node }) => repair(node, |config, dry_run| {

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::pin::Pin;
 
 use stream_remote::backup::{Key, MANIFESTS};
-use stream_remote::claim::{CLAIMS, Outcome, Proof, Step, generation_of};
+use stream_remote::claim::{CLAIMS, Outcome, Proof, Step, foreign_claim, generation_of};
 use stream_types::StoreClaim;
 
 use crate::error::StoreError;
@@ -109,9 +109,19 @@ impl Store {
         Ok(generation)
     }
 
+    /// Stops this cluster's writes until a takeover, also after a restart: the store has what the cluster has lost.
+    pub async fn give_up_claim(&self, generation: u64, own: StoreClaim, random: u64) -> Result<(), StoreError> {
+        let (key, content) = foreign_claim(generation, own, random);
+        self.create(&key, content).await?;
+        // It fails now, and so replaces the last check, on which uploads rely for some seconds.
+        let _ = self.renew_claim().await;
+        Ok(())
+    }
+
     pub(crate) fn written_by_another(&self) -> StoreError {
-        let reason = "it has writes that this cluster's metadata does not know, by another copy of this cluster, or the backups of an \
-                      earlier cluster with the same id. Stop this copy, or use `hanzo-stream restore` on an empty directory; if this \
+        let reason = "it has writes that this cluster's metadata does not know, by another copy of this cluster, by this one before \
+                      its volume lost them (a broker's log then names them), or the backups of an earlier cluster with the same id. \
+                      Stop this copy, or use `hanzo-stream restore` on an empty directory; if this \
                       one is to go on, stop the other and run `hanzo-stream backup takeover`";
         StoreError::NotWriter { url: self.root.url(), reason: reason.to_owned() }
     }

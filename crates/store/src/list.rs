@@ -21,6 +21,8 @@ const PAGES_MAX: usize = 100_000;
 /// Objects that share one deadline: S3's page size.
 const PAGE_OBJECTS: usize = 1000;
 
+type Visit<'a> = &'a mut (dyn FnMut(ObjectInfo) -> Result<(), StoreError> + Send);
+
 /// Where a page begins.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Cursor {
@@ -45,42 +47,57 @@ impl Store {
     /// All objects below a directory, sorted by key, without keys that no broker writes, such as `a//b`. Some servers omit objects:
     /// never conclude that one does not exist.
     pub async fn list(&self, directory: &str) -> Result<Vec<ObjectInfo>, StoreError> {
-        let path = self.path(directory)?;
-        let mut objects = match self.root.client().await? {
-            Client::Directory(files) => Box::pin(self.list_files(&*files, &path)).await?,
-            Client::Bucket(bucket) => Box::pin(self.list_bucket(&bucket, &path)).await?,
+        let mut objects = Vec::new();
+        let mut add = |object| {
+            if objects.len() == LISTED_MAX {
+                return Err(StoreError::Other(format!(
+                    "a directory of {} has more than {LISTED_MAX} objects",
+                    self.url()
+                )));
+            }
+            objects.push(object);
+            Ok(())
         };
+        self.visit(directory, &mut add).await?;
         objects.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         objects.dedup_by(|one, other| one.key == other.key);
         Ok(objects)
     }
 
-    async fn list_files(&self, files: &dyn ObjectStore, path: &Path) -> Result<Vec<ObjectInfo>, StoreError> {
-        let (mut pages, mut objects) = (files.list(Some(path)).chunks(PAGE_OBJECTS), Vec::new());
+    /// The same objects in any order, and possibly twice. Only a page of them is in memory.
+    pub(crate) async fn visit(&self, directory: &str, visit: Visit<'_>) -> Result<(), StoreError> {
+        let path = self.path(directory)?;
+        match self.root.client().await? {
+            Client::Directory(files) => Box::pin(self.list_files(&*files, &path, visit)).await,
+            Client::Bucket(bucket) => Box::pin(self.list_bucket(&bucket, &path, visit)).await,
+        }
+    }
+
+    async fn list_files(&self, files: &dyn ObjectStore, path: &Path, visit: Visit<'_>) -> Result<(), StoreError> {
+        let mut pages = files.list(Some(path)).chunks(PAGE_OBJECTS);
         loop {
             let (page, rest) = self.root.run(0, async move { (pages.next().await, pages) }).await?;
             let Some(page) = page else { break };
             pages = rest;
             for meta in page.into_iter().filter(|meta| !matches!(meta, Err(object_store::Error::InvalidPath { .. }))) {
-                self.add(&mut objects, &meta.map_err(|error| self.root.classify(&error, None))?)?;
+                self.info(&meta.map_err(|error| self.root.classify(&error, None))?).map_or(Ok(()), &mut *visit)?;
             }
         }
-        self.root.check_directory().await?;
-        Ok(objects)
+        self.root.check_directory().await
     }
 
-    async fn list_bucket(&self, bucket: &Arc<Bucket>, path: &Path) -> Result<Vec<ObjectInfo>, StoreError> {
+    async fn list_bucket(&self, bucket: &Arc<Bucket>, path: &Path, visit: Visit<'_>) -> Result<(), StoreError> {
         let prefix = if path.as_ref().is_empty() { String::new() } else { format!("{path}/") };
-        let (mut cursor, mut objects) = (Cursor::Start, Vec::new());
+        let mut cursor = Cursor::Start;
         for _ in 0..PAGES_MAX {
             let attempt = || async {
                 let page = self.root.run(0, request_page(Arc::clone(bucket), query(&prefix, &cursor))).await?;
                 page.map_err(|source| self.root.classify(&object_store::Error::Generic { store: "S3", source }, None))
             };
             let page = self.request(attempt).await?;
-            page.objects.iter().try_for_each(|meta| self.add(&mut objects, meta))?;
+            page.objects.iter().filter_map(|meta| self.info(meta)).try_for_each(&mut *visit)?;
             match page.next(&cursor) {
-                None => return Ok(objects),
+                None => return Ok(()),
                 Some(next) if next == cursor => break,
                 Some(next) => cursor = next,
             }
@@ -89,16 +106,12 @@ impl Store {
         Err(StoreError::Unavailable { url: self.root.url(), reason })
     }
 
-    fn add(&self, objects: &mut Vec<ObjectInfo>, meta: &ObjectMeta) -> Result<(), StoreError> {
-        if objects.len() == LISTED_MAX {
-            return Err(StoreError::Other(format!("a directory of {} has more than {LISTED_MAX} objects", self.url())));
-        }
+    fn info(&self, meta: &ObjectMeta) -> Option<ObjectInfo> {
         let path: &str = meta.location.as_ref();
         let below = || path.strip_prefix(&*self.prefix)?.strip_prefix('/');
         let key = if self.prefix.is_empty() { Some(path) } else { below() };
         let modified = WallMillis(meta.last_modified.timestamp_millis());
-        objects.extend(key.map(|key| ObjectInfo { key: key.to_owned(), size: meta.size, modified }));
-        Ok(())
+        key.map(|key| ObjectInfo { key: key.to_owned(), size: meta.size, modified })
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+
 use crate::error::StoreError;
 use crate::root::Root;
 use crate::status::Task;
@@ -13,6 +16,35 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const ATTEMPTS_MAX: u32 = 8;
 /// How many of them may time out.
 const TIMEOUTS_MAX: u32 = 3;
+/// A PUT is sent again after this time, and a second for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
+const RESEND_AFTER: Duration = Duration::from_secs(2);
+const UPLOAD_BYTES_PER_SECOND_MIN: f64 = 1024.0 * 1024.0;
+
+/// Makes further attempts beside one that has no response, and returns the first success, or the outcome of the first attempt.
+///
+/// That one is not cancelled, so a slow store still gets every object, and an outage is reported as soon as without this.
+pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
+    bytes: usize,
+    attempt: impl Fn() -> F,
+) -> Result<T, StoreError> {
+    let (mut first, mut later) = (Box::pin(attempt()), FuturesUnordered::new());
+    let mut patience = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+    loop {
+        tokio::select! {
+            biased;
+            result = &mut first => return result,
+            Some(result) = later.next() => {
+                if Result::is_ok(&result) {
+                    return result;
+                }
+            }
+            () = tokio::time::sleep(patience) => {
+                later.push(attempt());
+                patience = patience.saturating_mul(2);
+            }
+        }
+    }
+}
 
 /// The pause after so many consecutive failures.
 pub fn backoff(failures: u32) -> Duration {

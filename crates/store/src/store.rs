@@ -14,6 +14,7 @@ use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl, join};
 use crate::error::StoreError;
 use crate::owner::Ownership;
+use crate::retry::resend_if_slow;
 use crate::root::Root;
 use crate::runtime::RUNTIME;
 use crate::status::Status;
@@ -202,8 +203,9 @@ impl Store {
             Client::Directory(files) => return Box::pin(self.write_once(files, key, payload, mode)).await,
             Client::Bucket(bucket) => bucket,
         };
-        let attempt =
+        let once =
             |has_checksum| self.write_once(Arc::new(bucket.s3(has_checksum)), key, payload.clone(), mode.clone());
+        let attempt = |has_checksum| resend_if_slow(payload.content_length(), move || once(has_checksum));
         let has_checksum = bucket.puts_have_checksum.load(Ordering::Relaxed);
         match self.request(|| attempt(has_checksum)).await {
             Err(error) if error.is_bad_request() => {}

@@ -215,7 +215,7 @@ async fn back_up(store: &Store, log: Arc<LogReader>) {
                 store.put(&key, bytes).await.map(|()| Response::Done).expect("writes")
             }
             Request::Get(_) => Response::Object(None),
-            Request::List(_) | Request::Delete(_) => Response::Keys(Vec::new()),
+            Request::List(_) | Request::Delete(_) => Response::Keys(Default::default()),
         });
     }
 }

@@ -158,6 +158,7 @@ objectStore:
   serviceAccountName: ""
   archiveUrl: ""            # URL/archive
   continuousBackup: false   # uploads the records of every topic about once a second
+  restoreIfEmpty: false     # a single broker restores a lost volume by itself (docs/kubernetes.md)
   tieredStorage: false      # also enables backups, of tiered and compacted topics
   backupIntervalMs: 60000   # 0 disables backups
 

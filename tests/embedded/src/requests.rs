@@ -148,7 +148,7 @@ impl Cluster {
     }
 
     /// The entries of these lists of `cluster status -o json`.
-    pub(crate) async fn status(&self, lists: &[&str]) -> Vec<String> {
+    pub async fn status(&self, lists: &[&str]) -> Vec<String> {
         let config = stream_client::ClientConfig::new(
             self.client.config().bootstrap.clone(),
             std::time::Duration::from_secs(10),

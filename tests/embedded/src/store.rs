@@ -14,7 +14,7 @@ use crate::{Cluster, Files, retry, values_of};
 /// The status rounds the lag to a tenth of a second.
 const LAG_ROUNDING: Duration = Duration::from_millis(50);
 const RESTORE: RestoreOptions =
-    RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force: false };
+    RestoreOptions { dry_run: false, skip_damaged: false, at: None, clone: false, force: false, if_empty: false };
 
 /// A real directory that is removed at the end. Create it before the clusters that use it.
 #[derive(Debug)]
@@ -131,18 +131,27 @@ impl Cluster {
         retry("rule 4: the store is taken over", async || take_over().await.map_err(|error| error.to_string())?).await;
     }
 
+    /// `restore` alone, with `--force` or `--at`.
+    pub async fn restore_disk(&self, scratch: &Scratch, force: bool, at: Option<WallMillis>) {
+        self.fill_disk(scratch, RestoreOptions { at, force, ..RESTORE }).await;
+    }
+
     pub(crate) async fn restore_and_start(&self, scratch: &Scratch, force: bool, at: Option<WallMillis>) {
         self.restore_with(scratch, RestoreOptions { at, force, ..RESTORE }).await;
     }
 
     async fn restore_with(&self, scratch: &Scratch, options: RestoreOptions) {
+        self.fill_disk(scratch, options).await;
+        self.start_all().await;
+    }
+
+    async fn fill_disk(&self, scratch: &Scratch, options: RestoreOptions) {
         let dir = scratch.path("restored");
         let _ = std::fs::remove_dir_all(&dir);
         let config = self.config_in(1, &dir);
         let restored = tokio::task::spawn_blocking(move || restore_from_store(&config, options)).await;
         restored.expect("it does not panic").expect("rule 4: the backup is restored");
         self.restore_files(1, &Files::read(&FileDisk, &dir));
-        self.start_all().await;
     }
 
     /// Begins `topics restore TOPIC --as NAME`. The error is a refusal that waiting does not end.

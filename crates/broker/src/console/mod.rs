@@ -4,6 +4,7 @@
 mod access;
 mod archive;
 mod auth;
+mod backups;
 mod broker;
 mod change;
 mod client_listener;
@@ -27,7 +28,7 @@ mod transactions;
 
 use stream_admin::holds::GroupHold;
 use stream_http::console::{
-    Access, BrokerDetails, BrokerPartition, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow,
+    Access, Backups, BrokerDetails, BrokerPartition, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow,
     MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, Step,
     StoredRecord, Subject, Topic, TopicRow, Transaction,
 };
@@ -163,6 +164,10 @@ impl Console for Pages {
 
     fn reassignments(&self) -> Reassignments {
         reassignments::describe(self)
+    }
+
+    fn backups(&self) -> Backups {
+        backups::describe(self)
     }
 
     fn subjects(&self) -> Result<Vec<Subject>, String> {

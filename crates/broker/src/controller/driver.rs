@@ -110,6 +110,8 @@ pub(crate) struct ControllerHandle {
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
     /// Neither the configuration nor the metadata log named another node when the log was opened.
     started_alone: bool,
+    /// Where the log ended then.
+    opened_end: i64,
 }
 
 impl ControllerHandle {
@@ -159,6 +161,11 @@ impl ControllerHandle {
     /// Whether this node was the whole cluster when it started. Its own list of voters may be older than the metadata log.
     pub(crate) fn started_alone(&self) -> bool {
         self.started_alone
+    }
+
+    /// No earlier process of this node can have seen a later metadata entry, unless the cluster has lost it. For a registered broker.
+    pub(crate) fn newest_entry_before_start(&self) -> i64 {
+        if self.started_alone { self.opened_end } else { self.published_index.load(Ordering::Acquire) }
     }
 
     /// Whether this node is the whole cluster.
@@ -312,6 +319,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     }
     let started_alone = !lists_others && !node.knows_others();
     let status: QuorumView = Arc::new(ArcSwap::from_pointee(node.status()));
+    let opened_end = node.status().log_end_offset.get();
     let leaderless_since = Arc::new(Mutex::new(Some(start.clock.monotonic())));
     let published_index = Arc::new(AtomicI64::new(-1));
     let mailbox = Arc::new(Mailbox::default());
@@ -345,6 +353,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         is_stopped: Arc::default(),
         thread: Arc::new(Mutex::new(Some(thread))),
         started_alone,
+        opened_end,
     })
 }
 

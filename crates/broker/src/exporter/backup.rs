@@ -15,7 +15,7 @@ impl BackupMetrics {
     pub(super) fn take(broker: &Broker) -> BackupMetrics {
         let age_seconds = broker.store.backups.age_ms(broker.clock.wall()).map(|millis| millis as f64 / 1000.0);
         // Not 0: a broker that restarts while the store is down must not look up to date.
-        let lag = || broker.store.backup_lag().map_or(f64::INFINITY, |lag| lag.as_secs_f64());
+        let lag = || broker.store.backup_lag().known().map_or(f64::INFINITY, |lag| lag.as_secs_f64());
         let lag_seconds = age_seconds.and(broker.config.backup_tail_interval).map(|_| lag());
         BackupMetrics {
             age_seconds,

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use stream_log::{Log, LogError};
 use stream_metadata::MetadataImage;
-use stream_remote::backup::{Comparison, RestorePlan};
+use stream_metadata::restore::end_of_earlier_history;
+use stream_remote::backup::{Comparison, RestorePlan, Writer};
 use stream_remote::tier::PartitionKey;
 use stream_replica::Phase;
 use stream_store::backup::Backups;
@@ -61,6 +62,31 @@ pub(super) fn compare(broker: &Broker, partition: &Partition, backups: &Backups)
     let log_end = reader.log_end();
     let comparison = plan.compare(&reader.epochs(), log_end);
     Some((plan, comparison))
+}
+
+/// What the backups have that no repair brings back: later metadata, or records whose offsets this broker has given to others.
+pub(super) fn rollback(broker: &Broker, sole: &[Arc<Partition>], backups: &Backups) -> Option<String> {
+    let image = broker.image();
+    let own = Writer { generation: image.store_generation(), node: broker.node_id() };
+    let newest = broker.controller.newest_entry_before_start();
+    if backups.found().any(|found| found.manifest.writer == own && found.manifest.metadata_offset > newest) {
+        return Some("metadata that this cluster has lost".to_owned());
+    }
+    let has_diverged = |partition: &&Arc<Partition>| -> Option<bool> {
+        let (reader, (plan, _)) = (partition.reader()?, broker.store.backup_of(backups, key_of(partition))?);
+        let is_mirror = image.mirror_role(partition.topic_id, partition.id.partition).is_some();
+        // `restore --in-place` has written records of its own, so such a log is no prefix of its backup either.
+        let is_restored = plan.leader_epoch < end_of_earlier_history(partition.leader_epoch()) && !is_mirror;
+        Some(match is_restored {
+            true => {
+                !has_lost_disk(broker, partition)
+                    && plan.compare(&reader.epochs(), reader.log_end()) != Comparison::Complete
+            }
+            false => matches!(compare(broker, partition, backups)?, (_, Comparison::Overlaps(_))),
+        })
+    };
+    let diverged = sole.iter().find(|partition| has_diverged(partition) == Some(true))?;
+    Some(format!("records of {} that its log has lost", diverged.id))
 }
 
 /// Ends [`Phase::AwaitsBackup`]. The caller has the partition's turn to repair.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_log::{Log, LogError, OpenTransaction, TransactionFate};
-use stream_remote::backup::{LastTransaction, Outcome};
+use stream_remote::backup::{AppendTimes, LastTransaction, Outcome};
 use stream_replica::Phase;
 use stream_store::tier::Manifests;
 use stream_types::{Now, ProducerId, WallMillis, planted};
@@ -20,6 +20,8 @@ struct Evidence {
     tiered: TieredOutcomes,
     last: BTreeMap<ProducerId, LastTransaction>,
     backed_up: WallMillis,
+    /// And when the log's records were appended.
+    append_times: AppendTimes,
 }
 
 /// Ends [`Phase::Restoring`], when no copy has more. The caller has the partition's turn to repair. With `is_forced`, nothing is awaited.
@@ -33,7 +35,7 @@ pub(super) async fn run(broker: &Arc<Broker>, partition: &Arc<Partition>, is_for
         evidence => evidence?,
     };
     let end = move |partition: &Partition, log: &mut Log| {
-        let (reader, Evidence { tiered, last, backed_up }) = (log.reader(), &evidence);
+        let (reader, Evidence { tiered, last, backed_up, append_times }) = (log.reader(), &evidence);
         // Nothing is appended behind a lost end. `accept-loss` decides its transactions.
         if reader.holes().iter().any(|hole| hole.is_tail) {
             return Ok(());
@@ -50,6 +52,7 @@ pub(super) async fn run(broker: &Arc<Broker>, partition: &Arc<Partition>, is_for
         if has_lost_disk && reader.log_end().get() > 0 {
             // Their last batches may be among what is lost.
             log.forget_producers()?;
+            log.restore_append_times(now, append_times).map_err(LogError::from)?;
             tracing::info!(partition = %partition.id, "the lost log is restored from its backup, up to offset {}", reader.log_end());
         }
         Ok(())
@@ -83,6 +86,11 @@ fn skip_absent(partition: &Partition, log: &mut Log, now: Now) -> Result<(), Res
 async fn gather(broker: &Broker, partition: &Partition) -> Result<Evidence, RestoreError> {
     let (key, open) = (key_of(partition), partition.reader().map(|it| it.open_transactions()).unwrap_or_default());
     let mut evidence = Evidence::default();
+    if (!open.is_empty() || partition.deduplicates())
+        && let Some((plan, time)) = broker.store.backup_of(&*broker.store.read_backups().await?, key)
+    {
+        (evidence.backed_up, evidence.append_times) = (time, plan.append_times);
+    }
     let Some(oldest) = open.first() else { return Ok(evidence) };
     if let Some(range) = broker.image().tiered(key.topic_id, key.partition).filter(|it| oldest.first_offset < it.end) {
         evidence.tiered =
@@ -92,7 +100,5 @@ async fn gather(broker: &Broker, partition: &Partition) -> Result<Evidence, Rest
         let producer_ids = open.iter().map(|open| open.producer_id).collect();
         evidence.last = broker.transactions.last_transactions(producer_ids).await.map_err(RestoreError::Write)?;
     }
-    let backup = broker.store.backup_of(&*broker.store.read_backups().await?, key);
-    evidence.backed_up = backup.map_or(evidence.backed_up, |(_, time)| time);
     Ok(evidence)
 }

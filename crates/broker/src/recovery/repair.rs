@@ -176,11 +176,11 @@ impl Repairer {
                 search.is_worth_repeating = search.obstacles.is_empty();
             }
             Phase::Serving if assigned.only_survivor() == Some(node) && assigned.isr.contains(&node) => {
-                if !partition.is_damaged() && self.verify().await {
-                    // It is repeated while the reassignment lasts.
-                    let _ =
-                        report_replica::send(&broker, &partition, assigned.leader_epoch, ReplicaReport::Verified).await;
+                if partition.is_damaged() || !self.verify().await {
+                    return search;
                 }
+                // It is repeated while the reassignment lasts.
+                let _ = report_replica::send(&broker, &partition, assigned.leader_epoch, ReplicaReport::Verified).await;
             }
             _ => {}
         }

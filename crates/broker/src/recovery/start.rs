@@ -2,6 +2,8 @@
 //!
 //! Sole replicas that have crashed wait for the comparison with their backup. Without an answer in time they serve, unless they are
 //! known to lack records. The comparison then follows later, and no new backup supersedes the stored one before that.
+//!
+//! What cannot be repaired shows that the volume was rolled back. The backup never follows that by itself: the cluster gives up its claim.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +16,7 @@ use stream_types::planted;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::compare_backup::{compare, set_overlap_aside};
+use super::compare_backup::{compare, rollback, set_overlap_aside};
 use super::{advance, has_lost_disk, tiered_producers};
 use crate::broker::Broker;
 use crate::features::store::backup::is_only_backed_up;
@@ -98,24 +100,34 @@ async fn compare_all(
     if answer.is_some_and(|answer| answer.send((Arc::clone(&backups), released)).is_ok()) {
         let _ = is_released.await;
     }
+    let mut evidence = rollback(&broker, &sole, &backups);
     for partition in sole.iter().filter(|_| !planted::is("a-late-answer-of-the-store-is-ignored")) {
-        Box::pin(compare_serving(&broker, partition, &backups)).await;
+        evidence = evidence.or(Box::pin(compare_serving(&broker, partition, &backups)).await);
+    }
+    if let Some(evidence) = evidence.filter(|_| !planted::is("the-backup-follows-a-rollback")) {
+        // A repair reads only a store that the cluster owns.
+        while sole.iter().any(|partition| partition.phase().delays_leadership() && !partition.is_deleted()) {
+            tokio::time::sleep(backoff(1)).await;
+        }
+        tracing::error!(
+            "no backup is taken until a restore or `hanzo-stream backup takeover`, because the last one has {evidence}"
+        );
+        broker.store.give_up_claim().await;
     }
     drop(first_backup);
 }
 
-async fn compare_serving(broker: &Arc<Broker>, partition: &Arc<Partition>, backups: &Backups) {
-    let Some((plan, comparison)) = compare(broker, partition, backups).filter(|_| partition.phase() == Phase::Serving)
-    else {
-        return;
-    };
+/// Returns what the backup has that the log cannot get back.
+async fn compare_serving(broker: &Arc<Broker>, partition: &Arc<Partition>, backups: &Backups) -> Option<String> {
+    let (plan, comparison) = compare(broker, partition, backups).filter(|_| partition.phase() == Phase::Serving)?;
     // A coordinator has loaded its log, and would not see records that are added to it.
     let is_loaded = !matches!(broker.store.contents(&broker.image(), &partition.id.topic), Contents::Records(_));
     let from = match comparison {
-        Comparison::Complete => return,
+        Comparison::Complete => return None,
         Comparison::Shorter if !is_loaded => {
             advance(broker, partition, Phase::Serving, Phase::AwaitsBackup).await;
-            return partition.schedule_recovery();
+            partition.schedule_recovery();
+            return None;
         }
         Comparison::Shorter => partition.reader().map_or(plan.end, |reader| reader.log_end()),
         Comparison::Overlaps(from) => from,
@@ -127,4 +139,5 @@ async fn compare_serving(broker: &Arc<Broker>, partition: &Arc<Partition>, backu
         }
         tokio::time::sleep(backoff(failures)).await;
     }
+    Some(format!("other records of {} from offset {from} on", partition.id))
 }

@@ -1,6 +1,6 @@
 //! `cluster status`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
@@ -63,6 +63,8 @@ struct Status {
     /// Warnings and findings that do not change the exit status.
     notes: Vec<Problem>,
     under_min_isr: usize,
+    /// What a lost volume would cost. `None` for Apache Kafka.
+    backup: Option<String>,
     /// What could not be looked at, and why.
     unseen: Vec<String>,
 }
@@ -122,6 +124,7 @@ async fn look(client: &Client) -> Result<Status, CliError> {
     // Not every broker tells of its quorum; the rest is worth showing.
     let quorum = quorum.unwrap_or_else(|_| Err(silent()));
     let quorum_leader = quorum.as_ref().ok().map(|quorum| quorum.leader_id).filter(|leader| *leader >= 0);
+    let backup = brokers.backup();
     let mut not_seen = std::mem::take(&mut brokers.unseen);
     not_seen.extend(
         quorum.as_ref().err().filter(|error| error.is_unreachable()).map(|error| unseen("the metadata quorum", error)),
@@ -159,6 +162,7 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         problems,
         notes,
         under_min_isr: diagnosis.under_min_isr,
+        backup,
         unseen: not_seen,
     })
 }
@@ -198,12 +202,32 @@ struct Brokers {
     /// The first that responded and may be Hanzo Stream.
     hanzo: Option<i32>,
     sizes: Sizes,
+    /// Those that have reported their health.
+    responded: BTreeSet<i32>,
     /// With the broker that reports each.
     findings: Vec<(i32, Finding)>,
     /// Brokers that are not reached, and why.
     unreached: BTreeMap<i32, String>,
     /// What could not be looked at, and why.
     unseen: Vec<String>,
+}
+
+impl Brokers {
+    /// The broker whose backup is furthest behind stands for all.
+    fn backup(&self) -> Option<String> {
+        let backups = || self.findings.iter().filter(|(_, finding)| finding.is_about_backup());
+        let worst = backups().max_by_key(|(_, finding)| (finding.is_problem, finding.lag_ms.unwrap_or(u64::MAX)));
+        let Some((_, worst)) = worst else {
+            let off = "off: set hanzo.store.url and hanzo.backup.continuous=true to survive the loss of every volume";
+            return self.hanzo.map(|_| if self.unseen.is_empty() { off } else { "unknown" }.to_owned());
+        };
+        let with_backup: BTreeSet<i32> = backups().map(|(id, _)| *id).collect();
+        let without: BTreeSet<i32> = self.responded.difference(&with_backup).copied().collect();
+        Some(match without.is_empty() {
+            true => worst.message.clone(),
+            false => format!("{}; off on brokers {}", worst.message, list(&Vec::from_iter(without))),
+        })
+    }
 }
 
 /// Asks all brokers at the same time.
@@ -226,6 +250,7 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
     answers.sort_by_key(|(id, ..)| *id);
     let mut brokers = Brokers::default();
     for (id, answer, findings) in answers {
+        brokers.responded.extend((findings.is_ok() && matches!(answer, Ok(Ok(_)))).then_some(id));
         match findings {
             Ok(findings) => brokers.findings.extend(findings.into_iter().map(|finding| (id, finding))),
             Err(error) => brokers.unseen.push(unseen(&format!("the health of broker {id}"), &error)),
@@ -303,11 +328,13 @@ impl Status {
             format!("topics      {}", self.topics.len()),
             format!("partitions  {}", self.partition_count()),
         ];
+        lines.extend(self.backup.iter().map(|backup| format!("backup      {backup}")));
         if !self.cluster.fenced.is_empty() {
             lines.push(format!("fenced      {}", list(&self.cluster.fenced)));
         }
         lines.extend(listed("problem", &self.problems, SHOWN_MAX));
-        lines.extend(listed("note", &self.notes, problems::NAMED_MAX));
+        let notes: Vec<Problem> = self.notes.iter().filter(|note| note.kind != "backup").cloned().collect();
+        lines.extend(listed("note", &notes, problems::NAMED_MAX));
         lines.extend(self.unseen.iter().map(|unseen| format!("unchecked   {unseen}")));
         lines.iter().map(|line| escaped(line) + "\n").collect()
     }
@@ -324,6 +351,7 @@ impl Status {
             "offline_partitions": partitions().filter(|(_, one)| one.leader < 0).count(),
             "under_min_isr_partitions": self.under_min_isr,
             "fenced_brokers": self.cluster.fenced,
+            "backup": self.backup,
             "healthy": self.problems.is_empty(),
             "problems": self.problems.iter().map(Problem::as_json).collect::<Vec<_>>(),
             "notes": self.notes.iter().map(Problem::as_json).collect::<Vec<_>>(),

@@ -25,6 +25,8 @@ pub struct Finding {
     pub is_problem: bool,
     /// The partitions that it affects, as `topic-0`.
     pub partitions: Vec<String>,
+    /// Of a backup: the age of the oldest record that it may lack, if that is known (milliseconds).
+    pub lag_ms: Option<u64>,
 }
 
 impl Finding {
@@ -36,7 +38,7 @@ impl Finding {
     /// A finding that fails `cluster status --check`.
     pub fn problem(kind: &str, name: impl Into<String>, message: impl Into<String>) -> Finding {
         let (kind, name, message) = (kind.to_owned(), name.into(), message.into());
-        Finding { kind, name, message, is_problem: true, partitions: Vec::new() }
+        Finding { kind, name, message, is_problem: true, partitions: Vec::new(), lag_ms: None }
     }
 
     /// A finding that is only shown.
@@ -51,9 +53,18 @@ impl Finding {
         self
     }
 
+    /// Whether it says what a lost volume of its broker would cost.
+    pub fn is_about_backup(&self) -> bool {
+        matches!(self.kind.as_str(), "backup" | "backup-behind" | "backup-overdue")
+    }
+
     /// The content of a broker's response.
     pub fn encode_all(findings: &[Finding]) -> Bytes {
-        let encode = |Finding { kind, name, message, is_problem, partitions }: &Finding| json!({"kind": kind, "name": name, "message": message, "is_problem": is_problem, "partitions": partitions});
+        let encode = |Finding { kind, name, message, is_problem, partitions, lag_ms }: &Finding| {
+            let mut value = json!({"kind": kind, "name": name, "message": message, "is_problem": is_problem, "partitions": partitions});
+            lag_ms.iter().for_each(|lag_ms| value["lag_ms"] = json!(lag_ms));
+            value
+        };
         let findings: Vec<Value> = findings.iter().map(encode).collect();
         Bytes::from(json!({"findings": findings}).to_string())
     }
@@ -68,6 +79,7 @@ impl Finding {
                 message: text(&value["message"])?,
                 is_problem: value["is_problem"].as_bool()?,
                 partitions: value["partitions"].as_array()?.iter().map(text).collect::<Option<_>>()?,
+                lag_ms: value["lag_ms"].as_u64(),
             })
         };
         let report: Value = serde_json::from_slice(content).ok()?;

@@ -29,7 +29,7 @@ const COMMIT_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 impl<Token> Groups<Token> {
     pub(super) fn commit_offsets(&mut self, now: Now, commit: CommitOffsets, token: Token, step: &mut Step<Token>) {
-        let allowed = self.check_commit(&commit);
+        let allowed = self.check_eviction(now, &commit).and_then(|()| self.check_commit(&commit));
         let mut topics = Vec::with_capacity(commit.topics.len());
         if allowed.is_ok() {
             self.group_or_new(now, &commit.group_id);
@@ -81,6 +81,15 @@ impl<Token> Groups<Token> {
             step.kind = StepKind::Transactional(guard.producer);
         }
         step.replies.push((token, GroupReply::CommitOffsets(CommitReply { topics })));
+    }
+
+    fn check_eviction(&mut self, now: Now, commit: &CommitOffsets) -> Result<(), ErrorCode> {
+        let Some(Group::Classic(group)) = self.groups.get_mut(&commit.group_id) else { return Ok(()) };
+        let Some(eviction) = group.eviction.as_mut().filter(|_| commit.transaction.is_none()) else { return Ok(()) };
+        if commit.generation_id_or_member_epoch >= 0 {
+            eviction.note_former_member(now.monotonic);
+        }
+        if eviction.refuses_commits_without_member(now.monotonic) { Err(ErrorCode::UnknownMemberId) } else { Ok(()) }
     }
 
     fn check_commit(&self, commit: &CommitOffsets) -> Result<(), ErrorCode> {

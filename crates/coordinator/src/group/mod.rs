@@ -49,6 +49,7 @@ use stream_codec::stored::classic_group::GroupMetadataValue;
 use stream_types::Now;
 
 use crate::group::any_group::Group;
+pub use crate::group::classic::eviction::EVICTED_BY_RESTORE;
 use crate::group::classic::{ClassicGroup, GroupState, Member};
 use crate::group::consumer::ConsumerProtocol;
 use crate::group::offsets::Offsets;

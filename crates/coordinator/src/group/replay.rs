@@ -10,6 +10,7 @@ use stream_codec::stored::{CoordinatorKey, GroupRecord, decode_key, record_type}
 use stream_codec::{DecodeError, Str};
 use stream_types::{Now, Offset, WallMillis};
 
+use super::classic::eviction::{EVICTED_BY_RESTORE, Eviction};
 use super::offsets::CommittedOffset;
 use super::{ClassicGroup, Group, GroupState, Groups, Member};
 use crate::{JoinProtocol, Step, TxnProducer};
@@ -184,6 +185,8 @@ impl<Token> ClassicGroup<Token> {
             let leader = value.leader.as_ref().filter(|leader| group.members.contains_key(*leader));
             group.leader = leader.or(group.members.keys().next()).cloned();
         }
+        let is_evicted = group.members.is_empty() && value.leader.as_deref() == Some(EVICTED_BY_RESTORE);
+        group.eviction = is_evicted.then(Eviction::default);
         group.read_subscriptions();
         group
     }

@@ -233,6 +233,13 @@ const ROUTES: &[Route] = &[
     },
     Route {
         method: "get",
+        path: "/cluster/backups",
+        does: "The lag of each broker's backup, the changes that can be undone, and the kept backups.",
+        takes: &[],
+        gives: of::<super::Backups>,
+    },
+    Route {
+        method: "get",
         path: "/schemas",
         does: "Subjects of the schema registry.",
         takes: TABLE,

@@ -11,6 +11,7 @@ mod actions;
 mod address;
 mod api;
 mod auth;
+mod backups;
 mod broker;
 mod change;
 mod client_metrics;
@@ -69,6 +70,7 @@ pub use crate::host::Route;
 pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
+pub use backups::{BackupCheckpoint, Backups, BrokerBackup, UndoableChange};
 pub use broker::{BrokerDetails, BrokerPartition, ReplicaLog, ReplicaState};
 pub use change::{Change, Effect, Failure, Moved, Pinned, Refused, ResetTarget, Step};
 pub use client_metrics::{ClientInstance, ClientMetric};
@@ -173,6 +175,9 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     /// The reassignments in progress.
     fn reassignments(&self) -> Reassignments;
 
+    /// The backups, and their lag.
+    fn backups(&self) -> Backups;
+
     /// What the schema registry has, by name.
     ///
     /// # Errors
@@ -271,6 +276,7 @@ impl Asked {
             ["cluster"] => self.show(&console.cluster(), cluster::page),
             ["cluster", "brokers", id] => broker::answer(self, id),
             ["cluster", "reassignments"] => reassignments::answer(self),
+            ["cluster", "backups"] => backups::answer(self),
             ["find"] => find::answer(self),
             _ => preview::form_page(self, &parts),
         }

@@ -91,6 +91,8 @@ pub(crate) struct Dedup {
     /// The first batch with an id that could not be read yet, and the source's generation before that.
     unreadable: Option<(Offset, u64)>,
     samples: Samples,
+    /// If the log was restored without its append times: since when, on this process's clock, it has had them (milliseconds).
+    times_known_since: Option<i64>,
     file: SampleFile,
     counts: DedupCounts,
     /// Of the batches that are placed and not written yet.
@@ -137,12 +139,13 @@ impl Dedup {
         let lacks_tiered_ids =
             self.samples.start().is_some_and(|start| start.max(reader.log_start()) < self.complete_from);
         let complete = self.samples.age_of(now, self.complete_from).filter(|_| lacks_tiered_ids);
+        let with_times = self.times_known_since.map(|since| samples::millis(now).saturating_sub(since));
         let mut published = reader.dedup.get_or_init(Box::default).lock();
         published.hasher.get_or_insert_with(|| Arc::clone(&self.config.hasher));
         published.stats = Some(DedupStats {
             ids: self.index.len(),
             bytes: self.index.bytes(),
-            window_ms: shortened.into_iter().chain(complete).fold(self.config.window_ms, i64::min),
+            window_ms: shortened.into_iter().chain(complete).chain(with_times).fold(self.config.window_ms, i64::min),
             unknown_below: lacks_tiered_ids.then_some(self.complete_from),
             is_shortened: shortened.is_some(),
             counts: self.counts,
@@ -161,7 +164,11 @@ impl Log {
         let Some(config) = config else { return };
         let (file, samples) = self.read_samples(now);
         let index = Index::new(self.memory.clone().unwrap_or_else(|| MemoryBudget::new(usize::MAX)));
-        let pending = DedupCounts::default();
+        let (pending, restored_at) = (DedupCounts::default(), self.restored_at().unwrap_or(Offset::ZERO));
+        let lacks_times =
+            restored_at > self.reader.log_start() && samples.start().is_none_or(|start| start >= restored_at);
+        let oldest_age = samples.start().and_then(|start| samples.age_of(now.monotonic, start)).unwrap_or(0);
+        let times_known_since = lacks_times.then(|| samples::millis(now.monotonic).saturating_sub(oldest_age));
         let [indexed_to, complete_from, saved_to] = [Offset::ZERO; 3];
         let mut dedup = Dedup {
             config,
@@ -171,6 +178,7 @@ impl Log {
             saved_to,
             unreadable: None,
             samples,
+            times_known_since,
             file,
             counts,
             pending,

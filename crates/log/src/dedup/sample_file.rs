@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
 use stream_codec::batch::crc32c;
-use stream_types::{Now, Offset};
+use stream_types::{Now, Offset, WallMillis};
 
 use super::samples::{SampleAge, Samples, millis};
 use crate::error::{Context, DiskError};
@@ -46,6 +46,24 @@ impl Log {
         }
         is_stale |= samples.truncate(self.log_end());
         (SampleFile { is_stale, added: content.len() / ENTRY_BYTES, started_ms: started_ms(now) }, samples)
+    }
+
+    /// For a log that was filled from a backup, which has noted these times. Only the ids of the log's own records are loaded.
+    ///
+    /// # Errors
+    /// When the disk refuses.
+    pub fn restore_append_times(&mut self, now: Now, times: &[(Offset, WallMillis)]) -> Result<(), DiskError> {
+        let times = times.iter().filter(|(offset, _)| *offset < self.log_end());
+        let samples: Vec<_> =
+            times.map(|&(offset, time)| SampleAge { offset, age_ms: now.wall.0.saturating_sub(time.0) }).collect();
+        if !samples.is_empty() {
+            let path = self.dir().join(FILE_NAME);
+            self.disk().replace(&path, &encode(now, &samples)).context("replace", &path)?;
+            self.unsynced_samples = None;
+        }
+        let config = self.dedup.as_ref().map(|dedup| dedup.config.clone());
+        self.set_dedup(now, config);
+        Ok(())
     }
 
     pub(crate) fn sample_file(&self) -> io::Result<Vec<u8>> {

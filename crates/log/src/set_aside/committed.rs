@@ -71,7 +71,7 @@ impl LogReader {
     /// Marks the records of an entry that are below `end`, durably.
     pub fn mark_committed(&self, set_aside: &SetAside, end: Offset) -> Result<(), DiskError> {
         let path = name::path(&set_aside.dir, end.min(name::OFFSET_MAX), name::COMMITTED);
-        self.disk.create(&path).and_then(|_| self.disk.sync_dir(&set_aside.dir)).context("create", &path)
+        self.disk.replace(&path, &[]).context("write", &path)
     }
 }
 

@@ -212,7 +212,11 @@ impl Round {
             self.pieces = Some(pieces);
             return Ok(Progress { object, entry: None });
         }
-        Ok(Progress { object, entry: Some(log.entry(id, pieces)) })
+        // They differ by a millisecond between two cuts, which must not make a change of an idle log.
+        let unchanged =
+            previous.manifest.and_then(|manifest| manifest.entry(id)).filter(|entry| entry.pieces == pieces);
+        let append_times = unchanged.map_or(&log.append_times, |entry| &entry.append_times).clone();
+        Ok(Progress { object, entry: Some(Entry { append_times, ..log.entry(id, pieces) }) })
     }
 
     /// The first piece from `from` on that another backup has in an object of its own.

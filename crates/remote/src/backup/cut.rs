@@ -13,9 +13,9 @@ use stream_codec::batch::Batch;
 use stream_log::disk::Disk;
 use stream_log::linked::LinkedLog;
 use stream_log::{LogReader, ReadBound};
-use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis, planted};
+use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, TopicPartition, WallMillis, planted};
 
-use super::manifest::{Entry, PartitionId};
+use super::manifest::{AppendTimes, Entry, PartitionId};
 use super::tail_object::TailStart;
 use super::undo::{PendingUndo, Undo};
 
@@ -99,6 +99,7 @@ pub(super) struct PartitionCut {
     pub(super) id: PartitionId,
     pub(super) name: TopicPartition,
     pub(super) state: State,
+    contents: Contents,
 }
 
 #[derive(Clone, Debug)]
@@ -117,6 +118,7 @@ pub(super) struct LogCut {
     pub(super) from: Offset,
     pub(super) end: Offset,
     pub(super) tombstone_horizon: Offset,
+    pub(super) append_times: AppendTimes,
 }
 
 #[derive(Clone, Debug)]
@@ -156,7 +158,7 @@ impl Cut {
                 Leader::Unavailable => State::Unavailable,
                 Leader::Other(node) => State::Other(node),
             };
-            partitions.push(PartitionCut { id, name, state });
+            partitions.push(PartitionCut { id, name, state, contents });
         }
         Cut { time, metadata, is_consistent, partitions, tail: None, undo: Vec::new() }
     }
@@ -164,6 +166,29 @@ impl Cut {
     /// Has a checkpoint upload this too, from the links in `dir`. The oldest comes first.
     pub fn add_undo(&mut self, pending: &PendingUndo, disk: &Arc<dyn Disk>, dir: &Path) {
         self.undo.push((pending.undo.clone(), pending.logs(disk, dir)));
+    }
+
+    /// Adds the append times of the logs that deduplicate. `now` is after the cut's time, so no record seems younger than it is.
+    pub fn add_append_times(&mut self, now: Monotonic) {
+        for partition in &mut self.partitions {
+            let State::Led(LogCut { records: Records::Log(log, _), from, end, append_times, .. }) =
+                &mut partition.state
+            else {
+                continue;
+            };
+            let samples = log.upgrade().filter(|_| from < end).map(|log| log.sample_ages(now, Offset::ZERO));
+            let samples = samples.into_iter().flatten().filter(|sample| sample.offset < *end);
+            append_times.extend(samples.map(|it| (it.offset, WallMillis(self.time.0.saturating_sub(it.age_ms)))));
+        }
+    }
+
+    /// The partitions whose records this broker does not back up, in order. Nothing that it stores vouches for those.
+    pub fn uncovered(&self) -> Vec<PartitionId> {
+        let is_uncovered =
+            |one: &&PartitionCut| one.contents == Contents::Bounds || matches!(one.state, State::Other(_));
+        let mut ids: Vec<PartitionId> = self.partitions.iter().filter(is_uncovered).map(|one| one.id).collect();
+        ids.sort_unstable();
+        ids
     }
 
     /// When it was taken.
@@ -189,14 +214,20 @@ impl LogCut {
         };
         let tombstone_horizon = log.tombstone_horizon();
         let records = Records::Log(Arc::downgrade(log), version);
-        LogCut { records, leader_epoch: epoch, log_start, from, end, tombstone_horizon }
+        LogCut { records, leader_epoch: epoch, log_start, from, end, tombstone_horizon, append_times: Vec::new() }
     }
 
     /// The log that `entry` describes, without the records below `tiered_end`.
     pub(super) fn of_links(links: LinkedLog, entry: &Entry, tiered_end: Offset) -> LogCut {
         let Entry { leader_epoch, log_start, end, tombstone_horizon, .. } = *entry;
         let (records, from) = (Records::Links(Arc::new(links)), tiered_end.clamp(log_start, end));
-        LogCut { records, leader_epoch, log_start, from, end, tombstone_horizon }
+        LogCut { records, leader_epoch, log_start, from, end, tombstone_horizon, append_times: Vec::new() }
+    }
+
+    /// The append times that cover the records `from..end`.
+    pub(super) fn append_times_of(&self, from: Offset, end: Offset) -> AppendTimes {
+        let first = self.append_times.partition_point(|(offset, _)| *offset <= from).saturating_sub(1);
+        self.append_times[first..].iter().copied().take_while(|(offset, _)| from < end && *offset < end).collect()
     }
 
     pub(super) fn was_compacted(&self) -> bool {

@@ -6,6 +6,7 @@
 //! backup/data/{generation}/{node}/{id}-{number}
 //! ```
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,59 @@ pub enum Key {
     Manifest(Writer, BackupId),
     /// The metadata image, or pieces of logs. With the id of a chain, an object of the tail.
     Data(Writer, BackupId, u32),
+}
+
+/// Keys in their order. A chain has an object for each second, so 64 numbers share an entry: 90 days take a few megabytes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct KeySet(BTreeMap<Key, u64>);
+
+impl KeySet {
+    /// Adds a key.
+    pub fn insert(&mut self, key: Key) {
+        let (first, bit) = KeySet::place(key);
+        *self.0.entry(first).or_default() |= bit;
+    }
+
+    pub(super) fn remove(&mut self, key: Key) {
+        let (first, bit) = KeySet::place(key);
+        if let Some(bits) = self.0.get_mut(&first) {
+            *bits &= !bit;
+            if *bits == 0 {
+                self.0.remove(&first);
+            }
+        }
+    }
+
+    pub(super) fn contains(&self, key: Key) -> bool {
+        let (first, bit) = KeySet::place(key);
+        self.0.get(&first).is_some_and(|bits| bits & bit != 0)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = Key> {
+        self.0.iter().flat_map(|(&first, &bits)| {
+            (0..u64::BITS).filter(move |index| bits >> index & 1 != 0).map(move |index| match first {
+                Key::Data(writer, id, number) => Key::Data(writer, id, number + index),
+                _ => first,
+            })
+        })
+    }
+
+    fn place(key: Key) -> (Key, u64) {
+        match key {
+            Key::Data(writer, id, number) => {
+                (Key::Data(writer, id, number - number % u64::BITS), 1 << (number % u64::BITS))
+            }
+            _ => (key, 1),
+        }
+    }
+}
+
+impl FromIterator<Key> for KeySet {
+    fn from_iter<I: IntoIterator<Item = Key>>(keys: I) -> KeySet {
+        let mut set = KeySet::default();
+        keys.into_iter().for_each(|key| set.insert(key));
+        set
+    }
 }
 
 impl Writer {
@@ -96,5 +150,22 @@ impl fmt::Display for Key {
                 write!(f, "{DATA}/{generation}/{node}/{:020}-{number}", id.0)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_set_keeps_the_order_and_packs_the_objects_of_a_chain() {
+        let (writer, id) = (Writer { generation: 1, node: NodeId(2) }, BackupId(3));
+        let numbers = (1..86_400).chain([u32::MAX]).map(|number| Key::Data(writer, id, number));
+        let keys: Vec<Key> = [Key::Latest(writer), Key::Manifest(writer, id)].into_iter().chain(numbers).collect();
+        let mut set: KeySet = keys.iter().rev().copied().collect();
+        assert!(set.iter().eq(keys.iter().copied()));
+        assert_eq!(set.0.len(), 2 + 86_400 / 64 + 1);
+        set.remove(keys[70]);
+        assert_eq!([69, 70, 71].map(|index| set.contains(keys[index])), [true, false, true]);
     }
 }

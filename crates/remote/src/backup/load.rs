@@ -7,7 +7,7 @@ use stream_types::NodeId;
 
 use super::collect::Donor;
 use super::cut::State;
-use super::keys::{BackupId, Key, Writer};
+use super::keys::{BackupId, Key, KeySet, Writer};
 use super::manifest::{Latest, Manifest, PartitionId};
 use super::{Backup, Step};
 
@@ -19,9 +19,9 @@ impl Backup {
         Writer { node, ..self.writer }
     }
 
-    pub(super) fn note_manifests(&mut self, keys: &[String]) {
-        for key in keys {
-            if let Some(Key::Manifest(writer, id)) = Key::parse(key)
+    pub(super) fn note_manifests(&mut self, keys: &KeySet) {
+        for key in keys.iter() {
+            if let Key::Manifest(writer, id) = key
                 && writer == self.writer
             {
                 self.history.insert(id, None);
@@ -82,9 +82,9 @@ impl Backup {
         large.map(|partition| partition.id).filter(|id| !is_backed_up(*id)).collect()
     }
 
-    pub(super) fn note_donors(&mut self, keys: &[String]) {
-        for key in keys {
-            if let Some(Key::Latest(writer)) = Key::parse(key)
+    pub(super) fn note_donors(&mut self, keys: &KeySet) {
+        for key in keys.iter() {
+            if let Key::Latest(writer) = key
                 && writer != self.writer
             {
                 self.steps.push_front(Step::GetDonorLatest(writer));

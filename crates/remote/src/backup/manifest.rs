@@ -103,7 +103,13 @@ pub struct Entry {
     /// If this state is older than the manifest: the objects that continue it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<TailRange>,
+    /// With deduplication. Release 0.5.0 ignores it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub append_times: AppendTimes,
 }
+
+/// When the records within the deduplication window were appended: those from each offset on, at about its time.
+pub type AppendTimes = Vec<(Offset, WallMillis)>;
 
 /// Whole batches of one log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -127,6 +133,9 @@ pub struct Blob {
     /// Its size in bytes.
     pub size: u32,
     pub(super) checksum: u32,
+    /// From `hanzo.version` 4: who wrote an object that a restored node has inherited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) inherited_from: Option<Writer>,
 }
 
 impl Manifest {
@@ -205,6 +214,7 @@ impl Entry {
             as_of: None,
             pieces: Vec::new(),
             tail: None,
+            append_times: Vec::new(),
         }
     }
 
@@ -236,12 +246,13 @@ impl Blob {
             position: position as u32,
             size: bytes.len() as u32,
             checksum: stream_codec::batch::crc32c(bytes),
+            inherited_from: None,
         }
     }
 
     /// Its object, if a manifest of `writer` names it.
     pub fn key(&self, writer: Writer) -> Key {
-        Key::Data(writer, self.backup, self.number)
+        Key::Data(self.inherited_from.unwrap_or(writer), self.backup, self.number)
     }
 
     /// Its place in that object.

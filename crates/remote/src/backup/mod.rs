@@ -6,7 +6,8 @@
 //!
 //! Invariants:
 //! - A manifest is written after the objects that it names, and deleted before them.
-//! - Nothing is deleted that a kept manifest names: one within the retention, or one of the broker's last two.
+//! - Nothing is deleted that a kept manifest names: one within the retention, or one of the broker's last two. That includes the
+//!   objects of an earlier generation that a restored node has inherited.
 //! - A broker keeps a partition that it no longer leads until the new leader's backup has it.
 //! - No key is written with two different contents, except `latest` and `heartbeat`.
 
@@ -17,6 +18,7 @@ mod keys;
 mod load;
 mod manifest;
 mod plan;
+mod restored;
 mod retention;
 mod round;
 mod select;
@@ -33,9 +35,12 @@ use stream_types::{NodeId, WallMillis};
 
 pub use at_time::{AmbiguousTime, backup_at};
 pub use cut::{Contents, Cut, Leader, Metadata, Source};
-pub use keys::{BackupId, Key, MANIFESTS, Writer};
-pub use manifest::{Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decode, decompress_image, encode};
+pub use keys::{BackupId, Key, KeySet, MANIFESTS, Writer};
+pub use manifest::{
+    AppendTimes, Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decode, decompress_image, encode,
+};
 pub use plan::{Comparison, LastTransaction, Outcome, RestorePlan};
+pub use restored::Restored;
 pub use select::{Selection, select};
 pub use tail::{Coverage, Tail};
 pub use tail_object::{Heartbeat, SEAL, TailObject, TailRange, TailStart};
@@ -109,7 +114,7 @@ pub enum Response {
     /// Of `Get`; `None` if there is no such object.
     Object(Option<Bytes>),
     /// Of `List`.
-    Keys(Vec<String>),
+    Keys(KeySet),
     /// The request may or may not take effect.
     Failed,
 }
@@ -132,6 +137,10 @@ pub struct Backup {
     /// Objects that the kept manifests name, and that are damaged or that a sweep did not find. No later backup reuses them.
     missing: BTreeSet<Key>,
     swept_at: Option<WallMillis>,
+    /// What a sweep would delete of earlier generations, while it reads what other brokers have inherited.
+    earlier: KeySet,
+    /// The last sweep found that their retention has passed.
+    has_replaced_earlier: bool,
     steps: VecDeque<Step>,
     /// Every kept backup; `None` for one of an earlier process that has not been read yet.
     history: BTreeMap<BackupId, Option<retention::Kept>>,
@@ -149,6 +158,7 @@ enum Step {
     GetLatest(NodeId),
     GetManifest(NodeId, BackupId),
     LoadNext,
+    FindMissing,
     Plan,
     /// The backups of other brokers and generations.
     ListDonors,
@@ -163,6 +173,9 @@ enum Step {
     GetOlder(BackupId),
     Prune,
     Sweep,
+    GetInheritor(Writer, BackupId),
+    DeleteEarlier,
+    DeleteAll(KeySet),
     Delete(Key),
 }
 
@@ -179,6 +192,8 @@ impl Backup {
             last_id: BackupId::default(),
             missing: BTreeSet::new(),
             swept_at: None,
+            earlier: KeySet::default(),
+            has_replaced_earlier: false,
             steps: VecDeque::from([Step::ListManifests, Step::GetLatest(writer.node), Step::LoadNext]),
             history: BTreeMap::new(),
             spans: BTreeMap::new(),
@@ -201,6 +216,11 @@ impl Backup {
     /// Makes the next round upload the content of this object again, under a new key.
     pub fn note_damaged(&mut self, key: Key) {
         self.missing.insert(key);
+    }
+
+    /// Makes the next round list the store first, and upload again what is missing.
+    pub fn find_missing(&mut self) {
+        self.steps.push_back(Step::FindMissing);
     }
 
     /// Makes the next round compare the store with the manifests, because a deletion has failed.

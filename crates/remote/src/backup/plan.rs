@@ -7,12 +7,12 @@ use stream_log::{EpochStart, OpenTransaction};
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TieredRange, TopicPartition, WallMillis};
 
 use super::keys::Writer;
-use super::manifest::{Entry, Piece};
+use super::manifest::{AppendTimes, Entry, Piece};
 
 /// The records of one partition. `topics restore` stores it, so the field names are a format.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RestorePlan {
-    /// The epoch in which they were backed up.
+    /// The epoch in which they were backed up. No record has a later one.
     pub leader_epoch: LeaderEpoch,
     /// The first offset.
     pub log_start: Offset,
@@ -24,6 +24,9 @@ pub struct RestorePlan {
     pub pieces: Vec<(Writer, Piece)>,
     /// The next offset to archive.
     pub archived: Option<Offset>,
+    /// For the deduplication window.
+    #[serde(skip)]
+    pub append_times: AppendTimes,
 }
 
 /// How a log relates to its backup.
@@ -43,15 +46,46 @@ impl RestorePlan {
         let Entry { leader_epoch, log_start, end, .. } = *entry;
         // The tail may have moved the log start past some.
         let pieces = entry.pieces.iter().filter(|piece| piece.end > log_start).map(|piece| (writer, *piece)).collect();
-        RestorePlan { leader_epoch, log_start, end, pieces, ..RestorePlan::default() }
+        let append_times = entry.append_times.clone();
+        RestorePlan { leader_epoch, log_start, end, pieces, append_times, ..RestorePlan::default() }
     }
 
     /// Leaves the records in `range` to tiered storage.
     pub fn skip_tiered(&mut self, range: TieredRange) {
+        if range.end > self.end {
+            // A later leader may have written those.
+            self.leader_epoch = self.leader_epoch.max(range.last_epoch);
+        }
         (self.log_start, self.end) = (self.log_start.max(range.start), self.end.max(range.end));
         self.tiered = Some(range);
         let local_start = self.local_start();
         self.pieces.retain(|(_, piece)| piece.end > local_start);
+    }
+
+    /// Continues the records with what later backups have stored of the partition, up to a gap.
+    pub fn continue_with(&mut self, later: &[(Writer, Entry)]) {
+        let mut pieces: Vec<_> = later
+            .iter()
+            .flat_map(|(writer, entry)| entry.pieces.iter().map(|piece| (entry.leader_epoch, *writer, *piece)))
+            .collect();
+        pieces.sort_by_key(|(.., piece)| piece.from);
+        let (mut pieces, mut is_whole) = (pieces.into_iter().peekable(), self.stored_end() == self.end);
+        while is_whole {
+            let next = std::iter::from_fn(|| pieces.next_if(|(.., piece)| piece.from <= self.end));
+            // After an unclean election, the later leader's records count.
+            let best =
+                next.filter(|(.., piece)| piece.end > self.end).max_by_key(|(epoch, _, piece)| (*epoch, piece.end));
+            is_whole = best.is_some();
+            if let Some((_, writer, piece)) = best {
+                self.pieces.push((writer, piece));
+                self.end = piece.end;
+            }
+        }
+    }
+
+    /// The offset after the last record that an object has.
+    pub fn stored_end(&self) -> Offset {
+        self.pieces.last().map_or(self.local_start(), |(_, last)| last.end)
     }
 
     /// The first offset that is not tiered.
@@ -186,5 +220,15 @@ mod tests {
         assert_eq!([compare(100, 100), compare(120, 130)], [Comparison::Complete; 2]);
         assert_eq!(compare(61, 61), Comparison::Shorter);
         assert_eq!([compare(61, 70), compare(61, 130)], [Comparison::Overlaps(Offset(61)); 2]);
+    }
+
+    #[test]
+    fn records_that_a_later_leader_has_tiered_are_no_overlap() {
+        let mut plan = RestorePlan { leader_epoch: LeaderEpoch(3), end: Offset(20), ..RestorePlan::default() };
+        let (manifest, start, end, last_epoch) = (Default::default(), Offset::ZERO, Offset(30), LeaderEpoch(4));
+        plan.skip_tiered(TieredRange { manifest, start, end, last_epoch, bytes: 1, segments: 1, max_timestamp: -1 });
+        let epochs =
+            [(3, 0), (4, 20)].map(|(epoch, at)| EpochStart { epoch: LeaderEpoch(epoch), start_offset: Offset(at) });
+        assert_eq!(plan.compare(&epochs, end), Comparison::Complete);
     }
 }

@@ -4,12 +4,12 @@
 //! hour, and in both cases within the retention, so all brokers keep the backups of the same moments. For the whole retention, a broker also
 //! keeps the backups on both sides of a change that deleted records, those on which its tail builds, and the tail since the oldest.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stream_types::{WallMillis, planted};
 
 use super::cut::{PartitionCut, State};
-use super::keys::{BackupId, Key};
+use super::keys::{BackupId, Key, KeySet, Writer};
 use super::manifest::{Blob, Manifest};
 use super::tail_object::{TailRange, TailStart};
 use super::{Backup, Step};
@@ -122,12 +122,15 @@ impl Backup {
         let tail_start = self.tail_start();
         self.history.retain(|id, _| kept.contains(id));
         let unnamed = self.spans.extract_if(.., |_, (first, last)| kept.range(*first..=*last).next().is_none());
-        unused.extend(unnamed.map(|(key, _)| key));
+        // Until the backups of an earlier generation expire, they still name what this one has inherited.
+        unused
+            .extend(unnamed.map(|(key, _)| key).filter(|key| key.writer() == self.writer || self.has_replaced_earlier));
         // A sweep finds what is left of chains that have ended.
-        if let Some(((chain, from), (_, until))) = tail_start.zip(self.tail_start()) {
-            unused.extend((from..until).map(|number| Key::Data(self.writer, chain, number)));
-        }
-        self.delete_unless_needed(unused);
+        let expired_tail = tail_start.zip(self.tail_start()).into_iter();
+        let expired_tail =
+            expired_tail.flat_map(|((chain, from), (_, until))| (from..until).map(move |number| (chain, number)));
+        let expired_tail = expired_tail.map(|(chain, number)| Key::Data(self.writer, chain, number));
+        self.steps.push_back(Step::DeleteAll(self.unneeded(unused.into_iter().chain(expired_tail))));
         let is_due = |last: WallMillis| {
             now.0.abs_diff(last.0) >= self.limits.sweep_interval_ms.unsigned_abs()
                 || self.covers_retention(last) != self.covers_retention(now)
@@ -147,35 +150,78 @@ impl Backup {
     }
 
     /// Deletes what crashes, late writes and earlier generations have left, and notes what is missing, so that it is uploaded again.
-    pub(super) fn sweep(&mut self, keys: &[String]) {
-        let listed: BTreeSet<Key> = keys.iter().filter_map(|key| Key::parse(key)).collect();
-        // A damaged object is listed.
-        let is_lost = |key: &Key| !listed.contains(key) || self.missing.contains(key);
-        self.missing = self.kept.iter().flat_map(Manifest::keys).filter(is_lost).collect();
+    pub(super) fn sweep(&mut self, listed: &KeySet) {
+        self.note_missing(listed);
         let cut = &self.round.as_ref().expect("a round is under way").cut;
         let is_backed_up = |partition: &PartitionCut| {
             self.kept.first().is_some_and(|newest| newest.entry(partition.id).is_some())
-                || matches!(partition.state, State::Other(Some(leader)) if listed.contains(&Key::Latest(self.writer_of(leader))))
+                || matches!(partition.state, State::Other(Some(leader)) if listed.contains(Key::Latest(self.writer_of(leader))))
         };
         let replaces_earlier = self.covers_retention(cut.time) && cut.partitions.iter().all(is_backed_up);
         let is_expired = |key: &Key| match *key {
-            _ if key.writer() != self.writer => key.writer().generation < self.writer.generation && replaces_earlier,
             Key::Latest(_) | Key::Heartbeat(_) => false,
-            Key::Manifest(_, id) | Key::Data(_, id, _) => !is_recent(id.time().0, cut.time, self.limits.retention_ms),
+            Key::Manifest(writer, id) | Key::Data(writer, id, _) => {
+                writer == self.writer && !is_recent(id.time().0, cut.time, self.limits.retention_ms)
+            }
         };
-        self.delete_unless_needed(listed.into_iter().filter(is_expired).collect());
+        self.steps.push_back(Step::DeleteAll(self.unneeded(listed.iter().filter(is_expired))));
+        let is_earlier = |key: &Key| replaces_earlier && key.writer().generation < self.writer.generation;
+        self.earlier = self.unneeded(listed.iter().filter(is_earlier));
+        self.has_replaced_earlier = replaces_earlier;
+        if self.earlier != KeySet::default() {
+            self.read_inheritors(listed);
+        }
     }
 
-    fn delete_unless_needed(&mut self, keys: BTreeSet<Key>) {
+    /// Any other broker may be the one that was restored. A backup reuses only objects of the one before it, so its oldest names all.
+    fn read_inheritors(&mut self, listed: &KeySet) {
+        let mut oldest = BTreeMap::<Writer, Option<BackupId>>::new();
+        for key in listed.iter() {
+            match key {
+                _ if key.writer() == self.writer || key.writer().generation < self.writer.generation => {}
+                Key::Manifest(writer, id) => drop(oldest.entry(writer).or_default().get_or_insert(id)),
+                Key::Latest(writer) => drop(oldest.entry(writer).or_default()),
+                Key::Heartbeat(_) | Key::Data(..) => {}
+            }
+        }
+        let reads = oldest.into_iter().filter(|_| !planted::is("expiry-ignores-what-others-have-inherited"));
+        let reads: Option<Vec<Step>> = reads.map(|(writer, id)| Some(Step::GetInheritor(writer, id?))).collect();
+        self.steps.extend(reads.into_iter().flat_map(|reads| reads.into_iter().chain([Step::DeleteEarlier])));
+    }
+
+    /// Without that manifest, the earlier generations stay until the next sweep.
+    pub(super) fn note_inheritor(&mut self, writer: Writer, id: BackupId, bytes: Option<&[u8]>) {
+        match bytes.and_then(|bytes| Manifest::decode(bytes, writer, id).ok()) {
+            Some(manifest) => manifest.keys().into_iter().for_each(|key| self.earlier.remove(key)),
+            None => self.earlier = KeySet::default(),
+        }
+    }
+
+    pub(super) fn note_missing(&mut self, listed: &KeySet) {
+        // A damaged object is listed.
+        let is_lost = |key: &Key| !listed.contains(*key) || self.missing.contains(key);
+        self.missing = self.kept.iter().flat_map(Manifest::keys).filter(is_lost).collect();
+    }
+
+    fn unneeded(&self, keys: impl Iterator<Item = Key>) -> KeySet {
         let tail = self.needed_tail();
         let is_needed = |key: &Key| match *key {
             _ if self.spans.contains_key(key) => true,
-            Key::Data(writer, id, number) => {
-                writer == self.writer && tail.iter().any(|range| range.contains(id, number))
+            Key::Data(writer, chain, number) => {
+                let of_chain =
+                    TailRange { chain, from: 0, until: 0 }..=TailRange { chain, from: number, until: u32::MAX };
+                writer == self.writer && tail.range(of_chain).any(|range| range.contains(chain, number))
             }
             Key::Latest(_) | Key::Heartbeat(_) | Key::Manifest(..) => false,
         };
-        self.steps.extend(keys.into_iter().filter(|key| !is_needed(key)).map(Step::Delete));
+        keys.filter(|key| !is_needed(key)).collect()
+    }
+
+    pub(super) fn delete_next(&mut self, mut keys: KeySet) {
+        let Some(first) = keys.iter().next() else { return };
+        keys.remove(first);
+        self.steps.push_front(Step::DeleteAll(keys));
+        self.steps.push_front(Step::Delete(first));
     }
 
     /// The time of this broker's first backup in this generation, as far as it is known.

@@ -35,6 +35,8 @@ impl Backup {
                 Some(Step::Keep(manifest)) => self.keep(*manifest),
                 Some(Step::Complete) => return self.complete(),
                 Some(Step::Prune) => self.prune(),
+                Some(Step::DeleteEarlier) => self.steps.push_front(Step::DeleteAll(std::mem::take(&mut self.earlier))),
+                Some(Step::DeleteAll(keys)) => self.delete_next(keys),
                 Some(step) => unreachable!("{step:?} is a request"),
                 None => {
                     self.round = None;
@@ -63,9 +65,13 @@ impl Backup {
             }
             (Step::Put(..) | Step::Copy(..) | Step::Delete(_), Response::Done) => {}
             (Step::Put(Key::Data(..), _), _) if planted::is("a-manifest-does-not-wait-for-its-objects") => {}
+            (Step::FindMissing, Response::Keys(keys)) => self.note_missing(&keys),
             (Step::Sweep, Response::Keys(keys)) => self.sweep(&keys),
+            (Step::GetInheritor(writer, id), Response::Object(bytes)) => {
+                self.note_inheritor(writer, id, bytes.as_deref())
+            }
             (Step::GetOlder(id), Response::Object(bytes)) => self.note_older(id, bytes.as_deref()),
-            (Step::GetOlder(_) | Step::Sweep | Step::Delete(_), _) => {
+            (Step::GetOlder(_) | Step::Sweep | Step::GetInheritor(..) | Step::Delete(_), _) => {
                 self.steps.clear();
                 self.swept_at = None;
             }
@@ -84,11 +90,14 @@ impl Backup {
             }
             Step::ListDonors => Request::List(MANIFESTS.to_owned()),
             Step::GetDonorLatest(writer) => Request::Get(Key::Latest(*writer).to_string()),
-            Step::GetDonor(writer, id) => Request::Get(Key::Manifest(*writer, *id).to_string()),
+            Step::GetDonor(writer, id) | Step::GetInheritor(writer, id) => {
+                Request::Get(Key::Manifest(*writer, *id).to_string())
+            }
             Step::GetOlder(id) => Request::Get(Key::Manifest(self.writer, *id).to_string()),
-            Step::Sweep => Request::List(ROOT.to_owned()),
+            Step::FindMissing | Step::Sweep => Request::List(ROOT.to_owned()),
             Step::Delete(key) => Request::Delete(key.to_string()),
             Step::LoadNext | Step::Plan | Step::Collect | Step::Keep(_) | Step::Complete | Step::Prune => return None,
+            Step::DeleteEarlier | Step::DeleteAll(_) => return None,
         })
     }
 

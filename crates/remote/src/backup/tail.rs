@@ -52,12 +52,10 @@ pub struct Tail {
 pub enum Coverage {
     /// Every record up to its cut.
     Complete,
-    /// As much as before the round: a log is not open, or could not be read just now.
-    Unchanged,
-    /// Of some partition, only what the checkpoints have.
-    Checkpoints {
+    /// Less: a log is not open, could not be read just now, or waits for a checkpoint.
+    Incomplete {
         /// One should begin now.
-        is_due: bool,
+        is_checkpoint_due: bool,
     },
 }
 
@@ -188,28 +186,29 @@ impl Tail {
     pub fn end(&mut self) -> Coverage {
         // The coverage would otherwise vouch for records that were never uploaded.
         assert!(self.round.as_ref().is_none_or(|round| round.is_over), "a round ends after its last partition");
-        let Some(Round { cut, number, has_failed, .. }) = self.round.take() else { return Coverage::Unchanged };
-        let (mut is_unchanged, mut lacks_base, mut is_due) = (has_failed, !self.is_anchored, false);
+        let Round { cut, number, has_failed, .. } = self.round.take().expect("a round has begun");
+        let (mut is_complete, mut is_checkpoint_due) = (!has_failed && self.is_anchored, false);
         let mut held = BTreeSet::new();
         for partition in &cut.partitions {
             match (&partition.state, self.positions.get(&partition.id)) {
                 (State::Other(_), _) => continue,
-                (State::Unavailable, _) => is_unchanged = true,
-                (State::Led(_), Some(position)) => lacks_base |= position.base == Base::Pending,
+                (State::Unavailable, _) => is_complete = false,
+                (State::Led(_), Some(position)) => is_complete &= position.base != Base::Pending,
                 (State::Led(_), None) => {
-                    lacks_base = true;
-                    is_due |= self.checkpoint.is_some() && self.awaited.insert(partition.id);
+                    is_complete = false;
+                    is_checkpoint_due |= self.checkpoint.is_some() && self.awaited.insert(partition.id);
                 }
             }
             held.insert(partition.id);
         }
         self.positions.retain(|id, position| held.contains(id) || position.since_cut > number);
         self.awaited.retain(|id| held.contains(id));
-        match (lacks_base, is_unchanged) {
-            (true, _) => Coverage::Checkpoints { is_due },
-            (false, true) => Coverage::Unchanged,
-            (false, false) => Coverage::Complete,
-        }
+        if is_complete { Coverage::Complete } else { Coverage::Incomplete { is_checkpoint_due } }
+    }
+
+    /// Has the next round write an object even if nothing has changed, as a sign of life.
+    pub fn request_object(&mut self) {
+        self.has_uncounted = true;
     }
 
     /// Whether the round's reads have failed, so that another should follow at once.
@@ -311,7 +310,8 @@ impl Tail {
         self.positions.insert(id, Position::at(log, end, base, since_cut));
         let LogCut { leader_epoch, log_start, tombstone_horizon, .. } = *log;
         let tombstone_horizon = Some(tombstone_horizon).filter(|horizon| follows.is_none() && *horizon > Offset::ZERO);
-        Ok(Some(Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon }))
+        let append_times = log.append_times_of(from, end);
+        Ok(Some(Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon, append_times }))
     }
 
     fn place(&self, bytes: &[u8], content: &mut Vec<u8>) -> Blob {

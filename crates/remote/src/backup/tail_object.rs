@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
 use super::keys::{BackupId, Key};
-use super::manifest::{Blob, Entry, FormatError, Manifest, PartitionId, Piece, decode, encode};
+use super::manifest::{AppendTimes, Blob, Entry, FormatError, Manifest, PartitionId, Piece, decode, encode};
 
 /// What a restore writes in place of a chain's next object. The broker's create-if-absent then fails, and it stops at once.
 pub const SEAL: &[u8] = b"hanzo-stream restore has ended this chain.\n";
@@ -68,7 +68,7 @@ pub struct TailObject {
 }
 
 /// What has changed in one log.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Section {
     pub(super) id: PartitionId,
     pub(super) leader_epoch: LeaderEpoch,
@@ -80,6 +80,9 @@ pub(super) struct Section {
     /// Of a compacted log, if it follows nothing. Release 0.5.0 does not write it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) tombstone_horizon: Option<Offset>,
+    /// Of the records in `piece`, with deduplication. Release 0.5.0 does not write it either.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) append_times: AppendTimes,
 }
 
 impl TailStart {
@@ -128,11 +131,16 @@ impl TailObject {
         if object.blobs().any(|blob| blob.key(key.writer()) != key) {
             return Err(FormatError::new("it is another object of the backup"));
         }
-        let is_valid = |section: &Section| {
+        let is_valid = object.changes().all(|change| change.is_valid());
+        if is_valid { Ok(object) } else { Err(FormatError::new("its offsets are invalid")) }
+    }
+
+    /// Each log that has changed, as an entry with only its new piece.
+    pub fn changes(&self) -> impl Iterator<Item = Entry> {
+        self.sections.iter().map(|section| {
             let entry = Entry::empty(section.id, section.leader_epoch, section.log_start, section.end);
-            Entry { pieces: Vec::from_iter(section.piece), ..entry }.is_valid()
-        };
-        if object.sections.iter().all(is_valid) { Ok(object) } else { Err(FormatError::new("its offsets are invalid")) }
+            Entry { pieces: Vec::from_iter(section.piece), ..entry }
+        })
     }
 
     fn blobs(&self) -> impl Iterator<Item = Blob> {
@@ -227,6 +235,10 @@ impl Entry {
             }
         }
         self.pieces.extend(section.piece);
+        if let Some((first, _)) = section.append_times.first() {
+            self.append_times.retain(|(offset, _)| offset < first);
+            self.append_times.extend(&section.append_times);
+        }
         (self.leader_epoch, self.log_start, self.end) = (section.leader_epoch, section.log_start, section.end);
         true
     }

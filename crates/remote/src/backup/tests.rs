@@ -20,6 +20,7 @@ fn manifest() -> Manifest {
         as_of: None,
         pieces: vec![piece(0, 4), piece(4, 9)],
         tail: None,
+        append_times: Vec::new(),
     };
     Manifest {
         version: VERSION,

@@ -51,6 +51,11 @@ pub enum OfflineError {
         /// Whether `--skip-damaged` was given.
         skips_damaged: bool,
     },
+    /// `--if-empty` would lose something.
+    #[error(
+        "{0}; nothing was changed, because --if-empty accepts no loss: run restore without it, first with --dry-run"
+    )]
+    Incomplete(String),
     /// A log cannot be filled from the object store.
     #[error(transparent)]
     Restore(#[from] RestoreError),

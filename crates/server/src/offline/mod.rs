@@ -6,6 +6,7 @@
 mod append;
 mod committed_offsets;
 mod error;
+mod evict_members;
 mod fence_producers;
 mod from_store;
 mod recover_metadata;

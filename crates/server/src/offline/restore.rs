@@ -14,10 +14,10 @@ use stream_types::{NodeId, TopicPartition, WallMillis};
 use super::error::OfflineError;
 use super::fence_producers::Fenced;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
-use super::{committed_offsets, share_state};
+use super::{committed_offsets, evict_members, share_state};
 
-/// Raises the next producer id and the leader epochs, forgets producer sequences, fences transactional producers, and lowers
-/// committed offsets to the log ends.
+/// Raises the next producer id and the leader epochs, forgets producer sequences, fences transactional producers, evicts the members
+/// of groups, and lowers committed offsets to the log ends.
 ///
 /// # Errors
 /// When the directories are not all those of a stopped single node, or the storage fails.
@@ -95,7 +95,7 @@ pub(super) fn restore_logs(node: &StoppedNode, now: WallMillis) -> Result<(usize
     let mut lowered = 0;
     visit_logs(node, Some(OFFSETS_TOPIC), now, |_, log| {
         lowered += committed_offsets::lower(&*node.disk, log, &log_ends, now)?;
-        Ok(())
+        evict_members::evict(&*node.disk, log, now)
     })?;
     visit_logs(node, Some(SHARE_STATE_TOPIC), now, |_, log| {
         lowered += share_state::truncate(node, log, &log_ends, now)?;

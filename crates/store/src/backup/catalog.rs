@@ -48,6 +48,8 @@ pub struct Change {
 pub struct PointInTime {
     pub(super) at: WallMillis,
     pub(super) last: BTreeMap<Writer, BackupId>,
+    /// The time of the first backup after it.
+    pub(super) next: Option<WallMillis>,
 }
 
 /// A time that can be restored.
@@ -100,7 +102,7 @@ impl Catalog {
             let times: Vec<_> = backups.iter().map(|backup| (backup.id, backup.time)).collect();
             last.extend(backup_at(&times, at)?.map(|id| (backups[0].writer, id)));
         }
-        Ok(PointInTime { at, last })
+        Ok(PointInTime { at, last, next: self.0.iter().map(|backup| backup.time).filter(|time| *time > at).min() })
     }
 
     /// In the order in which they were taken.

@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Blob, Entry, Heartbeat, Key, Latest, MANIFESTS, Manifest, PartitionId, Writer};
+use stream_remote::backup::{BackupId, Blob, Entry, Key, Latest, MANIFESTS, Manifest, PartitionId, Writer};
 use stream_types::WallMillis;
 
 use super::catalog::PointInTime;
 use super::reader::PieceReader;
-use super::replay::{Replayed, TailCache, read_heartbeat};
+use super::replay::{Replayed, TailCache};
+use super::spool::Spool;
 use crate::{Owner, Store, StoreError};
 
 /// The backups in a store.
@@ -19,21 +20,14 @@ pub struct Backups {
     brokers: BTreeMap<Writer, History>,
     /// `None` if only the checkpoints are wanted.
     tails: Option<Tails>,
+    /// The first checkpoint after the point in time.
+    next_checkpoint: Option<WallMillis>,
 }
 
 #[derive(Clone, Debug)]
 struct Tails {
     cache: TailCache,
     until: Option<WallMillis>,
-}
-
-/// What a broker writes periodically while it takes backups.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct SignOfLife {
-    /// Its last round.
-    pub latest: Option<Latest>,
-    /// With a continuous backup.
-    pub heartbeat: Option<Heartbeat>,
 }
 
 /// The backup of one broker that is to be restored.
@@ -45,6 +39,8 @@ pub struct Found {
     pub time: WallMillis,
     /// The first object of its tail that could not be read.
     pub tail_damage: Option<StoreError>,
+    /// The first round of its tail after the point in time.
+    next_round: Option<WallMillis>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -68,6 +64,17 @@ impl Backups {
     /// The same with every intact record: a damaged object of a tail does not end it. Reads only the headers of those objects.
     pub async fn find_skipping_damaged(store: &Store, point: Option<&PointInTime>) -> Result<Backups, StoreError> {
         let tails = Tails { cache: TailCache::skipping_damaged(), until: point.map(|point| point.at) };
+        Backups::read(store, point, Some(tails)).await
+    }
+
+    /// Either of those for `restore`, which keeps in `spool` what does not fit into memory.
+    pub async fn find_for_restore(
+        store: &Store,
+        point: Option<&PointInTime>,
+        skips_damaged: bool,
+        spool: &Spool,
+    ) -> Result<Backups, StoreError> {
+        let tails = Tails { cache: TailCache::with_spool(skips_damaged, spool), until: point.map(|point| point.at) };
         Backups::read(store, point, Some(tails)).await
     }
 
@@ -96,7 +103,7 @@ impl Backups {
         for (writer, history) in &mut brokers {
             history.step_back(store, *writer, tails.as_ref()).await?;
         }
-        Ok(Backups { store: store.clone(), brokers, tails })
+        Ok(Backups { store: store.clone(), brokers, tails, next_checkpoint: point.and_then(|point| point.next) })
     }
 
     /// Reads their pieces. It has the objects of the tails that were read.
@@ -113,6 +120,11 @@ impl Backups {
         {
             self.brokers.retain(|writer, _| writer.generation <= generation);
         }
+    }
+
+    /// The first time after the point in time that can be restored.
+    pub fn next_point(&self) -> Option<WallMillis> {
+        self.found().filter_map(|found| found.next_round).chain(self.next_checkpoint).min()
     }
 
     /// The highest generation that has written a backup.
@@ -168,7 +180,8 @@ impl History {
                     };
                     manifest.partitions.retain(|entry| !entry.is_placeholder());
                     let time = time.max(replayed.complete_at.unwrap_or(time));
-                    self.current = Some(Found { manifest, time, tail_damage: replayed.damage });
+                    self.current =
+                        Some(Found { manifest, time, tail_damage: replayed.damage, next_round: replayed.next });
                     break;
                 }
                 Err(error) if error.is_damage() => {
@@ -179,20 +192,6 @@ impl History {
         }
         Ok(())
     }
-}
-
-/// They change in every period while a broker takes backups.
-pub async fn signs_of_life(store: &Store) -> Result<BTreeMap<Writer, SignOfLife>, StoreError> {
-    let (keys, mut signs) = (manifest_keys(store).await?, BTreeMap::<Writer, SignOfLife>::new());
-    for (writer, latest) in read_latest(store, &keys).await? {
-        signs.entry(writer).or_default().latest = Some(latest);
-    }
-    for key in keys {
-        if let Key::Heartbeat(writer) = key {
-            signs.entry(writer).or_default().heartbeat = read_heartbeat(store, writer).await?;
-        }
-    }
-    Ok(signs)
 }
 
 /// Reads and validates one manifest.

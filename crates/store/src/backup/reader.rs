@@ -87,14 +87,16 @@ impl PieceReader {
     async fn replace(&self, id: PartitionId, writer: Writer, piece: &Piece) -> Result<StoredPiece, StoreError> {
         let remains = self.read_remains(writer, piece).await?;
         let own = intact_batches(&remains, piece);
-        let Key::Data(_, backup, _) = piece.blob.key(writer) else { unreachable!("a blob is in a data object") };
+        let Key::Data(Writer { generation, .. }, backup, _) = piece.blob.key(writer) else {
+            unreachable!("a blob is in a data object")
+        };
         let others = {
             let mut last = self.others.lock();
             last.take_if(|(known, _)| *known != backup);
             Arc::clone(&last.get_or_insert_with(|| (backup, Others::default())).1)
         };
         let mut found = by_offset(BatchIter::new(own.bytes.clone()).flatten());
-        for manifest in others.get_or_try_init(|| self.read_others(writer.generation, backup)).await? {
+        for manifest in others.get_or_try_init(|| self.read_others(generation, backup)).await? {
             let Some(entry) = manifest.entry(id).filter(|_| !planted::is("only-one-object-has-a-piece")) else {
                 continue;
             };

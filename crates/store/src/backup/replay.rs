@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_remote::backup::{Blob, Heartbeat, Key, Manifest, SEAL, TailObject, TailRange, Writer};
+use stream_remote::backup::{Blob, Heartbeat, Key, Manifest, SEAL, TailObject, TailRange, TailStart, Writer};
 use stream_types::WallMillis;
 
-use super::find::{manifest_keys, read_blob};
-use crate::{Concurrent, Created, Store, StoreError};
+use super::find::read_blob;
+use super::spool::Spool;
+use crate::{Concurrent, Store, StoreError};
 
 /// Objects of the tail that stay in memory. Each has pieces of many partitions, which would otherwise cost a request each.
 const CACHE_BYTES_MAX: usize = 128 << 20;
@@ -22,13 +23,12 @@ const SUFFIX_BYTES: usize = 64 << 10;
 const PROBES: usize = 8;
 /// A round this much older than the one before it is from a clock that was corrected (milliseconds).
 const CLOCK_STEP_MS: i64 = 2_000;
-/// A broker that writes faster than a restore can seal its chain learns of the restore from its next check of the claim.
-const SEALS_MAX: usize = 64;
 
 /// The objects of the tail that were read. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TailCache {
     cached: Arc<Mutex<Cached>>,
+    spool: Spool,
     skips_damaged: bool,
 }
 
@@ -38,16 +38,6 @@ struct Cached {
     bytes: usize,
 }
 
-impl Cached {
-    fn insert(&mut self, key: Key, bytes: Option<Bytes>) {
-        let place = self.objects.entry(key).or_default();
-        if place.is_none() {
-            *place = bytes.filter(|bytes| self.bytes + bytes.len() <= CACHE_BYTES_MAX);
-            self.bytes += place.as_ref().map_or(0, Bytes::len);
-        }
-    }
-}
-
 /// How far a replay has come.
 #[derive(Debug, Default)]
 pub(super) struct Replayed {
@@ -55,6 +45,25 @@ pub(super) struct Replayed {
     pub(super) complete_at: Option<WallMillis>,
     /// The first object that could not be read.
     pub(super) damage: Option<StoreError>,
+    /// The time of the first round that was too late.
+    pub(super) next: Option<WallMillis>,
+}
+
+/// The headers of a chain's objects.
+pub(super) struct Headers(Reads);
+
+impl Headers {
+    /// `None` at the chain's end.
+    pub(super) async fn next_intact(&mut self) -> Result<Option<TailObject>, StoreError> {
+        for _ in 0..PROBES {
+            match self.0.take().await? {
+                Read::Object(object) => return Ok(Some(object)),
+                Read::Seal => break,
+                Read::Damage(_) => {}
+            }
+        }
+        Ok(None)
+    }
 }
 
 enum Read {
@@ -69,6 +78,29 @@ impl TailCache {
         TailCache { skips_damaged: true, ..TailCache::default() }
     }
 
+    /// For a restore, which reads each object once.
+    pub(super) fn with_spool(skips_damaged: bool, spool: &Spool) -> TailCache {
+        TailCache { skips_damaged, spool: spool.clone(), ..TailCache::default() }
+    }
+
+    pub(super) fn headers(store: &Store, writer: Writer, start: TailStart) -> Headers {
+        Headers(TailCache::skipping_damaged().read_all(store, writer, start.range()))
+    }
+
+    /// Notes that the object belongs to a tail, and keeps it if it was read whole.
+    fn insert(&self, key: Key, whole: Option<Bytes>) {
+        let cached = &mut *self.cached.lock();
+        let place = cached.objects.entry(key).or_default();
+        match whole.filter(|_| place.is_none()) {
+            Some(whole) if cached.bytes + whole.len() <= CACHE_BYTES_MAX => {
+                cached.bytes += whole.len();
+                *place = Some(whole);
+            }
+            Some(whole) => self.spool.add(key, &whole),
+            None => {}
+        }
+    }
+
     /// Whether the object was verified as a whole.
     pub(super) fn is_verified(&self, key: Key) -> bool {
         !self.skips_damaged && self.cached.lock().objects.contains_key(&key)
@@ -77,14 +109,17 @@ impl TailCache {
     /// As [`read_blob`].
     pub(super) async fn read_blob(&self, store: &Store, writer: Writer, blob: &Blob) -> Result<Bytes, StoreError> {
         let key = blob.key(writer);
+        if let Some(bytes) = self.spool.read(key, blob).filter(|bytes| blob.verify(bytes).is_ok()) {
+            return Ok(bytes);
+        }
         let (object, has_room) = {
             let cached = self.cached.lock();
             (cached.objects.get(&key).cloned(), cached.bytes < CACHE_BYTES_MAX / 8 * 7)
         };
         let object = match object {
-            Some(None) if has_room => {
+            Some(None) if has_room || self.spool.wants(key) => {
                 let whole = store.get(&key.to_string()).await?;
-                self.cached.lock().insert(key, Some(whole.clone()));
+                self.insert(key, Some(whole.clone()));
                 Some(whole)
             }
             object => object.flatten(),
@@ -121,7 +156,7 @@ impl TailCache {
                     let is_corrected =
                         replayed.complete_at.is_some_and(|last| object.time.0 < last.0.saturating_sub(CLOCK_STEP_MS));
                     if at.is_some_and(|at| object.time > at || is_corrected) {
-                        return Ok(replayed);
+                        return Ok(Replayed { next: Some(object.time).filter(|_| !is_corrected), ..replayed });
                     }
                     let is_last = object.is_last;
                     round.push(object);
@@ -204,7 +239,7 @@ impl TailCache {
         }
         let decode = if self.skips_damaged { TailObject::decode_header } else { TailObject::decode };
         let mut object = decode(&bytes, key).map_err(|error| StoreError::damaged(key, error))?;
-        self.cached.lock().insert(key, is_whole.then_some(bytes));
+        self.insert(key, is_whole.then_some(bytes));
         if let Some(image) = object.image.filter(|_| self.skips_damaged) {
             match self.read_blob(store, key.writer(), &image).await {
                 // The metadata before it then counts.
@@ -237,21 +272,4 @@ pub(super) async fn read_heartbeat(store: &Store, writer: Writer) -> Result<Opti
         Err(error) if error.is_damage() => Ok(None),
         bytes => Ok(Heartbeat::decode(&bytes?).ok()),
     }
-}
-
-/// Ends the chains of the generations from `generation` on, so that a broker that still runs stops with its next upload.
-pub async fn seal_tails(store: &Store, generation: u64) -> Result<(), StoreError> {
-    for key in manifest_keys(store).await? {
-        let Key::Heartbeat(writer) = key else { continue };
-        let Some(heartbeat) = read_heartbeat(store, writer).await?.filter(|_| writer.generation >= generation) else {
-            continue;
-        };
-        for number in (heartbeat.next..).take(SEALS_MAX) {
-            let key = Key::Data(writer, heartbeat.chain, number).to_string();
-            if store.create(&key, Bytes::from_static(SEAL)).await? == Created::Stored {
-                break;
-            }
-        }
-    }
-    Ok(())
 }

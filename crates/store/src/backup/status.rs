@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_remote::backup::{Coverage, Key, Manifest, PartitionId};
-use stream_types::WallMillis;
+use stream_remote::backup::{Key, Manifest, PartitionId};
+use stream_types::{WallMillis, planted};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -26,9 +26,13 @@ pub struct BackupStatus(pub(super) Arc<Mutex<State>>, pub(super) Arc<Notify>, pu
 pub(super) struct State {
     pub(super) started_at: Option<WallMillis>,
     pub(super) completed_at: Option<WallMillis>,
-    /// With a continuous backup: when this process cut its last complete checkpoint, and up to when a restore has every record.
-    pub(super) checkpoint_cut: Option<Instant>,
-    pub(super) covered_until: Option<Instant>,
+    covered: Option<Covered>,
+    /// Since when the store is known to have lost a backup, until a later one is complete.
+    lost_at: Option<Instant>,
+    /// The next round has to find out what else is lost.
+    pub(super) is_listing_due: bool,
+    /// What the running checkpoint has uploaded or copied.
+    pub(super) checkpoint_bytes: u64,
     pub(super) completed: u64,
     pub(super) uploaded_bytes: u64,
     pub(super) uploaded_at: Option<Instant>,
@@ -38,6 +42,29 @@ pub(super) struct State {
     pub(super) damaged: BTreeMap<Key, StoreError>,
     /// For the next round.
     pub(super) waiters: Vec<Waiter>,
+}
+
+/// What this process has stored. It knows nothing of the backups of other brokers and earlier processes.
+#[derive(Clone, Debug)]
+pub struct Covered {
+    /// A restore has every record that was committed before this.
+    pub(super) until: Instant,
+    /// Except in these partitions, which the broker did not back up then. In order.
+    pub(super) others: Arc<[PartitionId]>,
+}
+
+impl Covered {
+    /// At most the age of the oldest committed record that a restore would lack.
+    ///
+    /// It grows by itself, so an upload that has stopped for whatever reason cannot look healthy.
+    pub fn lag(&self) -> Duration {
+        self.until.elapsed()
+    }
+
+    /// Whether that holds for this partition. It does for one that was created since.
+    pub fn includes(&self, partition: PartitionId) -> bool {
+        self.others.binary_search(&partition).is_err()
+    }
 }
 
 impl BackupStatus {
@@ -63,28 +90,49 @@ impl BackupStatus {
         self.1.notify_one();
     }
 
-    /// Takes the outcome of a round of the tail that `began` then.
-    pub(super) fn note_round(&self, began: Instant, coverage: Coverage) {
+    /// Returns when the result of [`BackupStatus::delay`] has ended.
+    pub async fn delay_ended(&self) {
+        drop(self.2.lock().await);
+    }
+
+    /// Takes a complete round of the tail, or a complete checkpoint. Only the latter uploads what the store has lost.
+    pub(super) fn note_covered(&self, covered: Covered, is_checkpoint: bool) {
         let mut state = self.0.lock();
-        match coverage {
-            Coverage::Complete => state.covered_until = state.covered_until.max(Some(began)),
-            Coverage::Unchanged => {}
-            // All brokers cut their checkpoints at the same times, so a former leader's is as old as this broker's.
-            Coverage::Checkpoints { is_due } => {
-                state.covered_until = state.checkpoint_cut;
-                is_due.then(|| self.begin_soon());
-            }
+        state.lost_at.take_if(|lost_at| is_checkpoint && *lost_at < covered.until);
+        if state.lost_at.is_none() && state.covered.as_ref().is_none_or(|known| known.until <= covered.until) {
+            state.covered = Some(covered);
         }
     }
 
-    /// At most the age of the oldest committed record that a restore would lack. `None` until the store has shown a backup.
-    ///
-    /// It grows by itself, so an upload that has stopped for whatever reason cannot look healthy.
-    pub fn lag(&self, now: WallMillis) -> Option<Duration> {
-        let state = self.0.lock();
-        let of_earlier_process =
-            || Duration::from_millis(u64::try_from(now.0.saturating_sub(state.completed_at?.0)).ok()?).into();
-        state.covered_until.map(|until| until.elapsed()).or_else(of_earlier_process)
+    /// `None` until this process has stored a complete backup.
+    pub fn covered(&self) -> Option<Covered> {
+        self.0.lock().covered.clone()
+    }
+
+    /// What the running checkpoint has stored so far.
+    pub fn checkpoint_bytes(&self) -> u64 {
+        self.0.lock().checkpoint_bytes
+    }
+
+    /// Starts a new backup if the last one is gone, as after the bucket was emptied. The tail would build on nothing.
+    pub(super) async fn check_newest(&self, store: &Store) {
+        let key = || self.newest().map(|newest| Key::Manifest(newest.writer, newest.id));
+        let Some(checked) = key().filter(|_| self.0.lock().lost_at.is_none()) else { return };
+        // Other errors are reported where an upload meets them. An older manifest may have expired during the request.
+        let is_gone = matches!(store.size(&checked.to_string()).await, Err(StoreError::NotFound { .. }));
+        if is_gone && key() == Some(checked) && !planted::is("an-emptied-store-goes-unnoticed") {
+            tracing::warn!(
+                "the object store has lost the backup {checked}; whatever else is missing is uploaded again"
+            );
+            self.note_lost();
+        }
+    }
+
+    /// Nothing counts as stored until a checkpoint has listed the store, and has uploaded what is missing.
+    pub(super) fn note_lost(&self) {
+        let mut state = self.0.lock();
+        (state.covered, state.lost_at, state.is_listing_due) = (None, Some(Instant::now()), true);
+        self.begin_soon();
     }
 
     /// The manifest of this process's last backup.

@@ -4,6 +4,7 @@
 //! checkpoint makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use stream_types::WallMillis;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{BackupStatus, Host, Scope};
+use super::{BackupStatus, Covered, Host, Scope};
 use crate::{Created, Store, StoreError, Task, backoff};
 
 const SUBJECT: &str = "the newest records";
@@ -29,6 +30,8 @@ pub(super) struct Chain<'a, H> {
     pub(super) tail: Arc<Mutex<Tail>>,
     /// The number after the last stored object, and the time up to which the chain is complete.
     pub(super) progress: Mutex<(u32, Option<WallMillis>)>,
+    /// The next round is to show in its place that the broker runs.
+    pub(super) has_heartbeat_failed: AtomicBool,
 }
 
 impl<H: Host> Chain<'_, H> {
@@ -38,13 +41,18 @@ impl<H: Host> Chain<'_, H> {
             // Before the cut, so that the reported age is never too low.
             let (began, time) = (Instant::now(), self.host.now());
             let (host, tail) = (Arc::clone(self.host), Arc::clone(&self.tail));
+            let is_object_due = self.has_heartbeat_failed.swap(false, Ordering::Relaxed);
             let cut = move || {
                 let mut tail = tail.lock();
-                host.cut(Scope::Tail).map(|cut| tail.begin(cut))
+                is_object_due.then(|| tail.request_object());
+                let cut = host.cut(Scope::Tail)?;
+                let others = cut.uncovered().into();
+                tail.begin(cut);
+                Ok(Covered { until: began, others })
             };
             let mut is_repeated = false;
             match spawn_blocking(cut).await.ok()? {
-                Ok(()) => {
+                Ok(covered) => {
                     while let Some((key, bytes)) = self.with_tail(Tail::next_object).await? {
                         // The heartbeat vouches for every object below this number.
                         let next = self.progress.lock().0;
@@ -60,10 +68,14 @@ impl<H: Host> Chain<'_, H> {
                     }
                     let coverage;
                     (is_repeated, coverage) = self.with_tail(|tail| (tail.has_failed(), tail.end())).await?;
-                    if coverage == Coverage::Complete {
-                        self.progress.lock().1 = Some(time);
+                    match coverage {
+                        Coverage::Complete => {
+                            self.progress.lock().1 = Some(time);
+                            self.status.note_covered(covered, false);
+                        }
+                        Coverage::Incomplete { is_checkpoint_due: true } => self.status.begin_soon(),
+                        Coverage::Incomplete { .. } => {}
                     }
-                    self.status.note_round(began, coverage);
                 }
                 Err(reason) => self.store.failed(Task::Backup, SUBJECT, &StoreError::Other(reason)),
             }
@@ -80,9 +92,16 @@ impl<H: Host> Chain<'_, H> {
                 self.store.check_owner_recently().await?;
                 let (next, complete_at) = *self.progress.lock();
                 let heartbeat = Heartbeat { chain: self.id, next, complete_at, count, period_ms };
-                self.put_if_current(Key::Heartbeat(self.writer), heartbeat.encode()).await
+                let written = self.put_if_current(Key::Heartbeat(self.writer), heartbeat.encode()).await;
+                written.inspect_err(|_| self.has_heartbeat_failed.store(true, Ordering::Relaxed))
             };
+            let is_emptied = |error: &StoreError| matches!(error, StoreError::OwnerMissing { .. });
+            let write =
+                || async { write().await.inspect_err(|error| _ = is_emptied(error).then(|| self.status.note_lost())) };
             self.store.retry(Task::Backup, HEARTBEAT_SUBJECT, write).await;
+            if count % 2 == 1 {
+                self.status.check_newest(self.store).await;
+            }
             sleep_until(began + period).await;
         }
         None

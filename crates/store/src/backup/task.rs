@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_remote::backup::{
-    Action, Backup, BackupId, Blob, Cut, Key, Limits, Manifest, Request, Response, Tail, Writer,
+    Action, Backup, BackupId, Blob, Cut, Key, KeySet, Limits, Manifest, Request, Response, Tail, Writer,
 };
 use stream_types::WallMillis;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use super::status::Waiter;
 use super::tail::Chain;
-use super::{BackupStatus, read_blob};
-use crate::{Store, StoreError, Task, backoff};
+use super::{BackupStatus, Covered, read_blob};
+use crate::{ObjectInfo, Store, StoreError, Task, backoff};
 
 /// A round that omitted a partition is repeated early this many times: its leader was probably just elected.
 const EARLY_RETRIES_MAX: u32 = 8;
@@ -31,6 +31,8 @@ const OLD_OBJECTS: &str = "old objects";
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(5);
 /// An hour of the tail expires at once, and the next backup waits for its deletion.
 const DELETIONS_MAX: usize = 16;
+/// A deletion that fails so often ends those of its round. Fewer would end them early in a store that fails now and then.
+const DELETE_ATTEMPTS_MAX: u32 = 5;
 
 /// The keys `hanzo.backup.*` of a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -92,11 +94,16 @@ enum Outcome {
     Failed(String),
 }
 
+/// How often a broker with this interval of checkpoints shows that it runs.
+pub fn period(interval: Duration, is_continuous: bool) -> Duration {
+    if is_continuous { interval.min(HEARTBEAT_PERIOD) } else { interval }
+}
+
 /// Backs up until it is dropped. `random` should differ between processes.
 pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: Schedule, random: u64) {
     let (store, status, host) = (&store, &status, &Arc::new(host));
     let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
-    let period = schedule.tail_interval.map_or(schedule.interval, |_| schedule.interval.min(HEARTBEAT_PERIOD));
+    let period = period(schedule.interval, schedule.tail_interval.is_some());
     let limits = Limits::broker(millis(schedule.retention), millis(period).unsigned_abs());
     status.0.lock().started_at = Some(host.now());
     let mut id = BackupId::default();
@@ -110,7 +117,8 @@ pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: 
         let checkpoints = Box::pin(rounds.run(Backup::new(writer, limits, random), millis(schedule.interval).max(1)));
         let continuous = Box::pin(async {
             let Some((tail, interval)) = tail.zip(schedule.tail_interval) else { return std::future::pending().await };
-            let chain = Chain { store, status, host, writer, id, tail, progress: Mutex::new((1, None)) };
+            let (progress, has_heartbeat_failed) = (Mutex::new((1, None)), Default::default());
+            let chain = Chain { store, status, host, writer, id, tail, progress, has_heartbeat_failed };
             tokio::select! {
                 ended = chain.run(interval) => ended,
                 ended = chain.beat(period) => ended,
@@ -136,7 +144,7 @@ impl<H: Host> Rounds<'_, H> {
                 store.set_pending_since(Task::Backup, Some(host.now()));
             }
             store.retry(Task::Backup, "", || store.check_owner()).await;
-            drop(status.2.lock().await);
+            status.delay_ended().await;
             self.is_current().then_some(())?;
             let waiters = std::mem::take(&mut status.0.lock().waiters);
             let (began, instant) = (host.now(), Instant::now());
@@ -145,8 +153,12 @@ impl<H: Host> Rounds<'_, H> {
             (backup, outcome) = match spawn_blocking(move || cut(&*source, tail.as_deref())).await.ok()? {
                 Ok(cut) => {
                     status.0.lock().damaged.keys().for_each(|key| backup.note_damaged(*key));
+                    if std::mem::take(&mut status.0.lock().is_listing_due) {
+                        backup.find_missing();
+                    }
+                    let covered = Covered { until: instant, others: cut.uncovered().into() };
                     backup.begin(cut);
-                    self.round(backup, waiters, instant).await?
+                    self.round(backup, waiters, covered).await?
                 }
                 Err(reason) => (backup, Outcome::Failed(reason)),
             };
@@ -185,7 +197,7 @@ impl<H: Host> Rounds<'_, H> {
         &mut self,
         mut backup: Backup,
         mut waiters: Vec<Waiter>,
-        cut_at: Instant,
+        covered: Covered,
     ) -> Option<(Backup, Outcome)> {
         let (mut outcome, mut failures) = (Outcome::Complete, 0);
         loop {
@@ -214,7 +226,13 @@ impl<H: Host> Rounds<'_, H> {
                         host.checkpoint_stored(&manifest);
                     };
                     spawn_blocking(note).await.ok()?;
+                    // The previous one, whose objects this backup reuses.
+                    self.status.check_newest(self.store).await;
+                    if omitted.is_none() {
+                        self.status.note_covered(covered.clone(), true);
+                    }
                     let mut state = self.status.0.lock();
+                    state.checkpoint_bytes = 0;
                     state.completed += 1;
                     state.newest = Some(newest);
                     state.interrupted.clone_from(backup.interrupted());
@@ -223,8 +241,7 @@ impl<H: Host> Rounds<'_, H> {
                     match omitted {
                         Some(reason) => outcome = Outcome::Omitted(reason),
                         None => {
-                            (state.completed_at, state.checkpoint_cut) = (Some(time), Some(cut_at));
-                            state.covered_until = state.covered_until.max(Some(cut_at));
+                            state.completed_at = Some(time);
                             self.store.set_pending_since(Task::Backup, None);
                         }
                     }
@@ -263,7 +280,7 @@ impl<H: Host> Rounds<'_, H> {
         if self.is_current() && !self.host.is_deletion_suspended() {
             let store = self.store.clone();
             self.deletions.spawn(async move {
-                let deleted = store.delete(&key).await;
+                let deleted = delete(&store, &key).await;
                 match &deleted {
                     Ok(()) => store.succeeded(Task::Backup, OLD_OBJECTS),
                     Err(error) => store.failed(Task::Backup, OLD_OBJECTS, error),
@@ -317,11 +334,13 @@ impl<H: Host> Rounds<'_, H> {
                 Err(error) if error.is_damage() => Ok(Response::Object(None)),
                 Err(error) => Err(error),
             },
-            Request::List(directory) => store.keys(&directory).await.map(Response::Keys),
+            Request::List(directory) => list(store, &directory).await.map(Response::Keys),
             Request::Put(key, bytes) => self.put(&key, bytes).await,
             Request::Copy { original, key, bytes } => match store.copy(&original, &key).await {
                 Ok(()) => {
-                    self.status.0.lock().uploaded_at = Some(Instant::now());
+                    let mut state = self.status.0.lock();
+                    state.checkpoint_bytes += bytes.len() as u64;
+                    state.uploaded_at = Some(Instant::now());
                     Ok(Response::Done)
                 }
                 // The original may have expired, and not every server copies.
@@ -329,7 +348,7 @@ impl<H: Host> Rounds<'_, H> {
             },
             // A later sweep finds the object again.
             Request::Delete(_) if self.host.is_deletion_suspended() => Ok(Response::Done),
-            Request::Delete(key) => store.delete(&key).await.map(|()| Response::Done),
+            Request::Delete(key) => delete(store, &key).await.map(|()| Response::Done),
         }
     }
 
@@ -337,9 +356,31 @@ impl<H: Host> Rounds<'_, H> {
         let size = bytes.len() as u64;
         self.store.put(key, bytes).await?;
         let mut state = self.status.0.lock();
+        state.checkpoint_bytes += size;
         (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
         Ok(Response::Done)
     }
+}
+
+async fn list(store: &Store, directory: &str) -> Result<KeySet, StoreError> {
+    let mut keys = KeySet::default();
+    let mut add = |object: ObjectInfo| {
+        Key::parse(&object.key).into_iter().for_each(|key| keys.insert(key));
+        Ok(())
+    };
+    store.visit(directory, &mut add).await?;
+    Ok(keys)
+}
+
+async fn delete(store: &Store, key: &str) -> Result<(), StoreError> {
+    for failures in 1..DELETE_ATTEMPTS_MAX {
+        match store.delete(key).await {
+            // After a timeout, the next backup has waited long enough.
+            Err(error @ StoreError::Unavailable { .. }) if error.is_transient() => sleep(backoff(failures)).await,
+            deleted => return deleted,
+        }
+    }
+    store.delete(key).await
 }
 
 /// Under the tail's lock, so that the checkpoint knows which objects of the chain come after it.

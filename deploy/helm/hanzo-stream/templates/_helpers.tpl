@@ -101,6 +101,17 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- if and (include "hanzo-stream.replicated" .) (not .Values.clusterId) }}
 {{- fail "several replicas need clusterId: any text for a new cluster, else the id that `hanzo-stream cluster status` prints" }}
 {{- end }}
+{{- if .Values.objectStore.restoreIfEmpty }}
+{{- if include "hanzo-stream.replicated" . }}
+{{- fail "objectStore.restoreIfEmpty is for one broker: in a cluster, an empty pod copies from the others; unset it" }}
+{{- end }}
+{{- if not (hasPrefix "s3://" (toString .Values.objectStore.url)) }}
+{{- fail "objectStore.restoreIfEmpty needs an s3:// objectStore.url: a file:// volume that is not mounted would look like a new cluster" }}
+{{- end }}
+{{- if not (or .Values.objectStore.continuousBackup .Values.objectStore.tieredStorage) }}
+{{- fail "objectStore.restoreIfEmpty needs backups: set objectStore.continuousBackup=true" }}
+{{- end }}
+{{- end }}
 {{- if and (include "hanzo-stream.replicated" .) .Values.persistence.existingClaim }}
 {{- fail "persistence.existingClaim is one volume, and each replica needs its own: unset it, or set replicaCount=1" }}
 {{- end }}

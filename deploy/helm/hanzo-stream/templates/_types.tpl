@@ -14,7 +14,7 @@ maps: [tolerations, topologySpreadConstraints, extraEnvVars, extraVolumes, extra
 list: [rack.names, sasl.client.users, externalAccess.service.loadBalancerNames, externalAccess.service.loadBalancerIPs,
   externalAccess.service.loadBalancerSourceRanges, externalAccess.service.nodePorts]
 switch: [pdb.create, capture.enabled, rest.enabled, objectStore.continuousBackup, objectStore.tieredStorage, diagnosticMode.enabled,
-  networkPolicy.enabled, metrics.serviceMonitor.enabled]
+  objectStore.restoreIfEmpty, networkPolicy.enabled, metrics.serviceMonitor.enabled]
 boolean: [podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled]
 port: [listeners.client.containerPort, listeners.controller.containerPort, listeners.extra.clientPort, listeners.extra.controllerPort,
   listeners.external.containerPort, externalAccess.service.ports.external]

@@ -39,8 +39,28 @@ spec:
       {{- with include "hanzo-stream.scheduling" . }}
       {{- nindent 6 . }}
       {{- end }}
-      {{- with .Values.initContainers }}
-      initContainers: {{- toYaml . | nindent 8 }}
+      {{- $restores := and .Values.objectStore.restoreIfEmpty (not .Values.diagnosticMode.enabled) }}
+      {{- if or .Values.initContainers $restores }}
+      initContainers:
+        {{- with .Values.initContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if $restores }}
+        - name: restore
+          image: {{ include "hanzo-stream.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - restore
+            - --if-empty
+            {{- include "hanzo-stream.configArguments" . | trim | nindent 12 }}
+          env:
+            {{- include "hanzo-stream.env" . | trim | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: {{- include "hanzo-stream.containerSecurityContext" . | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            {{- include "hanzo-stream.volumeMounts" . | trim | nindent 12 }}
+        {{- end }}
       {{- end }}
       containers:
         - name: kafka
@@ -51,12 +71,7 @@ spec:
           {{- else if .Values.config }}
           args:
             - server
-            {{- range $key, $value := .Values.config }}
-            {{- /* A values file gives every number as a float, which would be printed as 6.048e+08. */}}
-            {{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
-            - --set
-            - {{ printf "%s=%v" $key $value | quote }}
-            {{- end }}
+            {{- include "hanzo-stream.configArguments" . | trim | nindent 12 }}
           {{- end }}
           ports:
             {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
@@ -77,37 +92,7 @@ spec:
             - {name: capture, containerPort: 3000}
             {{- end }}
           env:
-            {{- include "hanzo-stream.env.cluster" . | nindent 12 }}
-            - {name: KAFKA_CFG_HANZO_HTTP_LISTENER, value: "{{ if $https }}https://{{ end }}:8080"}
-            {{- if $speaksTls }}
-            {{- include "hanzo-stream.env.tls" . | nindent 12 }}
-            {{- end }}
-            {{- if $logsIn }}
-            {{- include "hanzo-stream.env.sasl" . | nindent 12 }}
-            {{- else if and .Values.metrics.serviceMonitor.enabled (include "hanzo-stream.external" .) }}
-            {{- /* The external listener's certificates would be required here too, and Prometheus has none. */}}
-            - {name: KAFKA_CFG_HANZO_HTTP_METRICS_AUTH, value: open}
-            {{- end }}
-            {{- if .Values.rest.enabled }}
-            - {name: KAFKA_CFG_HANZO_REST_LISTENER, value: "{{ if $speaksTls }}https://{{ end }}:8082"}
-            {{- end }}
-            {{- if .Values.capture.enabled }}
-            {{- include "hanzo-stream.env.capture" . | nindent 12 }}
-            {{- end }}
-            {{- if (.Values.mirror).existingSecret }}
-            - {name: KAFKA_CFG_HANZO_MIRROR_SOURCE_FILE, value: /etc/hanzo-stream/mirror/source.properties}
-            {{- end }}
-            {{- if .Values.objectStore.url }}
-            {{- include "hanzo-stream.env.store" .Values.objectStore | nindent 12 }}
-            {{- end }}
-            {{- if or $speaksTls $logsIn }}
-            - name: POD_NAME
-              valueFrom:
-                fieldRef: {fieldPath: metadata.name}
-            {{- end }}
-            {{- with .Values.extraEnvVars }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "hanzo-stream.env" . | trim | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           {{- if not .Values.diagnosticMode.enabled }}
           startupProbe:
@@ -132,19 +117,7 @@ spec:
           {{- end }}
           securityContext: {{- include "hanzo-stream.containerSecurityContext" . | nindent 12 }}
           volumeMounts:
-            - {name: data, mountPath: /bitnami/kafka}
-            {{- if $speaksTls }}
-            - {name: tls, mountPath: /etc/hanzo-stream/tls, readOnly: true}
-            {{- end }}
-            {{- if or $speaksTls $logsIn }}
-            - {name: client, mountPath: /etc/hanzo-stream/client, readOnly: true}
-            {{- end }}
-            {{- if (.Values.mirror).existingSecret }}
-            - {name: mirror, mountPath: /etc/hanzo-stream/mirror, readOnly: true}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "hanzo-stream.volumeMounts" . | trim | nindent 12 }}
         {{- with .Values.sidecars }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

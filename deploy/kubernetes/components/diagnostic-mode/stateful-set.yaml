@@ -6,6 +6,10 @@ spec:
   template:
     spec:
       terminationGracePeriodSeconds: 1
+      # That of ../restore-if-empty would keep the pod from starting while it fails.
+      initContainers:
+        - name: restore
+          $patch: delete
       containers:
         - name: kafka
           command: [sleep, infinity]

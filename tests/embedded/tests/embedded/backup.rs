@@ -48,7 +48,7 @@ pub(crate) fn set_store_down(scratch: &Scratch, name: &str, is_down: bool) {
     changed.expect("the temporary directory is writable");
 }
 
-async fn lose_volume(cluster: &Cluster, scratch: &Scratch) {
+pub(crate) async fn lose_volume(cluster: &Cluster, scratch: &Scratch) {
     cluster.kill(&[1]).await;
     cluster.start_from_store(scratch).await;
 }

@@ -2,6 +2,7 @@
 
 mod acks;
 mod backup;
+mod backup_lag;
 mod decisions;
 mod deletion;
 mod divergence;
@@ -17,6 +18,7 @@ mod queues;
 mod recovery;
 mod repair;
 mod replication;
+mod restored;
 mod sole_replica;
 mod standby;
 mod transactions;

@@ -94,6 +94,8 @@ fn without_the_store_a_log_that_looks_whole_serves_and_the_overlap_is_reported_l
         cluster.wait_for_problem(&["records-set-aside"]).await;
         let anywhere = cluster.stored_anywhere(1, LOG);
         assert!(values.into_iter().all(|record| anywhere.contains(&record)), "{anywhere:?}");
+        cluster.wait_for_problem(&["store-owner"]).await;
+        cluster.take_over_store().await;
         cluster.back_up(&[1]).await;
     });
 }
@@ -110,6 +112,21 @@ fn a_late_answer_still_restores_a_log_that_has_not_grown() {
         cluster.wait_for_line(REPAIRED).await;
         assert_eq!(cluster.read("orders", 0).await, values);
         cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn after_a_crash_an_empty_mount_is_not_taken_for_a_new_store() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches, "").await;
+        let (store, unmounted) = (scratch.path("store"), scratch.path("unmounted"));
+        std::fs::rename(&store, &unmounted).and_then(|()| std::fs::create_dir(&store)).expect("it is writable");
+        cluster.start(&[1]).await;
+        cluster.wait_for_problem(&["has lost its"]).await;
+        std::fs::remove_dir(&store).and_then(|()| std::fs::rename(&unmounted, &store)).expect("it is still empty");
+        cluster.wait_for_line(REPAIRED).await;
+        assert_eq!(cluster.read("orders", 0).await, values);
     });
 }
 

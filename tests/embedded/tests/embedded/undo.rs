@@ -87,6 +87,31 @@ fn a_purge_and_a_lowered_retention_are_undone_under_another_name() {
 }
 
 #[test]
+fn a_lowered_retention_is_undone_with_what_was_written_and_has_expired_since() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster =
+            one_node(&format!("{CONTINUOUS} hanzo.backup.interval.ms=7000 {}", scratch.store("store")), "").await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        let mut all = vec![(cluster.produce("orders", 0, "before").await, "before".to_owned())];
+        cluster.alter_config(&ConfigResource::topic("orders"), "retention.ms=2000").await;
+        for number in 0..40 {
+            let value = format!("since {number}");
+            all.push((cluster.produce("orders", 0, &value).await, value));
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if number == 20 {
+                cluster.stop(&[1]).await;
+                cluster.start(&[1]).await;
+            }
+        }
+        eventually("retention deletes", async || offset(&cluster, "orders", OffsetSpec::Earliest).await > 40).await;
+        cluster.wait_for_tail(&[1]).await;
+        assert_eq!(cluster.restore_topic("orders", "retained").await.warnings, [""; 0]);
+        assert_eq!(values(&cluster, "retained").await, all);
+    });
+}
+
+#[test]
 fn a_deletion_does_not_wait_for_the_store_and_its_records_survive_a_crash() {
     on_virtual_host(async || {
         let scratch = Scratch::create();

@@ -185,7 +185,9 @@ impl World {
                     Response::Done => backup::Response::Done,
                     Response::Object(bytes) => backup::Response::Object(Some(bytes)),
                     Response::NotFound => backup::Response::Object(None),
-                    Response::Keys(keys) => backup::Response::Keys(keys),
+                    Response::Keys(keys) => {
+                        backup::Response::Keys(keys.iter().filter_map(|key| backup::Key::parse(key)).collect())
+                    }
                     Response::Failed | Response::AlreadyExists => backup::Response::Failed,
                 });
             }

@@ -13,7 +13,7 @@ use stream_remote::backup::{
 };
 use stream_store::backup::{Host, Schedule, Scope, read_blob, run};
 use stream_store::{Store, StoreError};
-use stream_types::{Offset, TopicPartition, WallMillis};
+use stream_types::{Offset, TopicPartition, WallMillis, planted};
 
 use super::StoreState;
 use crate::clock;
@@ -21,6 +21,9 @@ use crate::context::Context;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::storage::partitions::Partition;
 use crate::tasks;
+
+/// Two rounds of the tail (milliseconds).
+const SHORTFALL_MIN_MS: i64 = 2_000;
 
 struct BrokerHost(Arc<StoreState>, EncodedImage);
 
@@ -98,12 +101,50 @@ pub fn ambiguity(at: WallMillis, AmbiguousTime(first, second): AmbiguousTime) ->
     )
 }
 
+/// Why a restore has less than `--at` asked for, if it has. It cannot tell an idle broker from one whose uploads failed.
+pub fn shortfall(at: WallMillis, reached: WallMillis, next: Option<WallMillis>) -> Option<String> {
+    let missing_ms = Some(at.0.saturating_sub(reached.0)).filter(|millis| *millis >= SHORTFALL_MIN_MS)?;
+    let next = next.map_or("the store has no later point".to_owned(), |next| {
+        format!("the next point is {}", format_moment(next.0))
+    });
+    Some(format!(
+        "this is the state of {}, {} before the time that --at names, so any records of that period are missing; {next}",
+        format_moment(reached.0),
+        age_text(missing_ms)
+    ))
+}
+
+/// How far a continuous backup is behind.
+#[derive(Debug)]
+pub(crate) struct BackupLag {
+    /// The partitions that this broker leads, and whose records are not known to be stored.
+    pub(crate) unprotected: Vec<Arc<Partition>>,
+    /// That of all other partitions.
+    pub(crate) of_others: Option<Duration>,
+}
+
+impl BackupLag {
+    /// That of all partitions.
+    pub(crate) fn known(&self) -> Option<Duration> {
+        self.of_others.filter(|_| self.unprotected.is_empty())
+    }
+}
+
 impl StoreState {
-    /// How far the continuous backup is behind. Unknown in a store of another owner: a restore need not use what this broker wrote there.
-    pub(crate) fn backup_lag(&self) -> Option<Duration> {
-        self.backups
-            .lag(self.context.clock.wall())
-            .filter(|_| !self.client.as_ref().is_some_and(Store::has_other_owner))
+    /// What this broker's continuous backup is known to have. Nothing in a store of another owner: a restore need not use that.
+    pub(crate) fn backup_lag(&self) -> BackupLag {
+        let covered = self.backups.covered().filter(|_| !self.client.as_ref().is_some_and(Store::has_other_owner));
+        let (image, mut unprotected) = (self.context.image(), self.context.partitions.all());
+        unprotected.retain(|partition| {
+            let id = PartitionId { topic_id: partition.topic_id, index: partition.id.partition };
+            let assigned = image.topics().by_id(id.topic_id).and_then(|topic| topic.partition(id.index));
+            assigned.is_some_and(|assigned| assigned.leader == Some(self.context.node_id()))
+                && !covered
+                    .as_ref()
+                    .is_some_and(|covered| covered.includes(id) || planted::is("a-new-leader-vouches-for-the-former"))
+                && self.contents(&image, &partition.id.topic) != Contents::Bounds
+        });
+        BackupLag { of_others: covered.map(|covered| covered.lag()), unprotected }
     }
 
     /// What this broker backs up of a topic.
@@ -177,6 +218,9 @@ impl Host for BrokerHost {
             }
         }
         let mut cut = Cut::take(time, metadata, sources);
+        if !planted::is("a-backup-has-no-append-times") {
+            cut.add_append_times(state.context.clock.monotonic());
+        }
         if scope == Scope::Checkpoint {
             state.add_undos(&mut cut);
         }

@@ -1,7 +1,9 @@
 //! The broker's side of `hanzo-stream backup`, and the last backup before a stop. Errors are messages for the operator.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use stream_metadata::Command;
 use stream_metadata::config_def::StaticConfig;
@@ -9,6 +11,7 @@ use stream_metadata::controller::ClaimStore;
 use stream_metadata::features::are_identity_checks_enabled;
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::{Store, StoreError, backoff};
+use stream_types::Monotonic;
 use tokio::time::{sleep, timeout};
 
 use super::backup::{empty_topics, read_image};
@@ -16,6 +19,12 @@ use super::{StoreState, claims};
 
 /// How often `backup now` repeats a backup that lacks a partition, whose leader was probably just elected.
 const RETRIES_MAX: u32 = 5;
+/// A console page refreshes itself every few seconds, and a catalog costs a request for each backup.
+const CATALOG_REUSED: Duration = Duration::from_secs(60);
+
+/// When the catalog was read, and how many backups this broker had completed then.
+#[derive(Debug, Default)]
+pub(super) struct CachedCatalog(Mutex<Option<(Monotonic, u64, Arc<Catalog>)>>);
 
 /// The kept backups, as `backup list` takes them. The newest names the topics that a restore would return empty.
 pub async fn list(store: &Store, config: &StaticConfig) -> Result<Value, StoreError> {
@@ -43,6 +52,20 @@ pub async fn list(store: &Store, config: &StaticConfig) -> Result<Value, StoreEr
 impl StoreState {
     pub(crate) async fn list_backups(&self) -> Result<Value, String> {
         list(self.readable()?, &self.context.static_config).await.map_err(|error| error.to_string())
+    }
+
+    /// The catalog since this broker's last backup, and at most [`CATALOG_REUSED`] old.
+    pub(crate) async fn recent_catalog(&self) -> Result<Arc<Catalog>, String> {
+        let (now, completed, cached) =
+            (self.context.clock.monotonic(), self.backups.completed(), self.catalog.0.lock().clone());
+        if let Some((.., catalog)) =
+            cached.filter(|(at, count, _)| *count == completed && now.since(*at) < CATALOG_REUSED)
+        {
+            return Ok(catalog);
+        }
+        let catalog = Arc::new(Catalog::read(self.readable()?).await.map_err(|error| error.to_string())?);
+        *self.catalog.0.lock() = Some((now, completed, Arc::clone(&catalog)));
+        Ok(catalog)
     }
 
     pub(crate) async fn back_up_now(&self) -> Result<Value, String> {
@@ -80,6 +103,10 @@ impl StoreState {
     /// Makes this cluster the writer of its store. It can be repeated after a failure at any step.
     pub(crate) async fn take_over(&self) -> Result<Value, String> {
         let store = self.writable()?;
+        // A broker that has just started may be about to find out that the store has what it has lost.
+        if store.check_owner().await.is_ok() {
+            self.backups.delay_ended().await;
+        }
         let is_changed = match store.renew_claim().await {
             Ok(()) => false,
             Err(StoreError::NotWriter { .. } | StoreError::Superseded { .. }) => true,

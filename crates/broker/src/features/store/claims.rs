@@ -9,10 +9,12 @@ use stream_metadata::controller::ClaimStore;
 use stream_metadata::features::are_identity_checks_enabled;
 use stream_metadata::{Command, MetadataImage};
 use stream_remote::backup::select;
+use stream_replica::Phase;
 use stream_store::backup::Backups;
 use stream_store::{Claim, Cluster, ClusterState, Owner, Store, StoreError, Task};
 use stream_types::{ErrorCode, StoreClaim};
 
+use super::StoreState;
 use super::backup::{is_only_backed_up, read_image};
 use crate::clock;
 use crate::context::Context;
@@ -32,10 +34,17 @@ struct OwnCluster {
     context: Arc<Context>,
     /// Without claims, the backups are compared only until they have matched once.
     follows_backups: AtomicBool,
+    /// A sole replica has crashed, and only its backup can show whether it has lost records.
+    has_crashed: bool,
 }
 
 pub(super) fn start(context: &Arc<Context>, store: &Store) {
-    store.set_cluster(OwnCluster { context: Arc::clone(context), follows_backups: AtomicBool::new(false) });
+    let has_crashed = context.partitions.all().iter().any(|partition| partition.phase() == Phase::AwaitsBackup);
+    store.set_cluster(OwnCluster {
+        context: Arc::clone(context),
+        follows_backups: AtomicBool::new(false),
+        has_crashed,
+    });
     super::spawn(context, store, check(store.clone(), named_archive(context, store)));
 }
 
@@ -47,6 +56,20 @@ pub(super) fn named_archive(context: &Context, store: &Store) -> Option<Store> {
 
 pub(super) fn owner(image: &MetadataImage) -> Owner {
     Owner { cluster_id: image.cluster_id().to_owned(), generation: image.store_generation() }
+}
+
+impl StoreState {
+    /// Has the cluster write nothing more, and report `store-owner`, until a restore or a takeover.
+    pub(crate) async fn give_up_claim(&self) {
+        let image = self.context.image();
+        let (generation, claim, random) = (image.store_generation(), image.store_claim(), clock::random_u64());
+        let give_up = |store: Store, _| async move {
+            store.retry(Task::Check, "", || store.give_up_claim(generation, claim, random)).await;
+            Ok(())
+        };
+        // It fails only with the runtime.
+        let _ = self.request(give_up).await;
+    }
 }
 
 async fn check(store: Store, archive: Option<Store>) {
@@ -79,12 +102,13 @@ impl OwnCluster {
         }
     }
 
-    /// Whether a log lacks records that earlier backups may have. An empty store is then more likely a volume that is not mounted.
+    /// Whether a log may lack records that earlier backups may have. An empty store is then more likely a volume that is not mounted.
     fn needs_backups(&self, image: &MetadataImage) -> bool {
         let needs = |partition: &Arc<Partition>| {
             let assigned = image.topics().by_id(partition.topic_id).and_then(|it| it.partition(partition.id.partition));
             let is_lost = assigned.is_some_and(|assigned| assigned.awaits_sole_replica(self.context.node_id()));
-            (is_lost || partition.has_proven_damage()) && is_only_backed_up(&self.context, image, partition)
+            (is_lost || self.has_crashed || partition.has_proven_damage())
+                && is_only_backed_up(&self.context, image, partition)
         };
         image.store_claim().sequence > 0 && self.context.partitions.all().iter().any(needs)
     }

@@ -10,6 +10,7 @@ pub(crate) mod backup;
 pub(crate) mod backup_commands;
 mod claims;
 mod followers;
+pub(crate) mod last_restore;
 mod oldest_backup;
 pub(crate) mod read_partition;
 mod remote_reads;
@@ -19,7 +20,7 @@ mod stored;
 mod tier;
 pub(crate) mod undo;
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use stream_log::disk::Disk;
@@ -36,6 +37,7 @@ use crate::replication::RemoteStarts;
 use crate::stopping::Stopping;
 use crate::tasks;
 use archive_status::ArchiveStatus;
+use last_restore::LastRestore;
 use oldest_backup::OldestImage;
 use remote_reads::RemoteReads;
 
@@ -60,6 +62,8 @@ pub(crate) struct StoreState {
     /// Ends the backups, which outlast the other tasks.
     pub(crate) backups_end: Stopping,
     oldest_backup: OldestImage,
+    pub(crate) last_restore: OnceLock<LastRestore>,
+    catalog: backup_commands::CachedCatalog,
     /// Alive while a repair runs.
     shared_backups: Mutex<Weak<SharedBackups>>,
     undos: undo::PendingUndos,
@@ -90,6 +94,8 @@ impl StoreState {
             backups,
             backups_end,
             oldest_backup,
+            last_restore: OnceLock::new(),
+            catalog: Default::default(),
             shared_backups: Mutex::default(),
             undos,
             disk,
@@ -100,7 +106,11 @@ impl StoreState {
     pub(crate) async fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
         let (context, state) = (&self.context, Arc::clone(self));
         // Before clients can delete anything, and before the first backup. It ends early only with the runtime.
-        let _ = tokio::task::spawn_blocking(move || state.load_undos()).await;
+        let load = move || {
+            state.load_undos();
+            LastRestore::read(&*state.disk, &state.context.config.log_dirs).map(|it| state.last_restore.set(it))
+        };
+        let _ = tokio::task::spawn_blocking(load).await;
         let Some(store) = self.client.as_ref().filter(|_| context.config.roles.broker) else { return };
         if let Some(remote_starts) = remote_starts {
             followers::start(context, store, remote_starts);

@@ -63,7 +63,7 @@ impl StoreState {
     ) -> Result<Stored, StoreError> {
         // A plan can have many pieces, and one read needs only one.
         let pieces = plan.pieces.iter().copied().filter(|(_, piece)| piece.end > from).take(1).collect();
-        let plan = RestorePlan { pieces, ..*plan };
+        let plan = RestorePlan { pieces, append_times: Vec::new(), ..*plan };
         self.request(|_, reader| async move { reader.read_planned(key, &plan, from).await }).await
     }
 

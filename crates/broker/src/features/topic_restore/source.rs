@@ -13,11 +13,11 @@ use stream_remote::backup::{
     AmbiguousTime, Contents, Manifest, PartitionId, RestorePlan, TopicState, UndoCause, UndoPartition, Writer, select,
 };
 use stream_store::Store;
-use stream_store::backup::{Backups, Catalog, Change, PieceReader, Summary, read_manifest};
+use stream_store::backup::{Backups, Catalog, Change, PieceReader, Summary, read_manifest, stored_since};
 use stream_types::{PartitionIndex, WallMillis};
 
 use super::refusal;
-use crate::features::store::backup::{ambiguity, contents, read_image};
+use crate::features::store::backup::{ambiguity, contents, read_image, shortfall};
 use crate::features::store::undo::topic_state;
 
 /// `--at` names a change if it is this close to it (milliseconds).
@@ -76,9 +76,9 @@ impl Search<'_> {
         };
         let mut source = match (request.at.map_or(changes.last(), named), request.at) {
             (Some(&(backup, change)), _) => self.before_change(&catalog, backup.writer.generation, change).await?,
-            (None, Some(at)) => self.at_time(&catalog, &request.topic, WallMillis(at)).await?,
+            (None, Some(at)) => self.at_time(&catalog, &request.topic, WallMillis(at), true).await?,
             (None, None) => {
-                self.at_time(&catalog, &request.topic, self.last_seen(&catalog, &request.topic).await?).await?
+                self.at_time(&catalog, &request.topic, self.last_seen(&catalog, &request.topic).await?, false).await?
             }
         };
         if request.at.is_none() && changes.is_empty() {
@@ -149,10 +149,51 @@ impl Search<'_> {
                 kept.entry(partition.entry.id.index).or_insert((writer, partition));
             }
         }
-        self.source(topic, (chosen.time, Some(chosen.cause)), around, kept).await
+        let mut source = self.source(topic, (chosen.time, Some(chosen.cause)), around, kept).await?;
+        if chosen.cause == UndoCause::Retention {
+            self.add_expired_since(catalog, generation, &mut source).await?;
+        }
+        Ok(source)
     }
 
-    async fn at_time(&self, catalog: &Catalog, name: &str, at: WallMillis) -> Result<Source, RestoreRefusal> {
+    /// A retention goes on deleting. Where it has reached later records, the plan continues to the end of the backups, because the
+    /// markers of their transactions may be anywhere.
+    async fn add_expired_since(
+        &self,
+        catalog: &Catalog,
+        generation: u64,
+        source: &mut Source,
+    ) -> Result<(), RestoreRefusal> {
+        let mut later =
+            stored_since(self.store, catalog, generation, source.topic.id, source.time).await.map_err(refusal)?;
+        later.sort_by_key(|(_, entry)| entry.id);
+        for entries in later.chunk_by(|(_, one), (_, next)| one.id == next.id) {
+            let (index, log_start) = (entries[0].1.id.index, entries.iter().map(|(_, entry)| entry.log_start).max());
+            let plan = usize::try_from(index.get()).ok().and_then(|index| source.partitions.get_mut(index));
+            let Some((plan, log_start)) = plan.zip(log_start).filter(|(plan, start)| plan.end < *start) else {
+                continue;
+            };
+            plan.continue_with(entries);
+            if plan.end < log_start {
+                source.warnings.push(format!(
+                    "offsets {} to {} of {}-{index} were written after the change and have expired, and are not restored: no backup \
+                     continues the log there",
+                    plan.end,
+                    log_start.plus(-1),
+                    source.topic.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    async fn at_time(
+        &self,
+        catalog: &Catalog,
+        name: &str,
+        at: WallMillis,
+        is_asked: bool,
+    ) -> Result<Source, RestoreRefusal> {
         let point = catalog.at(at).map_err(|times: AmbiguousTime| RestoreRefusal::permanent(ambiguity(at, times)))?;
         let backups = Backups::find_skipping_damaged(self.store, Some(&point)).await.map_err(refusal)?;
         let around = self.around(&backups);
@@ -173,6 +214,7 @@ impl Search<'_> {
         }
         let time = around.before.iter().map(|(_, time)| *time).max().unwrap_or(at);
         let mut source = self.source(topic_state(&image, topic), (time, None), around, BTreeMap::new()).await?;
+        source.warnings.extend(shortfall(at.min(self.now), time, backups.next_point()).filter(|_| is_asked));
         let damage = backups.found().filter_map(|found| found.tail_damage.as_ref());
         source.warnings.extend(damage.map(|damage| format!("{damage}, so the records in it are missing")));
         let rejected = backups.rejected().map(|(_, damage, _)| damage);
@@ -263,9 +305,8 @@ fn partition_plan(writer: Writer, found: UndoPartition, name: &str, warnings: &m
     let UndoPartition { entry, tiered, archived, end } = found;
     let mut plan = RestorePlan { end, archived, ..RestorePlan::new(writer, &entry) };
     tiered.into_iter().for_each(|range| plan.skip_tiered(range));
-    let (local_start, end) = (plan.local_start(), plan.end);
     // Their offsets are not used again: consumers may have committed them.
-    let stored_end = plan.pieces.last().map_or(local_start, |(_, last)| last.end);
+    let (stored_end, end) = (plan.stored_end(), plan.end);
     if stored_end < end {
         warnings.push(format!("no backup has the offsets {stored_end} to {} of {name}", end.plus(-1)));
     }

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use stream_admin::figure::size;
+use stream_admin::time::format_moment;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 
 use crate::broker::Broker;
 use crate::features::store::backup::age_text;
+use crate::features::store::last_restore::LastRestore;
 
 /// A backup is overdue after this many intervals, and at least after [`OVERDUE_MIN`].
 const OVERDUE_INTERVALS: u32 = 3;
@@ -14,14 +17,28 @@ const OVERDUE_MIN: Duration = Duration::from_secs(600);
 /// A continuous backup is behind after this many of its intervals, and at least after [`BEHIND_MIN`].
 const BEHIND_INTERVALS: u32 = 10;
 const BEHIND_MIN: Duration = Duration::from_secs(60);
+/// Unprotected partitions that a finding names.
+const NAMED_MAX: usize = 3;
+/// A restore is shown for a week (milliseconds).
+const RESTORE_SHOWN_MS: i64 = 7 * 86_400_000;
+
+pub(super) fn last_restore(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
+    let is_recent = |last: &&LastRestore| broker.clock.wall().0.saturating_sub(last.time.0) < RESTORE_SHOWN_MS;
+    let Some(LastRestore { time, backup_time }) = broker.store.last_restore.get().filter(is_recent) else {
+        return Vec::new();
+    };
+    let (node, [time, backup_time]) = (broker.node_id(), [time, backup_time].map(|time| format_moment(time.0)));
+    let message =
+        format!("broker {node} was restored at {time} from the backup of {backup_time}; any later records are lost");
+    vec![Finding::note("restored", node.to_string(), message)]
+}
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let age_ms = broker.store.backups.age_ms(broker.clock.wall());
     let Some((interval, age_ms)) = broker.config.backup_interval.zip(age_ms) else { return Vec::new() };
     let node = broker.node_id().get();
     let checkpoint = finding(node, interval, age_ms, broker.store.backups.completed_at().is_some());
-    let lag = broker.store.backup_lag();
-    let continuous = broker.config.backup_tail_interval.map(|interval| lag_finding(node, interval, lag, age_ms));
+    let continuous = broker.config.backup_tail_interval.map(|interval| lag_finding(broker, interval, age_ms));
     // While a continuous backup works, the age of its checkpoint says nothing about what would be lost.
     let checkpoint = Some(checkpoint).filter(|checkpoint| checkpoint.is_problem || continuous.is_none());
     let losses = broker.store.undo_losses().into_iter().enumerate();
@@ -31,9 +48,11 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     continuous.into_iter().chain(checkpoint).chain(losses).collect()
 }
 
-/// Without a known lag, `age_ms` counts: the age of the last backup, or of the process.
-fn lag_finding(node: i32, interval: Duration, lag: Option<Duration>, age_ms: i64) -> Finding {
-    let message = match lag {
+/// Without any known lag, `age_ms` decides whether it is a problem: the age of the last backup, or of the process.
+fn lag_finding(broker: &Broker, interval: Duration, age_ms: i64) -> Finding {
+    let (node, mut lag) = (broker.node_id(), broker.store.backup_lag());
+    lag.unprotected.sort_by(|one, other| one.id.cmp(&other.id));
+    let message = match lag.known() {
         Some(lag) if lag < BEHIND_MIN => {
             format!("broker {node}: the object store has every record that is older than {:.1} s", lag.as_secs_f64())
         }
@@ -41,14 +60,28 @@ fn lag_finding(node: i32, interval: Duration, lag: Option<Duration>, age_ms: i64
             "broker {node}: the object store may lack the records of the last {}",
             age_text(lag.as_millis() as i64)
         ),
-        None => format!("broker {node}: the object store has no complete backup that this broker knows of"),
+        None if lag.unprotected.iter().all(|partition| partition.reader().is_some_and(|log| log.size().bytes == 0)) => {
+            format!("broker {node}: the object store has no complete backup that this broker knows of")
+        }
+        None => {
+            // The user's topics first.
+            lag.unprotected.sort_by_key(|partition| partition.id.topic.starts_with('_'));
+            let named = lag.unprotected.iter().take(NAMED_MAX).map(|partition| partition.id.to_string());
+            let more = lag.unprotected.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
+            let names = named.chain(more.map(|more| format!("{more} more"))).collect::<Vec<_>>().join(", ");
+            let bytes = lag.unprotected.iter().filter_map(|partition| Some(partition.reader()?.size().bytes)).sum();
+            let (stored, bytes) = (size(broker.store.backups.checkpoint_bytes().min(bytes)), size(bytes));
+            format!(
+                "broker {node}: not known to be in the object store: {names}; {stored} of at most {bytes} are uploaded"
+            )
+        }
     };
-    match lag.unwrap_or(Duration::from_millis(age_ms.unsigned_abs()))
-        < interval.saturating_mul(BEHIND_INTERVALS).max(BEHIND_MIN)
-    {
+    let behind = lag.of_others.unwrap_or(Duration::from_millis(age_ms.unsigned_abs()));
+    let finding = match behind < interval.saturating_mul(BEHIND_INTERVALS).max(BEHIND_MIN) {
         true => Finding::note("backup", node.to_string(), message),
         false => Finding::problem("backup-behind", node.to_string(), message),
-    }
+    };
+    Finding { lag_ms: lag.known().map(|lag| lag.as_millis() as u64), ..finding }
 }
 
 fn finding(node: i32, interval: Duration, age_ms: i64, has_backup: bool) -> Finding {
@@ -56,14 +89,12 @@ fn finding(node: i32, interval: Duration, age_ms: i64, has_backup: bool) -> Find
         true => format!("broker {node}: the last backup is {} old", age_text(age_ms)),
         false => format!("broker {node}: no backup has completed since its start {} ago", age_text(age_ms)),
     };
+    let lag_ms = has_backup.then_some(age_ms.unsigned_abs());
     if Duration::from_millis(age_ms.unsigned_abs()) < interval.saturating_mul(OVERDUE_INTERVALS).max(OVERDUE_MIN) {
-        return Finding::note("backup", node.to_string(), message);
+        return Finding { lag_ms, ..Finding::note("backup", node.to_string(), message) };
     }
-    Finding::problem(
-        "backup-overdue",
-        node.to_string(),
-        format!("{message}, and a restore would lose everything since"),
-    )
+    let message = format!("{message}, and a restore would lose everything since");
+    Finding { lag_ms, ..Finding::problem("backup-overdue", node.to_string(), message) }
 }
 
 #[cfg(test)]

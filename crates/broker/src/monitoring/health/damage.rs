@@ -36,7 +36,8 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         let Some(reason) = partition.damage() else {
             if phase.delays_leadership() {
                 let message = format!(
-                    "{id} waits on broker {node} for records that its backup may have; {obstacles}to go on without them, run {force}"
+                    "{id} waits on broker {node} for records that its backup may have; {obstacles}it serves once that has been \
+                     read; to go on without them, run {force}"
                 );
                 findings.push(Finding::problem("awaited-backup", format!("{node}:{id}"), message));
             }

@@ -56,6 +56,7 @@ const SOURCES: &[Source] = &[
     dedup::findings,
     store::findings,
     backup::findings,
+    backup::last_restore,
     restored_empty::findings,
     |broker, _| broker.topic_restores.findings(),
     coordinators::findings,

@@ -16,6 +16,7 @@ impl<Token> Groups<Token> {
         } else {
             let heard = self.with_group(&heartbeat.group_id, now, step, |group, context| {
                 if let Err(error) = group.check_member(&heartbeat.member_id, heartbeat.group_instance_id.as_ref()) {
+                    group.eviction.iter_mut().for_each(|eviction| eviction.note_former_member(now.monotonic));
                     return error;
                 }
                 if heartbeat.generation_id != group.generation {

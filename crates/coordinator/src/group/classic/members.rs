@@ -33,6 +33,7 @@ impl<Token> ClassicGroup<Token> {
             pending_sync: BTreeSet::new(),
             initial: None,
             subscribed_topics: None,
+            eviction: None,
         }
     }
 

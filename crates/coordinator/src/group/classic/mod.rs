@@ -9,6 +9,7 @@
 //! - `Stable`: the newest GroupMetadata record names exactly these members, with these assignments.
 //! - The generation never goes back.
 
+pub(super) mod eviction;
 mod heartbeat;
 mod join;
 mod leave;
@@ -63,6 +64,8 @@ pub(super) struct ClassicGroup<Token> {
     pub(super) initial: Option<InitialRebalance>,
     /// What a group of consumers subscribes to; `None` if it cannot be told.
     pub(super) subscribed_topics: Option<BTreeSet<Str>>,
+    /// From a restore until the next generation.
+    pub(super) eviction: Option<eviction::Eviction>,
 }
 
 #[derive(Debug)]

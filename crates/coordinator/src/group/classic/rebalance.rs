@@ -82,6 +82,7 @@ impl<Token> ClassicGroup<Token> {
         }
         self.initial = None;
         self.generation = self.generation.checked_add(1).unwrap_or(0);
+        self.eviction = None;
         self.pending_sync.clear();
         self.protocol_name = self.select_protocol();
         self.read_subscriptions();

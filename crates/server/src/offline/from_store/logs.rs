@@ -80,6 +80,7 @@ pub(super) fn write_all(
         let log_config = LogConfig { tail_cache_bytes_max: 0, ..settings.log };
         let mut log = create(disk, &log_dir::partition_dir(&dir.path, &partition.name), partition, log_config, now)?;
         fill(store, &mut downloads, &mut log, partition, plan.skips_damaged, now)?;
+        log.restore_append_times(now, &partition.records.append_times).map_err(OfflineError::write)?;
         let outcomes = tiered_outcomes(store, plan, partition, &log)?;
         transactions.end_open(&mut log, &partition.name, &outcomes, now)?;
         if is_state(&partition.name) {

@@ -2,12 +2,13 @@
 //!
 //! 1. Every object is read and verified. A checkpoint that lacks records is replaced by the previous one, and a damaged tail ends early.
 //!    The store is watched for the backups of a running cluster. Nothing has changed so far.
-//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads. A clone
-//!    leaves the store alone.
+//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads. If they wrote
+//!    anything meanwhile, the backup is read again. A clone leaves the store alone.
 //! 3. The logs and the metadata are written, and prepared for running clients as by `restore --in-place`.
-//! 4. The mark is removed.
+//! 4. The new generation gets its first backup, and the mark is removed.
 
 mod downloads;
+mod if_empty;
 mod later;
 mod logs;
 mod plan;
@@ -19,18 +20,21 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stream_broker::offline::data_dir;
+use stream_broker::offline::{LastRestore, data_dir};
 use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 use stream_metadata::config_def::StaticConfig;
+use stream_metadata::features::has_version_4;
 use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
+use stream_metadata::{MetadataImage, encode_entry};
 use stream_quorum::NodeConfig;
+use stream_remote::backup::{Metadata, Restored, Writer};
 use stream_store::archive::archived_ends;
-use stream_store::backup::seal_tails;
+use stream_store::backup::{Spool, period, seal_tails, signs_of_life};
 use stream_store::{Owner, Store};
-use stream_types::WallMillis;
+use stream_types::{WallMillis, planted};
 
 use super::error::OfflineError;
 use super::restore::restore_logs;
@@ -55,6 +59,8 @@ pub struct RestoreOptions {
     pub clone: bool,
     /// Do not watch for a running cluster.
     pub force: bool,
+    /// Succeed without a restore if the node has data or the store is empty, and accept no loss.
+    pub if_empty: bool,
 }
 
 /// The backups in the store, for `backup list`.
@@ -73,60 +79,52 @@ pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineE
 /// # Errors
 /// When a directory has data, the store has no intact backup, or the storage fails.
 pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Result<(), OfflineError> {
+    if options.if_empty && !if_empty::is_needed(config)? {
+        return Ok(());
+    }
     let store = open_store(config)?;
     let target = Target::inspect(config)?;
-    let is_watching = !(options.dry_run || options.clone || options.force);
-    let watch = is_watching.then(|| store.block_on(Watch::begin(&store))).transpose()?;
-    let mut plan = store.block_on(Plan::make(&store, options))?;
-    let cluster_id = plan.image.cluster_id().to_owned();
-    if let Some(configured) = config.cluster_id.as_ref().filter(|id| **id != cluster_id) {
-        return Err(OfflineError::Refused(format!(
-            "the object store {} has the backup of cluster {cluster_id}, but hanzo.cluster.id is {configured}",
-            store.url()
-        )));
-    }
-    if options.at.is_none() {
-        store.block_on(later::add(&store, &mut plan, watch::two_intervals(config)))?;
-    }
-    let unread = follow_archive(config, &store, &mut plan, options)?;
-    plan.warnings.extend(unread);
+    let spool = if options.dry_run { Spool::default() } else { target.spool() };
+    let seen = store.block_on(signs_of_life(&store))?;
+    let watch = (!(options.clone || options.force)).then(|| Watch::begin(seen.clone()));
+    let mut plan = read_plan(config, &store, options, &spool)?;
     if options.dry_run {
-        let unreadable = store.block_on(segments::check(&store, &plan))?;
-        plan.warnings.extend(unreadable);
-        report::print(config, &plan, &[]);
-        let state = if !plan.warnings.is_empty() {
-            "is damaged (see the warnings)"
-        } else if plan.partitions.iter().any(|partition| !partition.has_backup) {
-            "lacks partitions (see the warnings)"
-        } else {
-            "is intact"
-        };
-        print_line(&format!(
-            "this was a dry run, and nothing was changed: the backup {state}; tiered segments were listed, not read"
-        ));
-        return Ok(());
+        return report_dry_run(config, &store, plan);
     }
     if let Some(watch) = watch {
         store.block_on(watch.finish(&store, watch::two_intervals(config)))?;
     }
-    let target = target.begin()?;
+    let marked = target.begin(options.if_empty)?;
     if options.clone {
         plan.image = as_clone(&plan.image)?;
     } else {
-        store.block_on(store.write_owner(&Owner { cluster_id, generation: plan.generation }))?;
+        let (cluster_id, generation) = (plan.image.cluster_id().to_owned(), plan.generation);
+        store.block_on(store.write_owner(&Owner { cluster_id, generation }))?;
         // Without the seals an old node stops at its next check of the store, within seconds.
-        let _ = store.block_on(seal_tails(&store, plan.image.store_generation()));
+        let has_changed = store.block_on(seal_tails(&store, plan.image.store_generation(), &seen)).unwrap_or(true);
+        if has_changed && options.at.is_none() && !planted::is("a-restore-reads-before-it-seals") {
+            plan = Plan { generation, ..read_plan(config, &store, options, &spool)? };
+        }
         store.block_on(later::keep_unused(&store, &mut plan));
     }
     // Again, because an old node may have been archiving until now.
     follow_archive(config, &store, &mut plan, options)?;
+    let bytes: u64 = plan.partitions.iter().map(|partition| partition.records.piece_bytes()).sum();
+    if target.free_bytes().is_some_and(|free| free < bytes + bytes / 8 + config.disk_reserve_bytes) {
+        spool.close();
+    }
     let Ended { committed, aborted } = write_node(config, &store, &plan)?;
 
     let (node, now) = (StoppedNode::open(config)?, WallMillis(clock::wall_millis()));
     let image = skip_ahead(&node.image, now, clock::random_u64())?;
     let (lowered, fenced) = restore_logs(&node, now)?;
+    let last_restore = LastRestore { time: now, backup_time: plan.backup_time() };
+    last_restore.write(&FileDisk, &config.log_dirs[0]).map_err(OfflineError::write)?;
     node.replace_metadata(&image)?;
-    target.finish()?;
+    if !options.clone {
+        write_first_backup(config, &store, &plan, &image)?;
+    }
+    marked.finish()?;
     let facts = [
         ("next producer id", format!("{} (was {})", image.next_producer_id(), plan.image.next_producer_id())),
         ("committed offsets", format!("{lowered} lowered to the log end")),
@@ -137,6 +135,84 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         true => "restored as a clone, which never changes the object store; start the broker",
         false => "restored; start the broker",
     });
+    Ok(())
+}
+
+/// Reads and verifies the backup. Changes nothing.
+fn read_plan(
+    config: &ServerConfig,
+    store: &Store,
+    options: RestoreOptions,
+    spool: &Spool,
+) -> Result<Plan, OfflineError> {
+    let mut plan = store.block_on(Plan::make(store, options, spool)).map_err(|error| match error {
+        OfflineError::NoIntactBackup { damage, .. } if options.if_empty => OfflineError::Incomplete(damage.to_string()),
+        error => error,
+    })?;
+    let cluster_id = plan.image.cluster_id();
+    if let Some(configured) = config.cluster_id.as_ref().filter(|id| *id != cluster_id) {
+        return Err(OfflineError::Refused(format!(
+            "the object store {} has the backup of cluster {cluster_id}, but hanzo.cluster.id is {configured}",
+            store.url()
+        )));
+    }
+    if options.if_empty {
+        if_empty::check(&plan)?;
+    }
+    if options.at.is_none() {
+        store.block_on(later::add(store, &mut plan, watch::two_intervals(config)))?;
+    }
+    let unread = follow_archive(config, store, &mut plan, options)?;
+    plan.warnings.extend(unread);
+    Ok(plan)
+}
+
+fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Result<(), OfflineError> {
+    let unreadable = store.block_on(segments::check(store, &plan))?;
+    plan.warnings.extend(unreadable);
+    report::print(config, &plan, &[]);
+    let state = if !plan.warnings.is_empty() {
+        "is damaged (see the warnings)"
+    } else if plan.partitions.iter().any(|partition| !partition.has_backup) {
+        "lacks partitions (see the warnings)"
+    } else if plan.shortfall.is_some() {
+        "is intact, but older than asked for (see the warnings)"
+    } else {
+        "is intact"
+    };
+    print_line(&format!(
+        "this was a dry run, and nothing was changed: the backup {state}; tiered segments were listed, not read"
+    ));
+    Ok(())
+}
+
+/// Without it, as below `hanzo.version` 4 or after damage, the broker's first checkpoint copies every object.
+fn write_first_backup(
+    config: &ServerConfig,
+    store: &Store,
+    plan: &Plan,
+    image: &MetadataImage,
+) -> Result<(), OfflineError> {
+    if !has_version_4(image) || plan.has_damaged_piece || planted::is("a-restore-inherits-nothing") {
+        return Ok(());
+    }
+    let partitions = plan.partitions.iter().filter(|one| one.has_backup);
+    let restored = Restored {
+        writer: Writer { generation: plan.generation, node: config.node_id },
+        time: WallMillis(clock::wall_millis()),
+        metadata: Metadata {
+            cluster_id: image.cluster_id().to_owned(),
+            offset: 0,
+            image: encode_entry(&image.to_records())?,
+        },
+        partitions: partitions.map(|one| (one.id, &one.records)).collect(),
+        is_consistent: !plan.may_split_transactions,
+        is_continuous: plan.is_continuous,
+        period_ms: period(watch::two_intervals(config) / 2, plan.is_continuous).as_millis() as u64,
+    };
+    for (key, content) in restored.objects(clock::random_u64()) {
+        store.block_on(store.put(&key.to_string(), content))?;
+    }
     Ok(())
 }
 

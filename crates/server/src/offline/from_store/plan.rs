@@ -7,13 +7,14 @@ use std::ops::Range;
 use stream_admin::time::format_moment;
 use stream_broker::offline::TRANSACTIONS_TOPIC;
 use stream_broker::offline::restore_log::tiered_state;
-use stream_broker::offline::{ambiguity, read_image};
+use stream_broker::offline::{ambiguity, read_image, shortfall};
+use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
 use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Writer, select};
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::{Backups, Catalog, Found, PieceReader, signs_of_life};
+use stream_store::backup::{Backups, Catalog, Found, PieceReader, Spool, signs_of_life};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
 use stream_types::{NodeId, Offset, TopicPartition, WallMillis};
@@ -44,6 +45,12 @@ pub(super) struct Plan {
     /// `--skip-damaged`
     pub(super) skips_damaged: bool,
     pub(super) warnings: Vec<String>,
+    /// The damage because of which it has less than the newest backup had. The warnings say the same.
+    pub(super) losses: Vec<String>,
+    /// Whether any piece was read from other objects, or only in part.
+    pub(super) has_damaged_piece: bool,
+    /// Why it is older than `--at`.
+    pub(super) shortfall: Option<String>,
     /// The generation in the names of the segments that were tiered after the backup. Release 0.3.0 puts none there.
     pub(super) naming_generation: u64,
     /// Which of those segments are restored, and which are not.
@@ -84,20 +91,20 @@ impl Plan {
         self.partitions.iter().any(|one| *one.name.topic == *TRANSACTIONS_TOPIC && one.has_records())
     }
 
-    pub(super) async fn make(store: &Store, options: RestoreOptions) -> Result<Plan, OfflineError> {
+    pub(super) async fn make(store: &Store, options: RestoreOptions, spool: &Spool) -> Result<Plan, OfflineError> {
         for _ in 1..ATTEMPTS_MAX {
             let before = signs_of_life(store).await?;
-            match Box::pin(Plan::attempt(store, options)).await {
+            match Box::pin(Plan::attempt(store, options, spool)).await {
                 // A running cluster has let the chosen backups expire, and has written newer ones.
                 Err(OfflineError::NoIntactBackup { damage: StoreError::NotFound { .. }, .. })
                     if signs_of_life(store).await? != before => {}
                 plan => return plan,
             }
         }
-        Box::pin(Plan::attempt(store, options)).await
+        Box::pin(Plan::attempt(store, options, spool)).await
     }
 
-    async fn attempt(store: &Store, options: RestoreOptions) -> Result<Plan, OfflineError> {
+    async fn attempt(store: &Store, options: RestoreOptions, spool: &Spool) -> Result<Plan, OfflineError> {
         let skips_damaged = options.skip_damaged;
         let owner = store.read_owner().await?;
         let point = match options.at {
@@ -106,10 +113,7 @@ impl Plan {
             }
             None => None,
         };
-        let mut backups = match skips_damaged {
-            true => Backups::find_skipping_damaged(store, point.as_ref()).await?,
-            false => Backups::find(store, point.as_ref()).await?,
-        };
+        let mut backups = Backups::find_for_restore(store, point.as_ref(), skips_damaged, spool).await?;
         if let Some(owner) = &owner {
             backups.forget_abandoned(owner.generation);
         }
@@ -139,12 +143,20 @@ impl Plan {
         let highest = owner.map(|owner| owner.generation).max(store.used_generation().await?);
         plan.generation = highest.unwrap_or(0).saturating_add(1);
         for (Writer { node, .. }, damage, previous) in backups.rejected() {
+            plan.losses.push(damage.to_string());
             plan.warnings.push(match previous {
                 Some(_) => format!("{damage}; the previous backup of broker {node} is used instead"),
                 None => format!("{damage}; no backup of broker {node} is used"),
             });
         }
+        let (asked, reached) = (options.at.map(|at| at.min(WallMillis(clock::wall_millis()))), plan.backup_time());
+        plan.shortfall = asked.and_then(|at| shortfall(at, reached, backups.next_point()));
         Ok(plan)
+    }
+
+    /// The time of the oldest backup that is used.
+    pub(super) fn backup_time(&self) -> WallMillis {
+        self.backups.iter().map(|(_, time)| *time).min().expect("the metadata is from a backup")
     }
 }
 
@@ -180,6 +192,9 @@ impl Verifier<'_> {
             reader: backups.reader(),
             skips_damaged: self.skips_damaged,
             warnings: Vec::new(),
+            losses: Vec::new(),
+            has_damaged_piece: false,
+            shortfall: None,
             naming_generation: selection.metadata.first_time.map_or(0, |_| metadata.generation),
             later: Vec::new(),
             unused: Vec::new(),
@@ -206,7 +221,8 @@ impl Verifier<'_> {
         self.verify_pieces(&mut plan).await?;
         let used: Vec<&Found> = backups.found().filter(|found| writers.contains(&found.manifest.writer)).collect();
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
-        for Found { manifest, time, tail_damage } in &used {
+        for Found { manifest, time, tail_damage, .. } in &used {
+            plan.losses.extend(tail_damage.iter().map(ToString::to_string));
             let (node, time) = (manifest.writer.node, format_moment(time.0));
             plan.warnings.extend(tail_damage.iter().map(|damage| match self.skips_damaged {
                 true => format!("{damage}; the backup of broker {node} lacks what is in it"),
@@ -271,6 +287,7 @@ impl Verifier<'_> {
                 self.verified.insert(place(writer, &piece));
                 continue;
             };
+            plan.has_damaged_piece = true;
             let lacks = |absent: &Range<Offset>| {
                 format!("{error}; {name} lacks its records from offset {} to {}", absent.start, absent.end.plus(-1))
             };

@@ -45,7 +45,7 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
         print_fact("lost, not archived", &short_list(&gaps));
     }
     facts.iter().for_each(|(name, value)| print_fact(name, value));
-    for warning in plan.warnings.iter().cloned().chain(warnings(plan)) {
+    for warning in plan.warnings.iter().chain(&plan.shortfall).cloned().chain(warnings(plan)) {
         print_line(&format!("warning: {warning}"));
     }
 }

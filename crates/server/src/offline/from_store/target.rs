@@ -1,20 +1,35 @@
 //! The directories that a restore fills.
 //!
 //! From before the first write until after the last, the first of them has a file that lists them all. No broker starts on it, and the
-//! next restore empties the directories that it lists.
+//! next restore empties the directories that it lists. A last line says if `--if-empty` has written it.
 
 use std::fs;
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use stream_broker::offline::data_dir::RESTORING;
 use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
-use stream_log::disk::{Disk, DiskLock};
+use stream_log::disk::{DirEntry, Disk, DiskLock};
 use stream_log::log_dir::LOCK;
+use stream_store::backup::Spool;
 
 use crate::offline::error::OfflineError;
 use crate::offline::stopped_node::lock_all;
+
+const UNATTENDED: &str = "--if-empty";
+
+/// What the directories hold.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Content {
+    Nothing,
+    Data,
+    /// An interrupted `restore --if-empty`.
+    UnattendedRestore,
+    /// An interrupted restore whose flags are not known.
+    ManualRestore,
+}
 
 /// Directories that are empty, or hold only an interrupted restore.
 #[derive(Debug)]
@@ -36,14 +51,53 @@ pub(super) struct Marked {
 impl Target {
     /// Changes nothing.
     pub(super) fn inspect(config: &ServerConfig) -> Result<Target, OfflineError> {
-        let dirs = config.log_dirs.iter().map(|dir| std::path::absolute(dir).map_err(failed(dir)));
-        let target = Target { dirs: dirs.collect::<Result<_, _>>()? };
+        let target = Target::of(config)?;
         target.leftovers()?;
         Ok(target)
     }
 
+    /// Changes nothing either.
+    pub(super) fn content(config: &ServerConfig) -> Result<Content, OfflineError> {
+        let target = Target::of(config)?;
+        let mut is_empty = true;
+        for dir in &target.dirs {
+            is_empty &= entries(dir)?.is_empty();
+        }
+        Ok(match fs::read_to_string(target.marker()) {
+            Err(error) if error.kind() == ErrorKind::NotFound && is_empty => Content::Nothing,
+            Err(error) if error.kind() == ErrorKind::NotFound => Content::Data,
+            Err(error) => return Err(failed(&target.marker())(error)),
+            // The file is created before it is written.
+            Ok(listed) if listed.lines().last().map_or(is_empty, |last| last == UNATTENDED) => {
+                Content::UnattendedRestore
+            }
+            Ok(_) => Content::ManualRestore,
+        })
+    }
+
+    fn of(config: &ServerConfig) -> Result<Target, OfflineError> {
+        let dirs = config.log_dirs.iter().map(|dir| std::path::absolute(dir).map_err(failed(dir)));
+        Ok(Target { dirs: dirs.collect::<Result<_, _>>()? })
+    }
+
+    /// One on the volume of the first directory, if its file system has files without a name.
+    pub(super) fn spool(&self) -> Spool {
+        let mut options = fs::OpenOptions::new();
+        options.read(true).write(true).mode(0o600).custom_flags(rustix::fs::OFlags::TMPFILE.bits().cast_signed());
+        self.volume().and_then(|dir| options.open(dir).ok()).map(Spool::new).unwrap_or_default()
+    }
+
+    /// The free bytes on that volume.
+    pub(super) fn free_bytes(&self) -> Option<u64> {
+        FileDisk.free_bytes(self.volume()?)
+    }
+
+    fn volume(&self) -> Option<&Path> {
+        self.dirs[0].ancestors().find(|dir| dir.is_dir())
+    }
+
     /// Marks the directories, and removes what an interrupted restore has left.
-    pub(super) fn begin(self) -> Result<Marked, OfflineError> {
+    pub(super) fn begin(&self, is_unattended: bool) -> Result<Marked, OfflineError> {
         let _locks = lock_all(&FileDisk, &self.dirs)?;
         let (first, marker) = (&self.dirs[0], self.marker());
         // Again, because reading the backup took a while.
@@ -59,7 +113,8 @@ impl Target {
             let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
             removed.map_err(failed(path))?;
         }
-        let listed: String = self.dirs.iter().map(|dir| format!("{}\n", dir.display())).collect();
+        let dirs = self.dirs.iter().map(|dir| format!("{}\n", dir.display()));
+        let listed: String = dirs.chain(is_unattended.then(|| format!("{UNATTENDED}\n"))).collect();
         let mut file = fs::File::create(&marker).map_err(failed(&marker))?;
         let synced = file.write_all(listed.as_bytes()).and_then(|()| file.sync_all());
         synced.and_then(|()| FileDisk.sync_dir(first)).map_err(failed(&marker))?;
@@ -75,11 +130,7 @@ impl Target {
         let listed = fs::read_to_string(self.marker()).unwrap_or_default();
         let mut leftovers = Vec::new();
         for (index, dir) in self.dirs.iter().enumerate() {
-            let mut entries = match FileDisk.list(dir) {
-                Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                entries => entries.map_err(failed(dir))?,
-            };
-            entries.retain(|entry| ![LOCK, RESTORING, "lost+found"].contains(&entry.name.as_str()));
+            let entries = entries(dir)?;
             // The first directory holds the list, and may be mounted elsewhere by now.
             let is_listed = (index == 0 && self.marker().exists()) || listed.lines().any(|line| Path::new(line) == dir);
             if let Some(name) = entries.iter().map(|entry| &entry.name).min().filter(|_| !is_listed) {
@@ -101,6 +152,16 @@ impl Marked {
         let dir = self.marker.parent().unwrap_or(&self.marker);
         fs::remove_file(&self.marker).and_then(|()| FileDisk.sync_dir(dir)).map_err(failed(&self.marker))
     }
+}
+
+/// What is in a directory, apart from what any empty one may have.
+fn entries(dir: &Path) -> Result<Vec<DirEntry>, OfflineError> {
+    let mut entries = match FileDisk.list(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        entries => entries.map_err(failed(dir))?,
+    };
+    entries.retain(|entry| ![LOCK, RESTORING, "lost+found"].contains(&entry.name.as_str()));
+    Ok(entries)
 }
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> OfflineError {

@@ -1,15 +1,13 @@
 //! Keeps a restore from taking the store of a cluster that still runs. Even an idle broker writes once in each period.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_client::clock::Clock;
 use stream_config::ServerConfig;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::backup::Writer;
-use stream_store::backup::{SignOfLife, signs_of_life};
-use stream_store::{Store, StoreError};
+use stream_store::Store;
+use stream_store::backup::{SignsOfLife, signs_of_life};
 
 use super::downloads::print_progress;
 use crate::offline::error::OfflineError;
@@ -21,7 +19,7 @@ const GONE_MS: i64 = 600_000;
 #[derive(Debug)]
 pub(super) struct Watch {
     clock: Clock,
-    seen: BTreeMap<Writer, SignOfLife>,
+    seen: SignsOfLife,
 }
 
 /// Also if the configuration of the restore lacks tiered storage. At least a second, because a backup takes time too.
@@ -32,9 +30,8 @@ pub(super) fn two_intervals(config: &ServerConfig) -> Duration {
 }
 
 impl Watch {
-    pub(super) async fn begin(store: &Store) -> Result<Watch, StoreError> {
-        let seen = signs_of_life(store).await?;
-        Ok(Watch { clock: Clock::start(), seen })
+    pub(super) fn begin(seen: SignsOfLife) -> Watch {
+        Watch { clock: Clock::start(), seen }
     }
 
     /// Two of the longest period that the brokers of the last generation have recorded. Release 0.4.0 records none.

@@ -1,0 +1,65 @@
+{{/* What the broker's container shares with the one that restores its volume. */}}
+
+{{- define "hanzo-stream.configArguments" -}}
+{{- range $key, $value := .Values.config }}
+{{- /* A values file gives every number as a float, which would be printed as 6.048e+08. */}}
+{{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
+- --set
+- {{ printf "%s=%v" $key $value | quote }}
+{{- end }}
+{{- end }}
+
+{{- define "hanzo-stream.env" -}}
+{{- $speaksTls := include "hanzo-stream.tls" . }}
+{{- $logsIn := include "hanzo-stream.sasl" . }}
+{{- $https := and $speaksTls $logsIn }}
+{{- include "hanzo-stream.env.cluster" . | nindent 0 }}
+- {name: KAFKA_CFG_HANZO_HTTP_LISTENER, value: "{{ if $https }}https://{{ end }}:8080"}
+{{- if $speaksTls }}
+{{- include "hanzo-stream.env.tls" . | nindent 0 }}
+{{- end }}
+{{- if $logsIn }}
+{{- include "hanzo-stream.env.sasl" . | nindent 0 }}
+{{- else if and .Values.metrics.serviceMonitor.enabled (include "hanzo-stream.external" .) }}
+{{- /* The external listener's certificates would be required here too, and Prometheus has none. */}}
+- {name: KAFKA_CFG_HANZO_HTTP_METRICS_AUTH, value: open}
+{{- end }}
+{{- if .Values.rest.enabled }}
+- {name: KAFKA_CFG_HANZO_REST_LISTENER, value: "{{ if $speaksTls }}https://{{ end }}:8082"}
+{{- end }}
+{{- if .Values.capture.enabled }}
+{{- include "hanzo-stream.env.capture" . | nindent 0 }}
+{{- end }}
+{{- if (.Values.mirror).existingSecret }}
+- {name: KAFKA_CFG_HANZO_MIRROR_SOURCE_FILE, value: /etc/hanzo-stream/mirror/source.properties}
+{{- end }}
+{{- if .Values.objectStore.url }}
+{{- include "hanzo-stream.env.store" .Values.objectStore | nindent 0 }}
+{{- end }}
+{{- if or $speaksTls $logsIn }}
+- name: POD_NAME
+  valueFrom:
+    fieldRef: {fieldPath: metadata.name}
+{{- end }}
+{{- with .Values.extraEnvVars }}
+{{- toYaml . | nindent 0 }}
+{{- end }}
+{{- end }}
+
+{{- define "hanzo-stream.volumeMounts" -}}
+{{- $speaksTls := include "hanzo-stream.tls" . }}
+{{- $logsIn := include "hanzo-stream.sasl" . }}
+- {name: data, mountPath: /bitnami/kafka}
+{{- if $speaksTls }}
+- {name: tls, mountPath: /etc/hanzo-stream/tls, readOnly: true}
+{{- end }}
+{{- if or $speaksTls $logsIn }}
+- {name: client, mountPath: /etc/hanzo-stream/client, readOnly: true}
+{{- end }}
+{{- if (.Values.mirror).existingSecret }}
+- {name: mirror, mountPath: /etc/hanzo-stream/mirror, readOnly: true}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{- toYaml . | nindent 0 }}
+{{- end }}
+{{- end }}
