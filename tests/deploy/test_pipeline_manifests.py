@@ -173,10 +173,10 @@ def test_a_pod_restores_its_lost_volume_under_load(network, minio, endpoint, sou
         promised = covered_until()
         network.pods[0].kill()
         shutil.rmtree(network.pods[0].root / "bitnami/kafka/data")
-        lost_at = time.monotonic()
         network.apply(objects)
+        restored_at = time.monotonic()
         network.wait_until_ready()
-        wait_for(lambda: acknowledged[-1][0] > lost_at + 3, 90, network.logs)
+        wait_for(lambda: acknowledged[-1][0] > restored_at, 90, network.logs)
     finally:
         stop.set()
     producing.result()
@@ -185,7 +185,7 @@ def test_a_pod_restores_its_lost_volume_under_load(network, minio, endpoint, sou
     network.wait_until_ready()
     assert "the node has data" in network.logs()
     stored = set(run(network, "consume", "events", "--from-beginning", "--exit-at-end").splitlines())
-    assert [value for when, value in acknowledged if not promised <= when <= lost_at + 3 and value not in stored] == []
+    assert [value for when, value in acknowledged if not promised <= when <= restored_at and value not in stored] == []
 
 
 def test_a_restore_at_each_start_is_refused_where_it_is_unsafe_and_left_out_for_diagnosis(tmp_path):

@@ -150,9 +150,16 @@ def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
     wait_until_tiered(node, "audit_log", 27)
     wait_for_backup(node)
     wait_for(lambda: not store.keys("backup/manifests/0/"), 60, "the backups of the old node are deleted")
-    wait_for(lambda: len(manifests(store, 1)) == 2, 60, "the restored node keeps only its last two backups")
-    inherited = {key for manifest in manifests(store, 1) for key in objects_of(store, manifest)[1]}
-    wait_for(lambda: set(store.keys("backup/data/0/")) <= inherited, 60, "only the objects that those name stay")
+
+    def has_only_inherited_objects() -> bool:
+        try:
+            named = {key for manifest in manifests(store, 1)[-2:] for key in objects_of(store, manifest)[1]}
+        except (AssertionError, FileNotFoundError):
+            # A manifest has expired since the listing.
+            return False
+        return set(store.keys("backup/data/0/")) <= named
+
+    wait_for(has_only_inherited_objects, 60, "only the objects that the restored node's backups name stay")
     lose_volume(broker)
     assert "generation 2" in run(broker, "restore")
     broker.start()

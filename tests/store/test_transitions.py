@@ -224,7 +224,7 @@ def test_ids_without_a_time_shorten_the_reported_window(node_on, directory):
 
 
 def test_if_empty_restores_only_a_lost_volume(node_on, bucket):
-    node = node_on(bucket, **CONTINUOUS, **{"hanzo.backup.interval.ms": "500"})
+    node = node_on(bucket, **CONTINUOUS, **{"hanzo.backup.interval.ms": "3000"})
     broker = node.brokers[1]
     archive.send(node, node.create_topic("orders"), [b"first"])
     wait_for_tail(node)
