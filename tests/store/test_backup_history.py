@@ -243,11 +243,10 @@ def test_a_wiped_broker_gets_its_only_replicas_back_from_its_backup(own_producti
         wait_for_backup(cluster)
         lose_volume(cluster.brokers[2])
         cluster.start(2)
-        # The transaction is still its producer's to end.
+        # The transaction is still its producer's to end. Ended during the restore, it would get its marker from the restore.
+        wait_for(lambda: "orders-0 from offset 4" in str(status(cluster)), 60, "the restored log leads, without a marker")
         producer.must(producer.end, False)
     values += fill(cluster, "orders", "after")
-    cluster.sync()
-    assert "orders-0 from offset 4" in str(status(cluster))
     wait_until_tiered(cluster, "orders", 6)
     cluster.kill(2)
     cluster.start(2)
