@@ -1,4 +1,4 @@
-"""The commands around a promotion: schemas from another registry, a group that was used in a drill, and Ctrl-C."""
+"""The commands around a promotion: schemas from another registry, a group that was used here, and Ctrl-C."""
 
 import json
 import signal

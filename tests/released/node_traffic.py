@@ -60,7 +60,7 @@ def use_mirrors(cluster: Deployment, expect: Expect) -> None:
         source.command("topics", "delete", "deleted", "--yes")
         wait_for(lambda: mirror.states(cluster)["deleted"] == "failed", SECONDS, "the mirror of the deleted topic fails")
         cluster.command("topics", "delete", "deleted", "--yes")
-        mirror.mirror(cluster, "promote", "--all")
+        mirror.mirror(cluster, "promote", "--all", "--quiet-time", "1s")
         mirror.status(cluster)
 
         cluster.command("acls", "remove", "--principal", "User:billing", "--topic", "events", "--operation", "Read", "--yes")

@@ -159,7 +159,7 @@ def record_mirror(directory: Path, release: Path, ending: str) -> None:
         commit(source, "billing", "mirrored", {0: 1})
         mirror.mirror(target, "start", "mirrored", "promoted")
         mirror.catch_up(target)
-        mirror.mirror(target, "promote", "promoted")
+        mirror.mirror(target, "promote", "promoted", "--quiet-time", "1s")
         append(target, "promoted", 0, [b"after the promotion"])
         facts = {"states": mirror.states(target), "values": {topic: mirror.values(target, topic) for topic in ("mirrored", "promoted")}}
         end(target, ending)

@@ -32,6 +32,7 @@ LEFT_OUT = {
     "hanzo-stream recover-quorum": "needs a stopped node: the suite cluster",
     "hanzo-stream recover-metadata": "needs a stopped node: the suite faults",
     "/hanzo-set-aside": "needs records that were set aside: the suite cluster",
+    "dump --committed": "the same: the suite mirror",
     "dump /var/lib/": "shows a corrupt segment of a deployment",
     ".1.committed": "removes them",
     ".1.damaged": "reads and removes them",

@@ -6,6 +6,7 @@ import pytest
 
 from lib import mirror as m
 from lib import released
+from lib.broker import wait_for
 from lib.mirror import mirror
 from lib.production import OneNode, deployed
 
@@ -24,6 +25,10 @@ def test_the_clusters_switch_in_both_directions(tmp_path, commit):
         mirror(new, "start", "--all")
         if commit == "c134d22":
             assert "without this command" in old.refusal("mirror", "start", "--all", "--skip", "acls")
+        [unchecked] = wait_for(lambda: m.catch_up(new)["differences"], m.SECONDS, "the review names what it cannot check")
+        assert "snapshots" in unchecked["message"] and ("its demotion" in unchecked["message"]) == (commit == "c134d22")
+        if commit == "b86c5f6":
+            assert "has not confirmed its demotion" in new.refusal("mirror", "promote", "--all", "--timeout", "2s")
         for primary, standby, value in ((old, new, "c"), (new, old, "d")):
             mirror(primary, "demote", "--all")
             mirror(standby, "promote", "--all", "--quiet-time", "1s")

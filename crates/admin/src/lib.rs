@@ -15,6 +15,7 @@ pub mod queues;
 pub mod reassign;
 pub mod record;
 pub mod retention;
+pub mod set_aside;
 pub mod share_config;
 pub mod text;
 pub mod time;

@@ -18,6 +18,7 @@ impl<Token> QuorumController<Token> {
             // The next turn retries.
             let _ = self.propose(&[record]);
         }
+        self.begin_term(random);
         let effects = self.node.advance(now)?;
         let is_idle = effects == Effects::default();
         let Effects { installed_snapshot, committed, leadership, messages, snapshot_wanted, .. } = effects;
@@ -60,6 +61,9 @@ impl<Token> QuorumController<Token> {
         if self.leading.is_some() {
             self.begin_cluster();
         }
+        // Before any command: its records would count for the previous term, whose end a standby may have seen elsewhere.
+        self.has_begun_term = false;
+        self.begin_term(random);
         let is_known = !matches!(leadership, Leadership::Following { leader: None, .. });
         for (command, token) in std::mem::take(&mut self.waiting_for_leader).into_iter().filter(|_| is_known) {
             self.decide(now, random, command, token);
@@ -70,6 +74,16 @@ impl<Token> QuorumController<Token> {
     fn begin_cluster(&mut self) {
         if self.committed.features().is_empty() {
             let _ = self.propose(&features::bootstrap_records());
+        }
+    }
+
+    /// Also in the term that enables `hanzo.version` 4. After a failure the next turn retries.
+    fn begin_term(&mut self, random: &mut dyn RandomSource) {
+        if self.leading.is_some()
+            && !self.has_begun_term
+            && let Some(record) = features::term_record(&self.speculative, random)
+        {
+            self.has_begun_term = self.propose(&[record]).is_ok();
         }
     }
 

@@ -51,6 +51,8 @@ pub struct QuorumController<Token> {
     last_proposed: u64,
     snapshots: Snapshots,
     leading: Option<LeaderEpoch>,
+    /// Whether the record that begins this leader's term is proposed.
+    has_begun_term: bool,
     /// At start everybody may wait for the first leader.
     waiting_for_leader: Vec<(Command, Token)>,
     parked: VecDeque<Parked<Token>>,
@@ -129,6 +131,7 @@ impl<Token> QuorumController<Token> {
             last_proposed: 0,
             snapshots: Snapshots::new(snapshot_entries),
             leading: None,
+            has_begun_term: false,
             waiting_for_leader: Vec::new(),
             parked: VecDeque::new(),
             refused: Vec::new(),

@@ -65,6 +65,30 @@ impl Log {
         now: WallMillis,
         lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
+        self.truncate(offset, leader_start, election_epoch, false, now, lower_checkpoints)
+    }
+
+    /// As [`Log::truncate_after_election`], for a former primary that rejoins in `epoch`. It also sets aside the records of the
+    /// transactions whose commit markers it removes.
+    pub fn truncate_for_rejoin(
+        &mut self,
+        offset: Offset,
+        epoch: LeaderEpoch,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        self.truncate(offset, Offset::ZERO, epoch, true, now, lower_checkpoints)
+    }
+
+    fn truncate(
+        &mut self,
+        offset: Offset,
+        leader_start: Offset,
+        election_epoch: LeaderEpoch,
+        keeps_torn: bool,
+        now: WallMillis,
+        lower_checkpoints: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         self.check_online()?;
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let mut files = StagedFiles::new(&*disk, &dir);
@@ -89,6 +113,9 @@ impl Log {
         let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end)?.reserve();
         let mut writer = reason.map(begin).transpose()?;
         if let Some(writer) = &mut writer {
+            if keeps_torn {
+                self.set_torn_aside(boundary.end, writer)?;
+            }
             // First: after a crash, a lowered checkpoint would no longer say that these records were committed.
             let file = boundary.segment.file().context("open", &boundary.segment.log_path())?;
             let copied = writer.copy_tail(&*file, boundary.position, self.config.disk_reserve_bytes);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_codec::stored::metadata::{FeatureLevelRecord, FoundingIdRecord};
+use stream_codec::stored::metadata::{ControllerTermRecord, FeatureLevelRecord, FoundingIdRecord};
 use stream_types::Uuid;
 
 use crate::RandomSource;
@@ -36,6 +36,9 @@ const RECOVERY_LEVEL: i16 = 1;
 
 /// The level of [`HANZO_VERSION`] that enables the founding id, and the refusal of duplicate brokers.
 const IDENTITY_LEVEL: i16 = 2;
+
+/// The level of [`HANZO_VERSION`] from which topics can be mirrored and demoted.
+pub const MIRROR_LEVEL: i16 = IDENTITY_LEVEL;
 
 /// The level of [`HANZO_VERSION`] that enables what release 0.4.0 cannot read or honour.
 const RESTORE_LEVEL: i16 = 3;
@@ -118,11 +121,19 @@ pub fn are_mirrors_enabled(image: &MetadataImage) -> bool {
 
 /// The record that gives a cluster its founding id, if that is due.
 pub fn founding_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
-    (image.founding_id().is_none() && are_identity_checks_enabled(image)).then(|| {
-        let mut bytes = [0; 16];
-        random.fill(&mut bytes);
-        FoundingIdRecord { founding_id: Uuid::from_random(bytes) }.into()
-    })
+    (image.founding_id().is_none() && are_identity_checks_enabled(image))
+        .then(|| FoundingIdRecord { founding_id: random_id(random) }.into())
+}
+
+/// The record that begins a controller's term, if every node can read it.
+pub fn term_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
+    has_version_4(image).then(|| ControllerTermRecord { term_id: random_id(random), offset: 0 }.into())
+}
+
+fn random_id(random: &mut dyn RandomSource) -> Uuid {
+    let mut bytes = [0; 16];
+    random.fill(&mut bytes);
+    Uuid::from_random(bytes)
 }
 
 /// Whether every node can store console sessions. They came with the same level as safe recovery.

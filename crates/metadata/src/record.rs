@@ -12,14 +12,14 @@ use crate::error::MetadataError;
 use stream_codec::stored::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, ArchiveProgressRecord, BeginTransactionRecord,
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, ConsoleSessionRecord,
-    DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, FenceBrokerRecord,
-    FoundingIdRecord, MirrorMarkRecord, MirrorPartitionRecord, MirrorSourceRecord, MirrorTopicRecord, NoOpRecord,
-    PartitionChangeRecord, PartitionEpochsRecord, PartitionRecord, PartitionRecoveryRecord, ProducerIdsRecord,
-    RegisterBrokerRecord, RegisterControllerRecord, RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord,
-    RemoveDelegationTokenRecord, RemoveTopicRecord, RemoveUserScramCredentialRecord, StoreClaimRecord,
-    StoreCloneRecord, StoreGenerationRecord, TieredManifestRecord, TieredTopicRemovalRecord, TopicRecord,
-    TopicRestoreRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
-    UserScramCredentialRecord, ZkMigrationStateRecord,
+    ControllerTermRecord, DeclaredAclsRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord,
+    FenceBrokerRecord, FoundingIdRecord, MirrorMarkRecord, MirrorPartitionRecord, MirrorSourceRecord,
+    MirrorTopicRecord, NoOpRecord, PartitionChangeRecord, PartitionEpochsRecord, PartitionRecord,
+    PartitionRecoveryRecord, ProducerIdsRecord, RegisterBrokerRecord, RegisterControllerRecord,
+    RemoveAccessControlEntryRecord, RemoveConsoleSessionRecord, RemoveDelegationTokenRecord, RemoveTopicRecord,
+    RemoveUserScramCredentialRecord, StoreClaimRecord, StoreCloneRecord, StoreGenerationRecord, TieredManifestRecord,
+    TieredTopicRemovalRecord, TopicRecord, TopicRestoreRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
+    UnregisterControllerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 
 macro_rules! metadata_records {
@@ -116,6 +116,7 @@ metadata_records! {
     10602 StoreClone(StoreCloneRecord)
     10603 TopicRestore(TopicRestoreRecord)
     10700 FoundingId(FoundingIdRecord)
+    10701 ControllerTerm(ControllerTermRecord)
     10800 MirrorSource(MirrorSourceRecord)
     10801 MirrorTopic(MirrorTopicRecord)
     10802 MirrorPartition(MirrorPartitionRecord)

@@ -34,7 +34,7 @@ const PRODUCER_ID_SPREAD: u64 = 10_000_000_000;
 /// A later clock (the year 2248) is wrong, and must not use up the producer ids.
 const CLOCK_MILLIS_MAX: i64 = 1 << 43;
 
-/// The image with producer ids and epochs that no client has seen, and without console sessions.
+/// The image with producer ids and epochs that no client has seen, and without console sessions or a history.
 ///
 /// # Errors
 /// When the image contradicts itself.
@@ -42,6 +42,8 @@ pub fn skip_ahead(image: &MetadataImage, now: WallMillis, random: u64) -> Result
     let mut records = image.to_records();
     // Their logouts may be among what was lost.
     records.retain(|record| !matches!(record, MetadataRecord::ConsoleSession(_)));
+    // Records and group offsets may have gone back even if no metadata has, so no standby may follow.
+    records.retain(|record| !matches!(record, MetadataRecord::ControllerTerm(_)));
     for record in &mut records {
         if let MetadataRecord::Partition(partition) = record {
             partition.leader_epoch = partition.leader_epoch.saturating_add(SKIPPED_EPOCHS);

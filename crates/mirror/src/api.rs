@@ -13,6 +13,10 @@ pub const TRUNCATED: &str = "the source was truncated";
 /// Part of the stored reason of every topic that has failed because its source has another history now.
 pub const RESTORED: &str = "the source was restored from a backup, or has recovered its metadata";
 
+/// The obstacle of a topic that its source could stop, and has not.
+pub const NOT_DEMOTED: &str = "the source has not confirmed its demotion: run 'hanzo-stream mirror demote' there, or stop its \
+    producers for good and promote with --quiet-time";
+
 /// Why a request has failed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Refusal {
@@ -189,6 +193,14 @@ pub struct TopicStatus {
     pub lag_ms: Option<i64>,
     /// What a promotion would wait for.
     pub obstacles: Vec<String>,
+    /// It would also wait for the demotion in the source. Until a promotion begins, that is no obstacle.
+    #[serde(default)]
+    pub awaits_demotion: bool,
+    /// If it has failed: how many offsets only one of the clusters has, when they were last compared.
+    #[serde(default)]
+    pub only_here: Option<i64>,
+    #[serde(default)]
+    pub only_in_source: Option<i64>,
     pub partitions: Vec<PartitionStatus>,
 }
 
@@ -226,6 +238,9 @@ pub struct GroupStatus {
     /// The offsets that it has yet to read in the source, and that `--from` has left out.
     #[serde(default)]
     pub skipped_records: i64,
+    /// The tasks that a share group has finished behind its start offsets. They run again here.
+    #[serde(default)]
+    pub repeated_records: i64,
 }
 
 /// A problem or a note, as in `cluster status`.
@@ -272,6 +287,9 @@ pub struct SourceRange {
     pub is_copying: bool,
     /// Where the copied records of a promoted topic end.
     pub copied_end: Option<i64>,
+    /// The source has lost the records from this offset up to its start, and has not deleted them.
+    #[serde(default)]
+    pub lost_from: Option<i64>,
 }
 
 /// Describes the batches that follow it, after a line feed.

@@ -12,7 +12,7 @@ use crate::api::RESTORED;
 const SINGLE_STEPS: i64 = 16;
 
 /// Whether a partition of one of our clusters was restored since it had the leader epoch `known`. `promoted` is the epoch of its
-/// promotion, if it was a mirror itself.
+/// promotion, if it was a mirror itself. A mirror goes by this only until it knows its source's history, from `hanzo.version` 4 on.
 ///
 /// Every restore and every promotion, also by release 0.4.0, skips [`SKIPPED_EPOCHS`]. A Fetch names the epoch, so a mirror gets nothing
 /// from a restored leader before it has seen the new one. Half the distance allows for a backup that is many elections old.

@@ -1,12 +1,13 @@
 //! What two of our clusters tell each other beyond Kafka's protocol. Release 0.4.0 tells none of it.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use stream_metadata::MetadataImage;
-use stream_metadata::image::MarkKey;
+use stream_metadata::image::{HistoryPosition, MarkKey};
 use stream_types::mirror::MirrorState;
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, planted};
 
 /// A cluster's part in a pair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -43,6 +44,14 @@ impl Role {
     }
 }
 
+/// What a cluster backs up, least first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Backups {
+    None,
+    Checkpoints,
+    Continuous,
+}
+
 /// A request for a [`Peer`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -50,6 +59,8 @@ pub struct PeerRequest {
     /// The topics whose demotion the receiver is to confirm.
     pub demoted_topics: Vec<Uuid>,
     pub lists_removals: bool,
+    /// What the sender last saw of the receiver's history.
+    pub known_history: Option<HistoryPosition>,
 }
 
 /// The other cluster, as one of its brokers knows it.
@@ -64,9 +75,35 @@ pub struct Peer {
     pub removed: BTreeSet<MarkKey>,
     /// The partitions that this broker leads and that take no more records, with their log ends.
     pub demoted: Vec<(Uuid, PartitionIndex, LeaderEpoch, Offset)>,
+    /// Where its history is now, from `hanzo.version` 4 on. Release 0.5.0 sends none of the fields from here on.
+    pub history: Option<HistoryPosition>,
+    /// Whether that history has the position in the request.
+    pub has_known_history: bool,
+    /// The offsets that log starts have passed because they were lost.
+    pub lost_beginnings: Vec<(Uuid, PartitionIndex, Range<Offset>)>,
+    /// No controller has responded to this broker, so it may not know every lost beginning.
+    pub may_lag: bool,
+    /// The source's topics whose promotion here nothing holds up any more.
+    pub completing: BTreeSet<Uuid>,
+    pub backups: Option<Backups>,
+}
+
+/// Whether a source has gone on from the `known` position, with which `peer` was requested. A source that tells nothing has not.
+pub fn continues(peer: Option<&Peer>, known: Option<HistoryPosition>) -> bool {
+    known.is_none()
+        || peer.is_some_and(|peer| peer.has_known_history)
+        || planted::is("a-mirror-follows-a-restored-source")
 }
 
 impl Peer {
+    /// The offset below which retention or DeleteRecords has deleted a partition's records, if its log began at `start` before this
+    /// response. A loss is recorded before the log start passes it.
+    pub fn deleted_below(&self, topic_id: Uuid, index: PartitionIndex, start: Offset) -> Offset {
+        let lost = self.lost_beginnings.iter().find(|(id, partition, _)| (*id, *partition) == (topic_id, index));
+        // A later start is a deletion's, which would have taken the lost records too.
+        lost.filter(|(.., lost)| start <= lost.end).map_or(start, |(.., lost)| lost.start.min(start))
+    }
+
     /// Whether it was promoted in this cluster's place, and this cluster has not rejoined since.
     pub fn has_taken_over(&self, image: &MetadataImage) -> bool {
         self.source_cluster_id == image.cluster_id() && self.epoch > image.mirror_source().epoch

@@ -1,4 +1,7 @@
 //! When a promotion loses no record and rewinds no group.
+//!
+//! Until a source is demoted, its records and offsets keep moving. Those differences are no obstacles of their own then, so that a dry
+//! run before the demotion shows only what would outlast it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,11 +9,13 @@ use std::time::Duration;
 use stream_metadata::controller::mirror::{TopicTransition, Transition};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::MirrorState;
-use stream_types::{Monotonic, Offset, TopicPartition, Uuid, WallMillis};
+use stream_types::{Monotonic, Offset, TopicPartition, Uuid, WallMillis, planted};
 
+use crate::api::NOT_DEMOTED;
+use crate::status::STALLED_MILLIS;
 use crate::{ClusterProgress, SourceEnd, SourceGroup, Survey};
 
-/// How long the ends of a source have to stand still, unless it is demoted.
+/// How long the ends of a source have to stand still, if it cannot be demoted.
 const QUIET_TIME: Duration = Duration::from_secs(10);
 /// Longer than Kafka's default timeout of a transaction.
 const HANGING_TIME: Duration = Duration::from_secs(120);
@@ -48,8 +53,10 @@ impl PromotionGate {
             let mut obstacles = Vec::from_iter(survey.topic_errors.get(&*topic.name).cloned());
             match survey.ends.get(&topic.id) {
                 Some(ends) => {
-                    obstacles.extend(self.recent_writes(now, survey, topic.id, ends));
-                    obstacles.extend(record_obstacle(topic, ends, progress));
+                    let recent_writes = self.recent_writes(now, survey, topic.id, ends);
+                    let is_writable = survey.awaits_demotion(topic.id) && !planted::is("quiet-counts-as-demoted");
+                    obstacles.extend(if is_writable { Some(NOT_DEMOTED.to_owned()) } else { recent_writes });
+                    obstacles.extend(record_obstacle(topic, ends, progress, is_expected_to_move(survey, topic.id)));
                 }
                 None => obstacles.push("its end in the source is unknown".to_owned()),
             }
@@ -112,7 +119,17 @@ pub fn expired_promotions(image: &MetadataImage, now: WallMillis) -> Vec<TopicTr
         .collect()
 }
 
-fn record_obstacle(topic: &TopicImage, ends: &[SourceEnd], progress: &ClusterProgress) -> Option<String> {
+/// Once a promotion is requested, every difference is named.
+fn is_expected_to_move(survey: &Survey, id: Uuid) -> bool {
+    survey.awaits_demotion(id) && survey.image.mirror(id).is_some_and(|mirror| mirror.state == MirrorState::Mirroring)
+}
+
+fn record_obstacle(
+    topic: &TopicImage,
+    ends: &[SourceEnd],
+    progress: &ClusterProgress,
+    is_moving: bool,
+) -> Option<String> {
     if ends.len() != topic.partition_count() {
         return Some(format!("it has {} partitions in the source, and {} here", ends.len(), topic.partition_count()));
     }
@@ -120,7 +137,10 @@ fn record_obstacle(topic: &TopicImage, ends: &[SourceEnd], progress: &ClusterPro
         let problem = match progress.get(topic, *index) {
             None => "has no leader here".to_owned(),
             Some(crate::Progress { error: Some(error), .. }) => format!("is not being copied: {error}"),
-            Some(crate::Progress { missing: Some(missing), .. }) => crate::status::missing_records(*missing),
+            Some(crate::Progress { missing: Some(missing), .. }) => {
+                crate::status::missing_records(&topic.name, *missing)
+            }
+            Some(own) if is_moving && own.lag_ms < STALLED_MILLIS => return None,
             Some(_) if end.last_stable < end.high_watermark => {
                 format!("has an open transaction in the source, from offset {}", end.last_stable)
             }
@@ -144,7 +164,10 @@ fn group_obstacles(survey: &Survey) -> BTreeMap<&str, Vec<String>> {
         let (has_moved, mut reported) = (survey.has_moved(id), None);
         for partition in group.offsets.keys() {
             let own = survey.local_offset(id, partition).map(|own| own.offset);
+            let is_moving =
+                survey.image.topic(&partition.topic).is_some_and(|topic| is_expected_to_move(survey, topic.id));
             if reported != Some(&partition.topic)
+                && (group.has_members || has_moved || !is_moving)
                 && let Some(problem) = group_obstacle(group, has_moved, partition, own)
             {
                 obstacles.entry(&partition.topic).or_default().push(format!("group '{id}' {problem}"));

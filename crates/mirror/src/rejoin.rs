@@ -71,13 +71,13 @@ impl PromotedTopic {
         usize::try_from(index.get()).ok().and_then(|index| self.copied_ends.get(index)).copied().unwrap_or_default()
     }
 
-    /// Where a log rejoins if both have one history. A compacted log with records of its own starts over,
-    /// because those may have replaced values that the source still has.
+    /// Where a log rejoins if both have one history. A compacted log starts over unless it ends with the copied records: records of its
+    /// own may have replaced values that the source still has, and the source may have removed tombstones that a shorter one lacks.
     pub fn point(&self, index: PartitionIndex, log_end: Offset, is_compacted: bool) -> RejoinPoint {
         let common_end = self.copied_end(index).min(log_end);
         RejoinPoint {
             common_end,
-            offset: if is_compacted && log_end > common_end { Offset::ZERO } else { common_end },
+            offset: if is_compacted && log_end != self.copied_end(index) { Offset::ZERO } else { common_end },
             log_end,
         }
     }
@@ -94,8 +94,8 @@ impl PromotedTopic {
         let is_doubtful = own_start < common_end && *evidence != Evidence::Same;
         if source.end < common_end || (was_restored && is_doubtful && own_start < source.start) {
             return Err(format!(
-                "the source has lost records of partition {index} below the promotion offset {common_end}: save them here, and delete \
-                 the topic to mirror it again"
+                "the source has lost records of partition {index} below the promotion offset {common_end}, so only this \
+                 cluster has them: copy them there with 'hanzo-stream consume' and 'produce' before you delete the topic here"
             ));
         }
         if is_doubtful {
@@ -125,7 +125,7 @@ pub struct ComparedLogs {
     pub own: std::ops::Range<Offset>,
     pub source: std::ops::Range<Offset>,
     pub source_epoch: LeaderEpoch,
-    /// The source's records below are older than `retention.ms`, and not worth a second copy of the partition.
+    /// The source's records below are due for its retention, and not worth a second copy of the partition.
     pub unexpired_start: Offset,
     pub is_compacted: bool,
     /// Of the records below the promotion offset.

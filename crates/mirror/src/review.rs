@@ -10,6 +10,7 @@ use stream_metadata::features::{self, METADATA_VERSION};
 use stream_metadata::image::{ARCHIVE_KEY, ArchiveSettings, SCHEMAS_TOPIC};
 
 use crate::api::{Finding, GroupStatus};
+use crate::peer::{Backups, Peer};
 use crate::security::{covers, describe};
 use crate::skip::{self, Skips};
 
@@ -52,6 +53,37 @@ impl<'a> Review<'a> {
         let lower = levels.iter().filter(is_lower).map(|(name, level)| format!("{name} {level}"));
         self.add(skip::VERSIONS, lower, |all| {
             format!("the source has enabled {all}: run 'hanzo-stream cluster upgrade' here")
+        });
+    }
+
+    /// For a source that is one of our clusters. Release 0.4.0 tells no `peer`.
+    pub fn peer(&mut self, peer: Option<&Peer>, own: Backups) {
+        let backups = peer.and_then(|peer| peer.backups);
+        let has_history = peer.is_some_and(|peer| peer.history.is_some());
+        let unchecked = [
+            ("its demotion", peer.is_none()),
+            ("a return to snapshots or to before a switch", !has_history || !features::has_version_4(self.image)),
+            ("whether it has lost or deleted its oldest records", !has_history),
+            ("its backup", backups.is_none()),
+        ];
+        let unchecked = unchecked.iter().filter(|(_, is_unchecked)| *is_unchecked).map(|(what, _)| (*what).to_owned());
+        self.add(skip::VERSIONS, unchecked, |all| {
+            format!("until both clusters have hanzo.version 4, this cannot be checked in the source: {all}")
+        });
+        let lacking = backups.filter(|backups| *backups > own).map(|backups| match backups {
+            Backups::Continuous => "hanzo.backup.continuous".to_owned(),
+            _ => "remote.log.storage.system.enable and hanzo.backup.interval.ms".to_owned(),
+        });
+        self.add(skip::BACKUP, lacking, |keys| {
+            format!("the source has a backup that this cluster lacks: set {keys} here")
+        });
+    }
+
+    /// For a cluster that reads no groups from tokens.
+    pub fn group_acls(&mut self, acls: &[AclBinding<'_>]) {
+        let of_groups = acls.iter().filter(|acl| acl.principal.starts_with("Group:")).map(|acl| describe(*acl));
+        self.add(skip::GROUPS_CLAIM, of_groups, |all| {
+            format!("these ACLs apply to nobody here until hanzo.oauth.groups.claim.name is set: {all}")
         });
     }
 
@@ -114,6 +146,11 @@ impl<'a> Review<'a> {
         let skipping = groups.iter().filter(|group| group.skipped_records > 0);
         let skipping = skipping.map(|group| format!("'{}' ({} offsets)", group.group, group.skipped_records));
         self.add(skip::GROUPS, skipping, |all| format!("--from has left out records that groups have not read: {all}"));
+        let repeating = groups.iter().filter(|group| group.repeated_records > 0);
+        let repeating = repeating.map(|group| format!("{} of '{}'", group.repeated_records, group.group));
+        self.add(skip::QUEUES, repeating, |all| {
+            format!("tasks that were finished behind an unfinished one in the source run again here: {all}")
+        });
         self.add(skip::GROUPS, unstable.into_iter().map(|id| format!("'{id}'")), |all| {
             format!("groups are always in a transaction, so their offsets here are old: {all}")
         });

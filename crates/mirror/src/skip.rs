@@ -18,10 +18,13 @@ pub const TIERING: &str = "tiering";
 pub const ARCHIVE: &str = "archive";
 pub const VERSIONS: &str = "versions";
 pub const TRANSACTIONS: &str = "transactions";
+pub const QUEUES: &str = "queues";
+pub const GROUPS_CLAIM: &str = "groups-claim";
+pub const BACKUP: &str = "backup";
 /// Followed by a group's id.
 const GROUP: &str = "group:";
 
-const ALL: [&str; 12] = [
+const ALL: [&str; 15] = [
     ACLS,
     WRITE_DENIALS,
     QUOTAS,
@@ -34,6 +37,9 @@ const ALL: [&str; 12] = [
     ARCHIVE,
     VERSIONS,
     TRANSACTIONS,
+    QUEUES,
+    GROUPS_CLAIM,
+    BACKUP,
 ];
 
 /// The items that are left out.

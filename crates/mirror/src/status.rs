@@ -1,20 +1,22 @@
 //! What operators are told about mirrors.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use stream_metadata::config_def::{StaticConfig, effective_topic_config};
+use stream_metadata::controller::mirror::NEEDS_NEW_COPY;
 use stream_metadata::image::MirrorTopic;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::MirrorState;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
-use crate::api::{Finding, GroupStatus, PartitionStatus, RESTORED, Status, TopicStatus};
+use crate::api::{Finding, GroupStatus, NOT_DEMOTED, PartitionStatus, RESTORED, Status, TopicStatus};
 use crate::peer::Role;
 use crate::source_topics::RECREATED;
 use crate::{ClusterProgress, Survey};
 
 /// An error of a partition is a problem from this lag on. An election in the source takes less.
-const STALLED_MILLIS: i64 = 10_000;
+pub(crate) const STALLED_MILLIS: i64 = 10_000;
 
 /// What the mirror coordinator's last round has found.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +40,27 @@ pub struct Round {
     pub late_records: BTreeMap<Uuid, i64>,
     /// Why a promoted topic cannot be watched for late records, although the source responds.
     pub watch_error: Option<String>,
+    /// The topics that lack older records of the source, because they have rejoined without them.
+    pub incomplete: BTreeSet<Uuid>,
+    /// Of the topics that have failed.
+    pub unshared: BTreeMap<Uuid, Unshared>,
+}
+
+/// How many offsets only one of the clusters has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Unshared {
+    pub here: i64,
+    pub there: i64,
+}
+
+impl Unshared {
+    /// Adds one partition.
+    pub fn add(&mut self, own: &Range<Offset>, other: &Range<Offset>) {
+        let count = |offsets: &Range<Offset>| (offsets.end.get() - offsets.start.get()).max(0);
+        let shared = count(&(own.start.max(other.start)..own.end.min(other.end)));
+        self.here += count(own) - shared;
+        self.there += count(other) - shared;
+    }
 }
 
 /// The groups of a survey.
@@ -56,6 +79,7 @@ pub fn groups(survey: &Survey) -> Vec<GroupStatus> {
         let skipped_records = skipped.fold(0, i64::saturating_add);
         GroupStatus {
             skipped_records,
+            repeated_records: if survey.has_moved(id) { 0 } else { group.finished_count },
             group: id.clone(),
             copied: !survey.has_moved(id),
             members_in_source: group.has_members,
@@ -94,6 +118,12 @@ impl Round {
         self.add_findings(image, &mut status);
         self.add_topics(image, config, &mut status);
         status
+    }
+
+    /// Whether the topic lacks records of the source that only a new copy can give it.
+    pub fn is_incomplete(&self, topic: &TopicImage) -> bool {
+        let mut reports = topic.partitions.keys().filter_map(|index| self.progress.get(topic, *index));
+        self.incomplete.contains(&topic.id) || reports.any(|report| report.missing.is_some())
     }
 
     /// Of the partition that is furthest behind. A mirror that has failed counts with its last checkpoint.
@@ -161,15 +191,29 @@ impl Round {
                 described.lag_ms.and_then(|lag| retention_ms(image, config, &topic.name).filter(|ms| lag > ms / 2));
             status.notes.extend(retention.map(|ms| near_retention(&described, ms)));
             status.notes.extend(missed(image, topic).filter(|_| mirror.state.is_mirror()));
+            status.notes.extend(self.last_copy(topic).filter(|_| mirror.state.is_copying()));
             status.topics.push(described);
         }
+    }
+
+    fn last_copy(&self, topic: &TopicImage) -> Option<Finding> {
+        let reports = topic.partitions.keys().filter_map(|index| self.progress.get(topic, *index));
+        let all = crate::review::list(reports.filter_map(|report| {
+            let (start, end) = report.last_copy?;
+            Some(format!("offsets {start} to {} of {}-{}", end.plus(-1), topic.name, report.partition))
+        }))?;
+        let message = format!(
+            "the source has lost {all}, so this cluster keeps the only copy until the source deletes later records; read them here, \
+             or switch to this cluster"
+        );
+        Some(Finding::new("mirror-last-copy", &topic.name, message))
     }
 
     fn topic(&self, image: &MetadataImage, topic: &TopicImage, mirror: &MirrorTopic) -> TopicStatus {
         let reports = || {
             topic.partitions.keys().map(|index| self.progress.get(topic, *index).filter(|_| mirror.state.is_copying()))
         };
-        let obstacles = match mirror.state {
+        let mut obstacles = match mirror.state {
             MirrorState::Failed => vec![format!("it has failed: {}", mirror.reason)],
             MirrorState::Promoted | MirrorState::Demoted => Vec::new(),
             MirrorState::Stopping | MirrorState::Forcing => {
@@ -195,7 +239,14 @@ impl Round {
                 })
             }
         };
+        let awaits_demotion = obstacles.iter().any(|obstacle| obstacle == NOT_DEMOTED);
+        // A dry run fails for any obstacle, and comes before the demotion.
+        obstacles.retain(|obstacle| obstacle != NOT_DEMOTED || mirror.state == MirrorState::Promoting);
+        let unshared = self.unshared.get(&topic.id).filter(|_| mirror.state == MirrorState::Failed);
         TopicStatus {
+            awaits_demotion,
+            only_here: unshared.map(|it| it.here),
+            only_in_source: unshared.map(|it| it.there),
             name: topic.name.to_string(),
             state: mirror.state.name().to_owned(),
             reason: (mirror.state == MirrorState::Failed).then(|| mirror.reason.clone()),
@@ -231,18 +282,11 @@ impl Round {
         let name = &*topic.name;
         match mirror.state {
             MirrorState::Failed => {
-                let advice = match &mirror.reason {
-                    reason if reason.contains(RESTORED) => {
-                        "this may be the only complete copy, so stop the source's producers, promote this cluster with \
-                         'mirror promote --all --force' and have the source rejoin it; if the source has lost nothing, 'mirror start --all' goes on".to_owned()
-                    }
-                    reason if reason == RECREATED => format!("'mirror start {name}' sets them aside, and copies the new topic"),
-                    _ if is_source_restored => {
-                        "the source was restored, so this may be the only copy: promote it with --force".to_owned()
-                    }
-                    _ => "promote it with --force, or delete it".to_owned(),
-                };
-                let message = format!("the mirror of {name} has failed, and keeps its records: {}; {advice}", mirror.reason);
+                let unshared = self.unshared.get(&topic.id).map_or(String::new(), |Unshared { here, there }| {
+                    format!("; by their offsets, {here} records are only here, and {there} only in the source")
+                });
+                let advice = failure_advice(name, &mirror.reason, is_source_restored);
+                let message = format!("the mirror of {name} has failed, and keeps its records: {}{unshared}; {advice}", mirror.reason);
                 Some(Finding::new("mirror-failed", name, message))
             }
             MirrorState::Promoted => self.late_records.get(&topic.id).map(|count| {
@@ -252,7 +296,7 @@ impl Round {
             state if state.is_copying() && self.source_error.is_none() && !self.errors.contains_key(name) => {
                 let reports = topic.partitions.keys().filter_map(|index| self.progress.get(topic, *index));
                 if let Some((index, missing)) = reports.clone().find_map(|it| Some((it.partition, it.missing?))) {
-                    return Some(Finding::new("mirror-incomplete", name, format!("{name}-{index} {}", missing_records(missing))));
+                    return Some(Finding::new("mirror-incomplete", name, format!("{name}-{index} {}", missing_records(name, missing))));
                 }
                 let (index, error) = reports.filter(|it| it.lag_ms >= STALLED_MILLIS).find_map(|it| Some((it.partition, it.error.as_ref()?)))?;
                 Some(Finding::new("mirror-stalled", name, format!("{name}-{index} is not being copied: {error}")))
@@ -281,8 +325,35 @@ fn missed(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
     Some(Finding::new("mirror-missed-records", name, message))
 }
 
-pub(crate) fn missing_records((start, end): (Offset, Offset)) -> String {
-    format!("lacks the source's offsets {start} to {}: delete the topic here and mirror it again", end.plus(-1))
+/// What is wrong with a partition of the topic `name` that lacks these offsets.
+pub fn missing_records(name: &str, (start, end): (Offset, Offset)) -> String {
+    format!("lacks the source's offsets {start} to {}: {}", end.plus(-1), new_copy_advice(name))
+}
+
+fn new_copy_advice(name: &str) -> String {
+    format!("'hanzo-stream mirror start {name}' sets this copy aside, and copies the topic again")
+}
+
+/// No step that it names deletes a record.
+fn failure_advice(name: &str, reason: &str, is_source_restored: bool) -> String {
+    if reason.contains(RESTORED) {
+        "the source may also have given offsets to other records. To go on here, stop its producers, run 'mirror promote --all --force', \
+         and have it rejoin, which sets aside what only it has. If it has lost nothing, 'mirror start --all' goes on"
+            .to_owned()
+    } else if is_source_restored {
+        format!(
+            "the source was restored, so this may be the only copy: 'mirror promote {name} --force' makes it writable"
+        )
+    } else if reason == RECREATED {
+        format!("'mirror start {name}' sets them aside, and copies the new topic")
+    } else if reason.contains(NEEDS_NEW_COPY) {
+        new_copy_advice(name)
+    } else {
+        format!(
+            "'mirror start {name}' retries, and 'mirror promote {name} --force' makes it writable without what only the source has; \
+             deleting it destroys what is only here"
+        )
+    }
 }
 
 /// A group that is no longer copied, although it goes on in the source. Both sides then process its records.

@@ -26,6 +26,8 @@ pub struct Survey {
     pub offline: BTreeSet<Uuid>,
     /// The topics of which every leader in the source has confirmed that it takes no records beyond those ends.
     pub demoted: BTreeSet<Uuid>,
+    /// Whether the source could confirm that. It then has to, unless the operator has chosen a quiet time.
+    pub can_demote: bool,
     /// The source's log starts by the topic's name, if a group has an offset below the copied records.
     pub starts: BTreeMap<String, Vec<Offset>>,
     /// What the operator has chosen instead of the default.
@@ -44,6 +46,8 @@ pub struct SourceGroup {
     pub has_members: bool,
     /// An open transaction has offsets, so none are copied this time.
     pub is_unstable: bool,
+    /// At least so many offsets behind a share group's start offsets are finished.
+    pub finished_count: i64,
     /// Of the topics that are copied.
     pub offsets: BTreeMap<TopicPartition, GroupOffset>,
 }
@@ -101,6 +105,21 @@ impl Survey {
     /// The topics that were copied when it began.
     pub fn topics(&self) -> impl Iterator<Item = (&Arc<TopicImage>, &MirrorTopic)> {
         self.image.mirrors().filter(|(_, mirror)| mirror.state.is_copying())
+    }
+
+    /// Whether only the source's demotion can show that the topic takes no more records there.
+    pub(crate) fn awaits_demotion(&self, topic_id: Uuid) -> bool {
+        self.can_demote && !self.demoted.contains(&topic_id) && !self.quiet_times.contains_key(&topic_id)
+    }
+
+    /// The share groups that have become copies, and those that no longer are. A copy stays one if a worker joins it here.
+    pub fn changed_queues(&self) -> [Vec<String>; 2] {
+        let is_queue = |id: &str| self.source_groups.get(id).is_some_and(|it| it.is_share && !it.offsets.is_empty());
+        let is_new = |id: &&String| {
+            is_queue(id) && !self.has_moved(id) && !self.image.has_mirror_mark(MirrorMark::CopiedQueue(id))
+        };
+        let ended = self.image.copied_queues().filter(|id| self.group_errors.is_empty() && !is_queue(id));
+        [self.source_groups.keys().filter(is_new).cloned().collect(), ended.map(str::to_owned).collect()]
     }
 
     /// Whether the group's copying has stopped.

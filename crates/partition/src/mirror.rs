@@ -155,5 +155,5 @@ fn truncate(
     if offset == Offset::ZERO && log.reader().log_end() <= valid_end {
         return log.reset(offset, Some(SetAsideReason::MissedTombstones), now.wall, note_end);
     }
-    log.truncate_after_election(offset, Offset::ZERO, leader_epoch, now.wall, note_end)
+    log.truncate_for_rejoin(offset, leader_epoch, now.wall, note_end)
 }

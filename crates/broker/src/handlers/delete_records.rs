@@ -25,6 +25,7 @@ use stream_wire::delete_records::{
 };
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::timeout_at;
 
 use super::request::Request;
 use crate::broker::Broker;
@@ -65,7 +66,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let deadline = broker.clock.deadline(Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0)));
     let waits = features::is_recovery_enabled(&image);
-    let awaited: Vec<_> = asked.iter().filter(|_| waits).map(|(partition, _)| Arc::clone(partition)).collect();
+    let awaited: Vec<_> = asked.iter().filter(|_| waits).cloned().collect();
     // A task of its own: who leaves does not stop it halfway.
     let deleting = tokio::spawn(isolated(delete(Arc::clone(broker), request.session.clone(), asked)));
     let (broker, responder) = (Arc::clone(broker), request.responder);
@@ -74,11 +75,17 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             Ok(Ok(deleted)) => outcomes.extend(deleted),
             Ok(Err(error)) | Err(error) => return ResponseAction::Close(format!("records were not deleted: {error}")),
         }
-        for partition in awaited {
+        for (partition, wanted) in awaited {
             let Some(Ok(start)) = outcomes.get(&partition.id).copied() else { continue };
+            let replicate = async {
+                let recorded =
+                    broker.delete_from_lost_beginning(&partition, if wanted < 0 { start } else { Offset(wanted) });
+                timeout_at(deadline, recorded).await.ok().and_then(Result::ok).ok_or(ErrorCode::RequestTimedOut)?;
+                partition.deletion_replicated(start, deadline).await
+            };
             let replicated = tokio::select! {
                 biased;
-                replicated = partition.deletion_replicated(start, deadline) => replicated,
+                replicated = replicate => replicated,
                 () = broker.stopping.requested() => Err(ErrorCode::NotLeaderOrFollower),
             };
             if let Err(error) = replicated {

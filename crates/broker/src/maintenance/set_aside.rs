@@ -87,7 +87,10 @@ impl SetAsidePruner {
             broker.partitions.get(entry.topic_id, entry.partition).and_then(|replica| replica.reader().cloned());
         let Some(reader) = reader.filter(|_| !self.unheld.contains_key(file)) else { return false };
         let began = broker.clock.monotonic();
-        let is_held = reader.holds_file(&*broker.host.disk(), file);
+        let is_held = match entry.reason {
+            SetAsideReason::Committed | SetAsideReason::Diverged => reader.delivers_file(&*broker.host.disk(), file),
+            _ => reader.holds_file(&*broker.host.disk(), file),
+        };
         if !is_held {
             let now = broker.clock.monotonic();
             let backoff = now.since(began).saturating_mul(COMPARISON_PART).max(COMPARISON_INTERVAL);

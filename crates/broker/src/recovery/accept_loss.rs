@@ -4,6 +4,7 @@
 //! the records, and could not give them, truncates its log when it returns.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use stream_client::{AcceptLoss, LossReport, LostOffsets};
@@ -26,24 +27,22 @@ const PASSES_MAX: usize = 100;
 
 impl Broker {
     /// Lets a leader's log start behind a hole at its beginning, as Kafka does. Every source has said that it lacks the hole.
-    pub(crate) async fn pass_lost_beginning(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), LogError> {
+    pub(crate) async fn pass_lost_beginning(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), String> {
         // Recovered metadata may not know what is tiered.
         if self.image().is_deletion_suspended() {
             return Ok(());
         }
+        let replica = Arc::clone(partition);
+        let found = partition.with_writer(move |log| Ok(lost_beginning(&replica, log))).await;
+        let Some(lost) = found.map_err(|error| error.to_string())? else { return Ok(()) };
+        if has_version_4(&self.image()) && !planted::is("a-lost-beginning-counts-as-deleted") {
+            // First: a standby that sees the new log start has to find out that no deletion has set it.
+            let report = ReplicaReport::LosesBeginning(lost.clone());
+            report_replica::send(self, partition, partition.leader_epoch(), report).await?;
+        }
         let (broker, replica) = (Arc::clone(self), Arc::clone(partition));
         let pass = move |log: &mut Log| {
-            let (reader, config) = (log.reader(), log.config());
-            // The state of a compacted or internal topic is wrong without its beginning, not just shorter.
-            let is_a_stream = config.delete && !config.compact && !grows_with_cluster(&replica.id.topic);
-            let Some(hole) = reader.holes().into_iter().next().filter(|_| is_a_stream && replica.is_leading()) else {
-                return Ok(());
-            };
-            let lost = reader.log_start()..hole.offsets.end;
-            let is_beginning = hole.offsets.start <= lost.start && !hole.is_tail;
-            if !is_beginning || lost.end > reader.high_watermark() {
-                return Ok(());
-            }
+            let Some(lost) = lost_beginning(&replica, log).filter(|now| now.end == lost.end) else { return Ok(()) };
             // In this order, no crash leaves a loss that nothing reports.
             log.note_loss(lost.clone())?;
             replica.recovery(|state| state.has_loss = true);
@@ -54,7 +53,16 @@ impl Broker {
                 lost.start, lost.end.plus(-1), lost.end);
             Ok(())
         };
-        partition.with_writer(pass).await
+        partition.with_writer(pass).await.map_err(|error| error.to_string())
+    }
+
+    /// Has a standby follow a DeleteRecords up to `offset`, which cannot move the log start if a lost beginning has moved it further.
+    pub(crate) async fn delete_from_lost_beginning(&self, partition: &Partition, offset: Offset) -> Result<(), String> {
+        let lost = super::assigned(self, partition).and_then(|assigned| assigned.recovery.lost_beginning.clone());
+        if lost.is_none_or(|lost| offset <= lost.start) {
+            return Ok(());
+        }
+        report_replica::send(self, partition, partition.leader_epoch(), ReplicaReport::DeletedBelow(offset)).await
     }
 
     /// `cluster accept-loss`, for this broker's replica. A follower only acknowledges what it has reported as an earlier leader.
@@ -103,6 +111,12 @@ impl Broker {
             return Ok(());
         }
         report.obstacles = search.obstacles;
+        if partition.is_mirror() && partition.is_damaged() {
+            report.obstacles.push(format!(
+                "the mirror's source may have the records: 'hanzo-stream mirror start {}' copies the topic again",
+                partition.id.topic
+            ));
+        }
         let (replica, mut draft, now) = (Arc::clone(partition), report.clone(), self.clock.wall());
         let may_await_election = has_lost_disk(self, partition);
         *report = partition
@@ -150,6 +164,16 @@ impl Broker {
         report.obstacles.push(obstacle);
         Ok(())
     }
+}
+
+/// The hole at the beginning of a leader's log, if the log may start behind it.
+fn lost_beginning(partition: &Partition, log: &Log) -> Option<Range<Offset>> {
+    let (reader, config) = (log.reader(), log.config());
+    // The state of a compacted or internal topic is wrong without its beginning, not just shorter.
+    let is_a_stream = config.delete && !config.compact && !grows_with_cluster(&partition.id.topic);
+    let hole = reader.holes().into_iter().next().filter(|_| is_a_stream && partition.is_leading())?;
+    let lost = reader.log_start()..hole.offsets.end;
+    (hole.offsets.start <= lost.start && !hole.is_tail && lost.end <= reader.high_watermark()).then_some(lost)
 }
 
 /// Whether this replica gives up holes: it leads, or will once it no longer waits for its backup.

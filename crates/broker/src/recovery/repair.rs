@@ -296,7 +296,7 @@ impl Repairer {
         let mut search = recover(&self.broker, &partition).await;
         let is_final = search.obstacles.is_empty() && !search.is_worth_repeating;
         if is_final && let Err(error) = self.broker.pass_lost_beginning(&partition).await {
-            search.obstacles.push(error.to_string());
+            search.obstacles.push(error);
         }
         search
     }

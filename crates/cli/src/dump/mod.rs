@@ -1,6 +1,7 @@
 //! `dump`: what is in files of a data directory. Reads only, and needs no broker; the name says what a file is.
 
 mod checkpoint;
+mod committed;
 mod index;
 mod meaning;
 mod metadata;
@@ -21,6 +22,8 @@ Examples:
   hanzo-stream dump data/orders-0/00000000000000000000.log
   hanzo-stream dump --records \\
       --output json data/orders-0/00000000000000000000.log
+  hanzo-stream dump --committed data/hanzo-set-aside/orders-0.*/*.log \\
+      | hanzo-stream produce orders --format json --partition 0
   hanzo-stream dump data/orders-0/00000000000000000000.index
   hanzo-stream dump --records data/hanzo-metadata/00000000000000000000.log";
 
@@ -34,6 +37,9 @@ pub struct DumpArguments {
     /// Also print the records of segments
     #[arg(long)]
     records: bool,
+    /// Print only the committed records of segments, as JSON for 'produce --format json'
+    #[arg(long, conflicts_with_all = ["records", "output"])]
+    committed: bool,
     /// Output format: one line of text or one JSON object per item
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     output: Format,
@@ -73,15 +79,21 @@ impl From<io::Error> for DumpError {
 }
 
 pub(crate) fn run(arguments: &DumpArguments) -> Result<(), CliError> {
-    let mut sink = Sink { out: BufWriter::new(io::stdout().lock()), format: arguments.output };
+    let outcomes = arguments.committed.then(|| committed::Outcomes::read(&arguments.files));
+    let format = if arguments.committed { Format::Json } else { arguments.output };
+    let mut sink = Sink { out: BufWriter::new(io::stdout().lock()), format };
     let mut failed = None;
-    for path in &arguments.files {
-        if arguments.files.len() > 1 && arguments.output == Format::Table {
+    for (index, path) in arguments.files.iter().enumerate() {
+        if arguments.files.len() > 1 && format == Format::Table {
             let written = writeln!(sink.out, "{}", path.display());
             written.map_err(|error| CliError::local("writing to standard output", &error))?;
         }
         let tried = format!("dumping {}", path.display());
-        match dump(path, arguments.records, &mut sink) {
+        let dumped = match &outcomes {
+            Some(outcomes) => outcomes.dump(index, path, &mut sink),
+            None => dump(path, arguments.records, &mut sink),
+        };
+        match dumped {
             Ok(()) => {}
             Err(DumpError::Output(error)) => return Err(CliError::local("writing to standard output", &error)),
             Err(DumpError::File(error)) => {
@@ -93,6 +105,11 @@ pub(crate) fn run(arguments: &DumpArguments) -> Result<(), CliError> {
         }
     }
     sink.out.flush().map_err(|error| CliError::local("writing to standard output", &error))?;
+    if let Some(count @ 1..) = outcomes.map(|outcomes| outcomes.undecided_records()) {
+        eprintln!(
+            "hanzo-stream: warning: left out the records of transactions that have no marker in these files ({count})"
+        );
+    }
     failed.map_or(Ok(()), Err)
 }
 

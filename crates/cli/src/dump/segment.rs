@@ -36,7 +36,7 @@ pub(super) fn dump(path: &Path, records: bool, sink: &mut Sink) -> Result<(), Du
 }
 
 /// The batch at `position`; none at the end, or where room that was reserved begins.
-fn next_batch(reader: &mut impl Read, position: u64, file_size: u64) -> Result<Option<Batch>, DumpError> {
+pub(super) fn next_batch(reader: &mut impl Read, position: u64, file_size: u64) -> Result<Option<Batch>, DumpError> {
     let left = file_size.saturating_sub(position);
     if left == 0 {
         return Ok(None);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use serde_json::json;
-use stream_mirror::api::{Change, ChangeRequest, Status, TopicStatus};
+use stream_mirror::api::{Change, ChangeRequest, NOT_DEMOTED, Status, TopicStatus};
 use stream_types::mirror::MirrorState;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -19,9 +19,10 @@ use crate::time::{format_moment, parse_duration};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream mirror promote --all --dry-run
-      what a promotion would wait for
+      what a promotion would wait for, apart from the source's demotion
   hanzo-stream mirror promote --all
-      waits until the source's clients have stopped, by default for 60s
+      waits until the source is demoted, or Apache Kafka's clients have
+      stopped; by default for 60s
   hanzo-stream mirror promote --all --force
       after the source was lost";
 
@@ -38,7 +39,7 @@ pub struct PromoteArguments {
     /// Do not wait for the source: abort open transactions, and lose the records that are not copied yet
     #[arg(long)]
     force: bool,
-    /// How long the source must have had no writes, unless it is demoted [default: 10s]
+    /// Do not wait for a demotion, but until the source has had no writes for this long [default: 10s for Apache Kafka]
     #[arg(long, value_name = "TIME", conflicts_with = "force", value_parser = quiet_millis)]
     quiet_time: Option<u32>,
     /// Check whether the topics could be promoted now, and change nothing
@@ -72,7 +73,7 @@ pub(super) async fn run(arguments: &PromoteArguments) -> Result<(), CliError> {
 }
 
 async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), CliError> {
-    let before = session.status(false).await?;
+    let mut before = session.status(!arguments.force && !arguments.dry_run).await?;
     // A request that is retried after a lost response does not name the topics that it has promoted.
     let mut names: BTreeSet<_> =
         before.copying().filter(|_| arguments.selection.all).map(|topic| topic.name.clone()).collect();
@@ -94,7 +95,7 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
         if arguments.dry_run {
             break preview(session, arguments.force).await?;
         }
-        let status = wait(session, &names, arguments).await?;
+        let status = wait(session, &names, arguments, &mut before).await?;
         // The source may have got another topic meanwhile.
         let has_more = arguments.selection.all && status.copying().next().is_some();
         if !has_more || unpromoted(&status, &names).next().is_some() {
@@ -117,6 +118,9 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
     } else {
         table(&topics, arguments.force).print_or("every mirror topic is promoted already")?;
         print(&super::difference_lines(differences))?;
+        if arguments.dry_run && !arguments.force && topics.iter().any(|topic| topic.awaits_demotion) {
+            print("the source is not demoted yet, and the promotion will wait for that\n")?;
+        }
         let stale: Vec<&str> =
             before.skipped.iter().map(String::as_str).filter(|item| item.starts_with("group")).collect();
         if !stale.is_empty() {
@@ -153,11 +157,14 @@ fn warn_of_losses(status: &Status) {
     for problem in status.problems.iter().filter(|problem| problem.kind == "mirror-incomplete") {
         eprintln!("hanzo-stream: warning: {}", escaped(&problem.message));
     }
-    let failed: Vec<&str> = status.topics.iter().filter(|it| it.reason.is_some()).map(|it| it.name.as_str()).collect();
-    if !failed.is_empty() {
-        let names = escaped(&failed.join(", "));
+    for topic in status.topics.iter().filter(|topic| topic.reason.is_some()) {
+        let counts = topic.only_here.zip(topic.only_in_source).map(|(here, there)| {
+            format!("; by their offsets, {there} records are only in the source, and {here} only here")
+        });
         eprintln!(
-            "hanzo-stream: warning: what the source got in {names} since its mirror failed is neither copied nor counted"
+            "hanzo-stream: warning: what the source got in {} since its mirror failed is not copied{}",
+            escaped(&topic.name),
+            counts.as_deref().unwrap_or(", and is not counted")
         );
     }
     let time = status.synced_timestamp.map_or("an unknown time".to_owned(), format_moment);
@@ -184,7 +191,14 @@ async fn preview(session: &Session, is_forced: bool) -> Result<Status, CliError>
     Ok(status)
 }
 
-async fn wait(session: &Session, names: &BTreeSet<String>, arguments: &PromoteArguments) -> Result<Status, CliError> {
+/// Keeps the differences in `reviewed` up to date, for as long as there is a review.
+async fn wait(
+    session: &Session,
+    names: &BTreeSet<String>,
+    arguments: &PromoteArguments,
+    reviewed: &mut Status,
+) -> Result<Status, CliError> {
+    let mut has_named_demotion = false;
     let is_forced = arguments.force;
     let (mut trend, mut status) = (LagTrend::default(), session.status(false).await?);
     let mut renewed_at = session.elapsed();
@@ -199,6 +213,18 @@ async fn wait(session: &Session, names: &BTreeSet<String>, arguments: &PromoteAr
             let change = Change::RenewPromotion { timeout_ms: millis_left(session) };
             let renewal = ChangeRequest::new(Some(names.iter().cloned().collect()), change);
             session.change(&ChangeRequest { quiet_ms: arguments.quiet_time, ..renewal }).await?;
+        }
+        if status.all || !status.differences.is_empty() {
+            reviewed.differences.clone_from(&status.differences);
+        }
+        // At once, because the operator may be waiting too. An older round may not know the quiet time.
+        if !has_named_demotion
+            && !is_forced
+            && arguments.quiet_time.is_none()
+            && unpromoted(&status, names).any(|topic| topic.awaits_demotion)
+        {
+            has_named_demotion = true;
+            eprintln!("waiting: {NOT_DEMOTED}");
         }
         let causes = obstacles(&status, names);
         trend.report(session, &status, if causes.is_empty() { "the leaders are ending their copies" } else { &causes });

@@ -13,7 +13,7 @@ use crate::output::{escaped, print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream mirror resume billing
-      after a drill, once the group's members here have stopped";
+      once the group's members here have stopped";
 
 /// Arguments of `mirror resume`.
 #[derive(Debug, Args)]

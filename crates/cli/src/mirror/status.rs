@@ -132,6 +132,7 @@ fn render(status: &Status, trend: &LagTrend) -> String {
     let mut groups = Rows::new(&["GROUP", "COPIED", "MEMBERS IN SOURCE", "OFFSETS"]);
     for group in &status.groups {
         let offsets = match group.behind {
+            _ if group.repeated_records > 0 => format!("{} finished tasks run again", group.repeated_records),
             _ if group.offsets_equal => "equal".to_owned(),
             _ if group.skipped_records > 0 => format!("{} before --from", group.skipped_records),
             0 if group.copied => "different".to_owned(),

@@ -107,7 +107,7 @@ impl Verifier {
             let key = comparison.differing_key().filter(|_| range.copied_end.is_none());
             let are_records_equal = matches!(result, Ok(None));
             if are_records_equal && key.is_none() {
-                return Ok((comparison.compared, None));
+                return Ok((comparison.compared, self.last_copy(&range).await?));
             }
             attempts += 1;
             let ranges = source_ranges(&self.session, vec![range.topic.clone()]).await?.ranges;
@@ -156,6 +156,14 @@ impl Verifier {
         let is_longer = copied_end > range.end && (!range.is_copying || self.has_not_grown(range).await?);
         Ok((own_end < range.end || is_longer)
             .then(|| format!("it ends at offset {} in the source, and its copy at {copied_end}", range.end)))
+    }
+
+    /// The records that this cluster keeps because the source has lost them.
+    async fn last_copy(&self, range: &SourceRange) -> Result<Option<String>, CliError> {
+        let Some(lost_from) = range.lost_from else { return Ok(None) };
+        let first = lost_from.max(self.own_offset(range, OffsetSpec::Earliest).await?);
+        Ok((first < range.start)
+            .then(|| format!("the source has lost offsets {first} to {}, which are kept here", range.start - 1)))
     }
 
     async fn has_not_grown(&self, range: &SourceRange) -> Result<bool, CliError> {

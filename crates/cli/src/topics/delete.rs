@@ -5,7 +5,7 @@ use clap_complete::ArgValueCandidates;
 use serde_json::json;
 use stream_admin::holds::topic_deletion_warning;
 use stream_admin::purge::check_same_topic;
-use stream_admin::undo;
+use stream_admin::{set_aside, undo};
 use stream_types::ErrorCode;
 use stream_wire::ApiKey;
 
@@ -48,9 +48,15 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         if let Some(warning) = topic_deletion_warning(holds.groups()) {
             eprintln!("hanzo-stream: warning: topic '{name}': {warning}");
         }
+        let topic = client.topic(name).await.ok();
+        if let Some(topic) = &topic
+            && let Some(warning) = set_aside::deletion_warning(&client, topic).await
+        {
+            eprintln!("hanzo-stream: warning: topic '{name}': {warning}");
+        }
         if !arguments.yes && can_ask() {
             eprintln!("note: topic '{name}': {}", undo::clause(&client, name, false).await);
-            previewed.extend(client.topic(name).await.ok());
+            previewed.extend(topic);
         }
     }
     if !arguments.yes {

@@ -308,6 +308,12 @@ messages! {
         founding_id: Uuid;
     }
 
+    /// Ours: a controller's term begins. In a snapshot it has had `offset` records.
+    ControllerTermRecord, versions 0..=0, flexible 0 {
+        term_id: Uuid;
+        offset: i64;
+    }
+
     /// Ours: the cluster that mirror topics copy.
     MirrorSourceRecord, versions 0..=0, flexible 0 {
         cluster_id: Str;
@@ -315,6 +321,8 @@ messages! {
         except: Vec<Str>;
         first_producer_id: i64;
         @0 epoch: i64 = 0;
+        @1 term_id: Uuid;
+        @2 term_offset: i64 = -1;
     }
 
     /// Ours: the state of a mirrored, promoted or demoted topic. State -1 makes it an ordinary one.
@@ -388,6 +396,8 @@ messages! {
         @2 archive_gap_start: i64 = -1;
         @3 archive_gap_end: i64 = -1;
         @4 archive_gap_timestamp: i64 = -1;
+        @5 lost_beginning_start: i64 = -1;
+        @6 lost_beginning_end: i64 = -1;
     }
     RecoveryReplica {
         broker_id: i32;
@@ -444,6 +454,7 @@ metadata_records! {
     10602 StoreCloneRecord;
     10603 TopicRestoreRecord;
     10700 FoundingIdRecord;
+    10701 ControllerTermRecord;
     10800 MirrorSourceRecord;
     10801 MirrorTopicRecord;
     10802 MirrorPartitionRecord;

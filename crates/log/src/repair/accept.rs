@@ -175,6 +175,13 @@ pub(super) fn placed(batch: &Bytes, base_offset: Offset, epoch: Option<LeaderEpo
 }
 
 impl RepairPlan {
+    /// The missing offsets before the first segment.
+    pub fn lost_beginning(&self) -> Option<Range<Offset>> {
+        let first =
+            self.losses.first().filter(|loss| Some(&loss.offsets.end) == self.segments.first() && !loss.is_tail);
+        first.map(|loss| loss.offsets.clone())
+    }
+
     /// Repairs a log that is not open, and whose directory must not count as shut down cleanly: its losses are accepted, except those
     /// that overlap `kept` or have no room for their markers, which stay holes. Returns the damaged bytes.
     ///
@@ -184,12 +191,11 @@ impl RepairPlan {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        let is_beginning = |loss: &super::Loss| Some(&loss.offsets.end) == self.segments.first() && !loss.is_tail;
-        if let Some(beginning) = self.losses.first().filter(|loss| is_beginning(loss) && !loss.overlaps(kept)) {
+        if let Some(beginning) = self.lost_beginning().filter(|_| !self.losses[0].overlaps(kept)) {
             // The next start accepts the gap, and so the log starts behind it.
             let accepted_end = OffsetFile::new(name::COMPACTED_END);
             accepted_end.load(&*self.disk, &self.dir)?;
-            accepted_end.raise_to(&HeldDir::open(&*self.disk, &self.dir)?, beginning.offsets.end)?;
+            accepted_end.raise_to(&HeldDir::open(&*self.disk, &self.dir)?, beginning.end)?;
             self.losses.retain(|loss| loss.segment.is_some() || Some(&loss.offsets.end) != self.segments.first());
         }
         let set_aside = self.isolate(topic_id, SetAsideReason::Unreadable)?;

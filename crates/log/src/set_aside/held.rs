@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use stream_codec::batch::BatchHeader;
+
 use crate::disk::Disk;
 use crate::reader::{LogReader, ReadBound};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
@@ -11,10 +13,21 @@ impl LogReader {
     /// Whether this log has committed every batch of the file, and reads it back intact. Whatever cannot be compared is not held: a batch
     /// whose header is damaged, or one that this log has compacted or deleted. Reads all those batches.
     pub fn holds_file(&self, disk: &dyn Disk, path: &Path) -> bool {
-        self.compare_file(disk, path).unwrap_or(false)
+        self.compare_file(disk, path, |_| true).unwrap_or(false)
     }
 
-    fn compare_file(&self, disk: &dyn Disk, path: &Path) -> io::Result<bool> {
+    /// The same, if `read_committed` consumers also get its records. Those of a transaction that a rejoin has torn are aborted here.
+    pub fn delivers_file(&self, disk: &dyn Disk, path: &Path) -> bool {
+        let is_delivered = |header: &BatchHeader| {
+            !header.attributes.is_transactional()
+                || header.attributes.is_control()
+                || (header.base_offset < self.last_stable_offset()
+                    && !self.is_aborted(header.producer_id, header.base_offset))
+        };
+        self.compare_file(disk, path, is_delivered).unwrap_or(false)
+    }
+
+    fn compare_file(&self, disk: &dyn Disk, path: &Path, counts: impl Fn(&BatchHeader) -> bool) -> io::Result<bool> {
         let file = disk.open(path)?;
         let size = file.len()?;
         let mut scanner = Scanner::new(file, 0, size, WALK_CHUNK_BYTES);
@@ -33,7 +46,7 @@ impl LogReader {
                 let own = batch.header();
                 (own.base_offset, own.crc, own.size()) == (header.base_offset, header.crc, header.size())
             });
-            if !is_same {
+            if !is_same || !counts(&header) {
                 return Ok(false);
             }
             scanner.skip(&header);

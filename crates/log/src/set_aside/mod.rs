@@ -10,6 +10,7 @@
 mod committed;
 mod held;
 mod prune;
+mod torn;
 mod write;
 
 use std::path::{Path, PathBuf};

@@ -53,9 +53,7 @@ impl LogReader {
             Some(report) => SetAsideWriter { disk, dir: &dir, report },
             None => SetAsideWriter::new(disk, &dir, self.topic_id, SetAsideReason::Committed, offset)?,
         };
-        writer.store(offset, batches.len() as u64, |to| {
-            disk.create(to).and_then(|file| file.write_at(batches, 0).and_then(|()| file.sync_data()))
-        })?;
+        writer.add_batches(offset, batches)?;
         Ok(writer.report)
     }
 }
@@ -96,6 +94,14 @@ impl<'a> SetAsideWriter<'a> {
                 Err(error) if error.kind() == io::ErrorKind::CrossesDevices => copy_to(disk, &*file, 0..bytes, to, 0),
                 renamed => renamed,
             }
+        })
+    }
+
+    /// Stores batches that begin at `offset`.
+    pub(super) fn add_batches(&mut self, offset: Offset, batches: &[u8]) -> Result<(), DiskError> {
+        let disk = self.disk;
+        self.store(offset, batches.len() as u64, |to| {
+            disk.create(to).and_then(|file| file.write_at(batches, 0).and_then(|()| file.sync_data()))
         })
     }
 

@@ -16,6 +16,7 @@ use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::{ApiError, Controller, Decision};
 use crate::config_def::effective_topic_config;
+use crate::features::has_version_4;
 use crate::features::is_recovery_enabled;
 use crate::image::{
     BrokerRegistration, DiskState, LeaderRecoveryState, PartitionImage, RecordLoss, TopicImage, partition_record,
@@ -206,6 +207,11 @@ impl Controller {
             let loss = RecordLoss { leader_epoch, end_offset, timestamp: now.wall };
             after.recovery.loss = Some(loss);
             after.recovery.archive_gap = self.image.archive_gap_after(topic, index, loss);
+            // A lost disk whose backup has no records restarts at its last offset. No deletion has put the log start there.
+            let skipped = comparison.deleted_below..position.start_offset;
+            if position.start_offset == position.end_offset && !skipped.is_empty() && has_version_4(&self.image) {
+                after.recovery.lose_beginning(skipped);
+            }
         }
         let missed_start = Some(comparison.deleted_below).filter(|start| *start > position.start_offset);
         let earlier_start = partition.recovery.election.map(|election| election.log_start);

@@ -2,6 +2,8 @@
 //!
 //! A report counts only in the leader epoch in which it was made. The broker repeats it while it holds.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 use stream_types::recovery::{AcceptedLoss, Election};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
@@ -10,7 +12,7 @@ use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::{ApiError, Controller, Decision};
 use crate::features::has_version_4;
-use crate::image::{PartitionImage, TopicImage};
+use crate::image::{PartitionImage, PartitionRecovery, TopicImage};
 use crate::record::MetadataRecord;
 
 /// What a broker has found out about one of its replicas.
@@ -44,6 +46,10 @@ pub enum ReplicaReport {
     },
     /// From the one replica that a reassignment keeps: it has read its whole log, and that is intact.
     Verified,
+    /// From the leader: no copy has these first offsets of its log, and its log start is about to pass them.
+    LosesBeginning(Range<Offset>),
+    /// From the leader: DeleteRecords has named this offset, which may lie within a lost beginning.
+    DeletedBelow(Offset),
 }
 
 impl Controller {
@@ -66,7 +72,16 @@ impl Controller {
             .filter(|(_, it)| it.leader_epoch == command.leader_epoch && it.replicas.contains(&replica))
             .ok_or_else(|| ApiError::new(ErrorCode::FencedLeaderEpoch, "the partition has changed since"))?;
         let leads = partition.leader == Some(replica);
+        let changed = |change: &dyn Fn(&mut PartitionRecovery)| {
+            let mut recovery = partition.recovery.clone();
+            change(&mut recovery);
+            Vec::from_iter((recovery != partition.recovery).then(|| recovery.to_record(topic.id, index).into()))
+        };
         match &command.report {
+            ReplicaReport::LosesBeginning(offsets) if leads && !offsets.is_empty() => {
+                Ok(changed(&|recovery| recovery.lose_beginning(offsets.clone())))
+            }
+            ReplicaReport::DeletedBelow(offset) if leads => Ok(changed(&|recovery| recovery.delete_below(*offset))),
             ReplicaReport::LeaderIsIncomplete if !leads => Ok(self.replace_leader(topic, index, partition, replica)),
             ReplicaReport::AcceptsLoss { offset, replicas } if leads && !replicas.contains(&replica) => {
                 Ok(self.accept_loss(topic, index, partition, *offset, replicas))

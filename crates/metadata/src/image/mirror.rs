@@ -8,7 +8,7 @@ use stream_types::cow_map::CowMap;
 use stream_types::mirror::{MirrorRole, MirrorState, Promotion, Truncation};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
-use super::{ConfigResourceType, MetadataImage, QuotaEntity, TopicImage};
+use super::{ConfigResourceType, HistoryPosition, MetadataImage, QuotaEntity, TopicImage};
 use crate::acl::AclBinding;
 
 /// The beginnings of topic keys that depend on a cluster's brokers or its object store.
@@ -47,6 +47,8 @@ pub struct MirrorSource {
     pub first_producer_id: i64,
     /// Counts the switches between two of our clusters. A standby has its primary's, and its promotion adds one.
     pub epoch: i64,
+    /// What was last seen of its history, if both clusters have `hanzo.version` 4. Nothing that was copied is newer.
+    pub history: Option<HistoryPosition>,
 }
 
 /// A topic that is mirrored, promoted or demoted.
@@ -126,12 +128,18 @@ pub enum MirrorMark<'a> {
     SetAside(Uuid),
     /// The operator has left this out of the copy and the review.
     Skipped(&'a str),
+    /// The share group is a copy from one of our clusters, and delivers nothing of mirror topics.
+    CopiedQueue(&'a str),
+    /// The source has removed what had this mark, and so has this cluster. A source that is restored may get it back.
+    Removed(&'a MarkKey),
 }
 
 impl MirrorMark<'_> {
     pub(crate) const MOVED_GROUP: i8 = 0;
     pub(crate) const PROMOTED_SOURCE: i8 = 5;
     pub(crate) const SKIPPED: i8 = 7;
+    const COPIED_QUEUE: i8 = 8;
+    pub(crate) const REMOVED: i8 = 9;
     /// The kinds that name something which both clusters had.
     const SHARED: std::ops::RangeInclusive<i8> = 2..=5;
 
@@ -153,6 +161,8 @@ impl MirrorMark<'_> {
             MirrorMark::PromotedSource(id) => (Self::PROMOTED_SOURCE, id.to_string()),
             MirrorMark::SetAside(id) => (6, id.to_string()),
             MirrorMark::Skipped(item) => (Self::SKIPPED, item.to_owned()),
+            MirrorMark::CopiedQueue(group) => (Self::COPIED_QUEUE, group.to_owned()),
+            MirrorMark::Removed((kind, name)) => (Self::REMOVED, format!("{kind}:{name}")),
         }
     }
 }
@@ -242,8 +252,23 @@ impl MetadataImage {
 
     /// What the operator has left out.
     pub fn mirror_skips(&self) -> impl Iterator<Item = &str> {
-        let marks = self.mirrors.marks.iter_from(&(MirrorMark::SKIPPED, String::new()));
-        marks.take_while(|(key, ())| key.0 == MirrorMark::SKIPPED).map(|(key, ())| key.1.as_str())
+        self.marked(MirrorMark::SKIPPED)
+    }
+
+    /// The share groups with the mark [`MirrorMark::CopiedQueue`].
+    pub fn copied_queues(&self) -> impl Iterator<Item = &str> {
+        self.marked(MirrorMark::COPIED_QUEUE)
+    }
+
+    /// Whether the other cluster runs this share group's tasks of the topic. Until a rejoin is complete, any group may be such a one.
+    pub fn is_copied_queue(&self, group: &str, topic_id: Uuid) -> bool {
+        let mirror = self.mirror(topic_id).filter(|mirror| mirror.state.is_mirror());
+        mirror.is_some_and(|mirror| mirror.is_rejoining || self.has_mirror_mark(MirrorMark::CopiedQueue(group)))
+    }
+
+    fn marked(&self, kind: i8) -> impl Iterator<Item = &str> {
+        let marks = self.mirrors.marks.iter_from(&(kind, String::new()));
+        marks.take_while(move |(key, ())| key.0 == kind).map(|(key, ())| key.1.as_str())
     }
 
     /// The group, key and value of every group's own configuration.
@@ -257,6 +282,8 @@ impl MetadataImage {
     pub fn removed_copies(&self) -> BTreeSet<MarkKey> {
         let marks = self.mirrors.marks.keys().filter(|key| MirrorMark::SHARED.contains(&key.0));
         let mut removed: BTreeSet<MarkKey> = marks.cloned().collect();
+        let followed = self.marked(MirrorMark::REMOVED).filter_map(|key| key.split_once(':'));
+        removed.extend(followed.filter_map(|(kind, name)| Some((kind.parse().ok()?, name.to_owned()))));
         let acls = self.security.acls.values().map(|acl| MirrorMark::SharedAcl(acl.into()));
         let quotas = self.security.quotas.keys().map(|(entity, key)| MirrorMark::Quota(entity, key));
         let group_keys = self.group_keys().map(|(group, key, _)| MirrorMark::GroupKey(group, key));

@@ -9,7 +9,10 @@ use stream_codec::stored::metadata::{
 use stream_types::mirror::{MirrorState, Promotion, Truncation};
 use stream_types::{LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, Uuid, WallMillis};
 
-use super::{MetadataImage, MirrorPartition, MirrorSource, MirrorTopic, PartitionImage, SourceObservation, TopicImage};
+use super::{
+    HistoryPosition, MetadataImage, MirrorPartition, MirrorSource, MirrorTopic, PartitionImage, SourceObservation,
+    TopicImage,
+};
 use crate::{MetadataError, MetadataRecord};
 
 impl MetadataImage {
@@ -19,6 +22,8 @@ impl MetadataImage {
             all_except: record.is_all.then(|| record.except.iter().map(Str::to_string).collect()),
             first_producer_id: record.first_producer_id,
             epoch: record.epoch,
+            history: (record.term_offset >= 0)
+                .then_some(HistoryPosition { term_id: record.term_id, offset: record.term_offset }),
         };
     }
 
@@ -107,6 +112,8 @@ impl MirrorSource {
             except: self.all_except.iter().flatten().map(Str::from).collect(),
             first_producer_id: self.first_producer_id,
             epoch: self.epoch,
+            term_id: self.history.map_or(Uuid::ZERO, |position| position.term_id),
+            term_offset: self.history.map_or(-1, |position| position.offset),
         })
     }
 }

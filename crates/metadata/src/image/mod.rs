@@ -13,6 +13,7 @@ mod archive_gap;
 mod changes;
 mod cluster;
 mod configs;
+mod history;
 mod mirror;
 mod mirror_records;
 mod recovery;
@@ -37,6 +38,7 @@ pub use changes::TopicChanges;
 pub(crate) use cluster::holds;
 pub use cluster::{BrokerRegistration, ControllerRegistration, Endpoint, SecurityProtocol, SupportedVersions};
 pub use configs::{ConfigResource, ConfigResourceType, ConfigsImage};
+pub use history::HistoryPosition;
 pub use mirror::{
     MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation, is_local_topic_key,
 };
@@ -70,6 +72,7 @@ pub struct MetadataImage {
     pub(crate) store_claim: StoreClaim,
     pub(crate) is_clone: bool,
     pub(crate) founding_id: Option<Uuid>,
+    pub(crate) history: history::History,
     pub(crate) broker_epoch_highest: i64,
     pub(crate) deleted_topics: Arc<VecDeque<Uuid>>,
 }

@@ -1,6 +1,7 @@
 //! What the controller knows about replicas outside the ISR, for an election by log comparison.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
@@ -23,6 +24,8 @@ pub struct PartitionRecovery {
     pub election: Option<Election>,
     /// Archived offsets that elections have assigned again.
     pub archive_gap: Option<ArchiveGap>,
+    /// Offsets that the log start has passed because they were lost, and not deleted. A standby keeps them.
+    pub lost_beginning: Option<Range<Offset>>,
 }
 
 /// What is known about the log of one replica.
@@ -89,6 +92,18 @@ impl PartitionRecovery {
         }
     }
 
+    /// Adds the offsets that the log start is about to pass. If they follow an earlier loss, nothing was deleted in between.
+    pub(crate) fn lose_beginning(&mut self, offsets: Range<Offset>) {
+        let earlier = self.lost_beginning.take().filter(|earlier| offsets.start <= earlier.end);
+        self.lost_beginning = Some(earlier.map_or(offsets.clone(), |it| it.start..it.end.max(offsets.end)));
+    }
+
+    /// The records below `offset` are deleted on purpose, whether or not they were lost before.
+    pub(crate) fn delete_below(&mut self, offset: Offset) {
+        let rest = self.lost_beginning.take().map(|lost| lost.start.max(offset)..lost.end);
+        self.lost_beginning = rest.filter(|rest| !rest.is_empty());
+    }
+
     pub(crate) fn to_record(&self, topic_id: Uuid, index: PartitionIndex) -> PartitionRecoveryRecord {
         let replicas = self.replicas.iter().map(|(replica, evidence)| RecoveryReplica {
             broker_id: replica.get(),
@@ -115,6 +130,8 @@ impl PartitionRecovery {
             archive_gap_start: self.archive_gap.map_or(-1, |gap| gap.start.get()),
             archive_gap_end: self.archive_gap.map_or(-1, |gap| gap.end.get()),
             archive_gap_timestamp: self.archive_gap.map_or(-1, |gap| gap.timestamp.0),
+            lost_beginning_start: self.lost_beginning.as_ref().map_or(-1, |lost| lost.start.get()),
+            lost_beginning_end: self.lost_beginning.as_ref().map_or(-1, |lost| lost.end.get()),
         }
     }
 
@@ -166,7 +183,16 @@ impl PartitionRecovery {
             end: Offset(record.archive_gap_end),
             timestamp: WallMillis(record.archive_gap_timestamp),
         });
+        recovery.lost_beginning = (record.lost_beginning_start >= 0)
+            .then_some(Offset(record.lost_beginning_start)..Offset(record.lost_beginning_end));
         Ok(recovery)
+    }
+}
+
+impl TopicImage {
+    /// The [`PartitionRecovery::lost_beginning`] of each partition that has one.
+    pub fn lost_beginnings(&self) -> impl Iterator<Item = (Uuid, PartitionIndex, Range<Offset>)> {
+        self.partitions.iter().filter_map(|(index, it)| Some((self.id, *index, it.recovery.lost_beginning.clone()?)))
     }
 }
 

@@ -93,8 +93,10 @@ impl MetadataImage {
             | MetadataRecord::ZkMigrationState(_)
             | MetadataRecord::BeginTransaction(_)
             | MetadataRecord::EndTransaction(_)
-            | MetadataRecord::AbortTransaction(_) => {}
+            | MetadataRecord::AbortTransaction(_)
+            | MetadataRecord::ControllerTerm(_) => {}
         }
+        self.history.replay(record);
         Ok(())
     }
 

@@ -57,6 +57,7 @@ impl MetadataImage {
         }
         records.extend(self.founding_id.map(|founding_id| FoundingIdRecord { founding_id }.into()));
         self.store_records(&mut records);
+        records.extend(self.history.records());
         records
     }
 

@@ -5,6 +5,7 @@
 //!                  ^--- Bounds <-'     after OFFSET_OUT_OF_RANGE, or a high watermark below the log end
 //! ```
 //! - Batches are appended, and the log start is followed, only after the source was seen to have this log's last batch.
+//! - The log start follows only as far as the source says that it has deleted records, and not lost them.
 //! - A response counts only if neither the log nor the phase has changed since its request.
 //! - Nothing is fetched while an event waits for the controller.
 
@@ -56,6 +57,8 @@ pub struct PartitionMirror {
 
     source_epoch: LeaderEpoch,
     source_start: Offset,
+    /// The last such start of which the source has said how much of it is deleted, and up to where that is.
+    checked_start: (Offset, Offset),
     /// The source's end by ListOffsets, which a new leader withholds until its high watermark is true (KIP-207).
     listed_end: Offset,
     observed: SourceObservation,
@@ -121,6 +124,7 @@ impl PartitionMirror {
             commit_first: Offset::ZERO,
             source_epoch: LeaderEpoch::NONE,
             source_start: stored.start_offset,
+            checked_start: (stored.start_offset, stored.start_offset),
             listed_end: Offset::NONE,
             observed,
             pending_ends: VecDeque::new(),
@@ -159,11 +163,39 @@ impl PartitionMirror {
 
     /// Where the log is to start, if that is later than now.
     pub fn due_log_start(&self) -> Option<Offset> {
-        let start = self.source_start.min(self.log.high_watermark());
+        let deleted_below = self.deleted_below();
+        let start = deleted_below.min(self.log.high_watermark());
         // A former primary keeps the records that its source never had, until the source deletes later ones.
-        let is_kept = self.source_start <= self.stored.start_offset
+        let is_kept = deleted_below <= self.stored.start_offset
             && self.stored.truncation.is_some_and(|truncation| truncation.offset > Offset::ZERO);
         (self.is_verified() && self.is_copying() && !is_kept && start > self.log.log_start()).then_some(start)
+    }
+
+    /// The source's log start, unless everything below it is known to be deleted.
+    pub fn doubtful_start(&self) -> Option<Offset> {
+        (self.source_start > self.deleted_below()).then_some(self.source_start)
+    }
+
+    /// Whether the source's log start has moved since the last [`PartitionMirror::on_start_checked`].
+    pub fn has_unchecked_start(&self) -> bool {
+        self.is_copying() && self.source_start > self.checked_start.0
+    }
+
+    /// Of the offsets below `start`, the source has deleted those below `deleted_below`, and lost the others.
+    pub fn on_start_checked(&mut self, start: Offset, deleted_below: Offset) {
+        self.checked_start = (start, deleted_below.max(self.stored.start_offset));
+    }
+
+    fn deleted_below(&self) -> Offset {
+        self.source_start.min(self.checked_start.1)
+    }
+
+    /// The offsets that the source has lost, and this log has.
+    fn last_copy(&self) -> Option<(Offset, Offset)> {
+        let start = self.deleted_below().max(self.log.log_start());
+        let end = self.source_start.min(self.checked_start.0).min(self.log.log_end());
+        let end = self.stored.missed.filter(|missed| missed.1 >= end).map_or(end, |missed| missed.0.min(end));
+        (start < end).then_some((start, end))
     }
 
     fn is_verified(&self) -> bool {

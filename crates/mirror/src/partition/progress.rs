@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use stream_metadata::image::SourceObservation;
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
 use super::PartitionMirror;
 
@@ -27,7 +27,7 @@ pub struct Progress {
     pub lag_ms: i64,
     /// Why the last request or append has failed.
     pub error: Option<String>,
-    /// The first offset and the end of the source's records that are below this log's start, although `--from` did not exclude them.
+    /// The first offset and the end of records that the source has, and that are below this log's start or in a hole of it.
     #[serde(default)]
     pub missing: Option<(Offset, Offset)>,
     /// The time up to which the source's records are copied: by this broker's clock, or during a long copy by their timestamps.
@@ -36,6 +36,12 @@ pub struct Progress {
     /// In a sample of the records.
     #[serde(default)]
     pub schema_ids: Vec<i32>,
+    /// Release 0.5.0 sends neither this field nor the next.
+    #[serde(default)]
+    pub log_start: Offset,
+    /// The first offset and the end of the records that the source has lost, and this log keeps.
+    #[serde(default)]
+    pub last_copy: Option<(Offset, Offset)>,
 }
 
 impl PartitionMirror {
@@ -45,7 +51,7 @@ impl PartitionMirror {
         let (high_watermark, observed) = (self.log.high_watermark(), self.observed);
         let is_verified = self.is_verified();
         let is_known = is_verified && now.0 - observed.seen_at.0 <= OBSERVATION_MILLIS_MAX;
-        let missing = Some((self.source_start, self.log.log_start())).filter(|(start, end)| is_verified && start < end);
+        let missing = self.missing();
         let missing_count = missing.map_or(0, |(start, end)| end.get() - start.get());
         let behind = (observed.end.get() - high_watermark.max(self.source_start).get()).max(0);
         let lag_records = is_known.then_some(behind + missing_count);
@@ -70,7 +76,18 @@ impl PartitionMirror {
             missing,
             complete_at: observed.complete.map(|(at, _)| at).max(copied_until),
             schema_ids: self.schema_sample.iter().flat_map(|(_, ids)| ids.clone()).collect(),
+            log_start: self.log.log_start(),
+            last_copy: self.last_copy(),
         }
+    }
+
+    fn missing(&self) -> Option<(Offset, Offset)> {
+        let beginning = self.is_verified().then(|| Offset::ZERO..self.log.log_start());
+        let holes = self.log.holes().into_iter().map(|hole| hole.offsets);
+        let holes = holes.filter(|_| !planted::is("a-mirror-ignores-its-holes"));
+        // A log that was filled from a backup skips what that lacked.
+        let lacking = beginning.into_iter().chain(holes).chain(self.log.unacknowledged_losses());
+        lacking.map(|offsets| (offsets.start.max(self.source_start), offsets.end)).find(|(start, end)| start < end)
     }
 
     pub(super) fn note_source_end(&mut self, now: WallMillis, requested_at: WallMillis, end: Offset) {

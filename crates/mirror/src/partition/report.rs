@@ -1,6 +1,6 @@
 //! What a leader does without the source: reports to the controller, and its part in a promotion.
 
-use stream_metadata::controller::mirror::{LeaderEvent, LeaderReport};
+use stream_metadata::controller::mirror::{LeaderEvent, LeaderReport, NEEDS_NEW_COPY};
 use stream_metadata::image::SourceObservation;
 use stream_partition::MirrorAppend;
 use stream_types::mirror::{MirrorState, Promotion};
@@ -29,8 +29,25 @@ impl PartitionMirror {
         if self.state.is_stopping() {
             return self.stop(now);
         }
-        (self.is_copying() && (self.event.is_some() || self.is_checkpoint_due()))
-            .then(|| self.report(self.event.clone()))
+        let event = self.event_to_report();
+        (self.is_copying() && (event.is_some() || self.is_checkpoint_due())).then(|| self.report(event))
+    }
+
+    /// A partition starts over only if nothing needs the records that it has.
+    fn event_to_report(&self) -> Option<LeaderEvent> {
+        let holder = match self.event {
+            Some(LeaderEvent::Outdated { .. }) if self.has_unchecked_start() => return None,
+            Some(LeaderEvent::Outdated { .. }) if self.last_copy().is_some() => {
+                "it has records that the source has lost"
+            }
+            Some(LeaderEvent::Outdated { .. }) if !self.may_copy_again => {
+                "tiered storage, the archive or a retention group holds its records"
+            }
+            _ => return self.event.clone(),
+        };
+        Some(LeaderEvent::Failed(format!(
+            "it may have missed tombstones or markers, so {NEEDS_NEW_COPY}, but {holder}"
+        )))
     }
 
     fn stop(&self, now: WallMillis) -> Option<Step> {

@@ -73,6 +73,12 @@ pub enum OfflineError {
 }
 
 impl OfflineError {
+    /// For a restore that fails once it has taken the store, when "nothing was changed" is no longer true.
+    pub(crate) fn after_takeover(self) -> OfflineError {
+        let cause = self.to_string().replace("; nothing was changed", "");
+        OfflineError::Write(format!("{cause}; the old cluster can no longer write to the store: run restore again"))
+    }
+
     pub(super) fn write(error: impl std::fmt::Display) -> OfflineError {
         OfflineError::Write(error.to_string())
     }

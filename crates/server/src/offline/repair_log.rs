@@ -35,8 +35,24 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
     }
     let plan = dirs::plan_repair(&node.disk, &dir, &id, topic_id)?;
     let mut facts = vec![("partition", id.to_string())];
-    let stored = stored_offsets(config, &node, &id, topic_id);
+    if node.image.is_mirror(&id.topic) && !plan.losses.is_empty() {
+        return Err(OfflineError::Refused(format!(
+            "{id} is a mirror, whose source may have the damaged records: start the broker, and run `hanzo-stream mirror start {}`",
+            id.topic
+        )));
+    }
+    let mut stored = stored_offsets(config, &node, &id, topic_id);
+    // Only a running broker can record that no deletion has moved the log start. A standby would otherwise delete its copy.
+    let for_standby = plan.lost_beginning().filter(|_| config.mirror_source_file.is_some() && stored.is_empty());
+    stored = for_standby.clone().unwrap_or(stored);
     for loss in &plan.losses {
+        if for_standby.as_ref() == Some(&loss.offsets) {
+            facts.push((
+                "lost",
+                format!("{}; the broker gives them up, so that a standby keeps its copy", describe(loss)),
+            ));
+            continue;
+        }
         if loss.overlaps(&stored) {
             facts
                 .push(("damaged", format!("{}; the broker fetches what the object store has of them", describe(loss))));
@@ -48,7 +64,7 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
         });
         facts.extend(loss.transactions.iter().map(|lost| ("transaction", lost.to_string())));
     }
-    let is_left_to_broker = plan.losses.iter().any(|loss| loss.overlaps(&stored));
+    let is_left_to_broker = for_standby.is_none() && plan.losses.iter().any(|loss| loss.overlaps(&stored));
     let plan_lacks_room = plan.losses.iter().any(lacks_room);
     if plan.rebuilds_epochs {
         facts.push(("leader epochs", "their checkpoint is damaged, and is rebuilt from the batches".to_owned()));

@@ -1,6 +1,6 @@
 //! Reads the tail of a continuous backup, and applies it to its checkpoint.
 //!
-//! A `restore` ends at the first damaged object, so that all partitions are from one moment. Whoever wants every intact record reads
+//! A `restore` ends at the first damaged object, so that all partitions are from one moment. A caller that wants every intact record reads
 //! only the headers, and goes on behind damage.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -21,6 +21,8 @@ mod replication;
 mod restored;
 mod sole_replica;
 mod standby;
+mod standby_losses;
+mod standby_switch;
 mod transactions;
 mod truncation;
 mod undo;

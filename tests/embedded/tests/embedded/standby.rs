@@ -16,7 +16,7 @@ pub(crate) const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.meta
 pub(crate) const SUPER_USER: &str = "super.users=User:ANONYMOUS";
 
 /// Two single nodes, each with a store and a source file. `a` has the topic `orders`, which `b` mirrors.
-async fn pair(scratch: &Scratch, settings: &str, config: &str, bugs: &'static str) -> (Cluster, Cluster) {
+pub(crate) async fn pair(scratch: &Scratch, settings: &str, config: &str, bugs: &'static str) -> (Cluster, Cluster) {
     let node = |name: &str| {
         let (store, source) = (scratch.store(name), scratch.source_file(name));
         Cluster::new(
@@ -91,25 +91,25 @@ async fn own_value(cluster: &Cluster, resource: &ConfigResource, key: &str) -> O
     entries.into_iter().find(|entry| entry.name == key && entry.source.is_own())?.value
 }
 
-async fn unset(cluster: &Cluster, resource: &ConfigResource, key: &str) {
+pub(crate) async fn unset(cluster: &Cluster, resource: &ConfigResource, key: &str) {
     let change = [ConfigChange { name: key.to_owned(), operation: ConfigOperation::Delete, value: None }];
     retry("the key is removed", async || cluster.client.alter_configs(resource, &change, false).await).await;
 }
 
 /// Its topics return empty, at their last offset.
-async fn lose_disk_and_restore(cluster: &Cluster, scratch: &Scratch) {
+pub(crate) async fn lose_disk_and_restore(cluster: &Cluster, scratch: &Scratch) {
     cluster.replace_disk(1);
     cluster.start_from_store_at_once(scratch).await;
 }
 
-async fn switch(from: &Cluster, to: &Cluster) {
+pub(crate) async fn switch(from: &Cluster, to: &Cluster) {
     from.change_mirrors(Change::Demote).await;
     to.promote(PROMOTE).await;
     from.rejoin().await;
     from.catch_up().await;
 }
 
-fn is_on_disk(cluster: &Cluster, partition: &str, value: &str) -> bool {
+pub(crate) fn is_on_disk(cluster: &Cluster, partition: &str, value: &str) -> bool {
     cluster.stored_anywhere(1, partition).iter().any(|(_, stored)| stored == value)
 }
 

@@ -36,8 +36,13 @@ impl Producer<'_> {
 
     /// In a cluster of one node.
     pub(crate) async fn alone(cluster: &Cluster) -> Producer<'_> {
-        retry("the coordinator is found", async || cluster.transaction_coordinator(ID).await).await;
-        Producer::init(cluster, Some(ID.into()), KIP_890).await
+        Producer::named(cluster, ID).await
+    }
+
+    /// The same with another transactional id.
+    pub(crate) async fn named<'a>(cluster: &'a Cluster, id: &str) -> Producer<'a> {
+        retry("the coordinator is found", async || cluster.transaction_coordinator(id).await).await;
+        Producer::init(cluster, Some(id.into()), KIP_890).await
     }
 
     async fn transactional(cluster: &Cluster, versions: (i16, i16)) -> Producer<'_> {
@@ -95,7 +100,8 @@ impl Producer<'_> {
     /// One attempt.
     pub(crate) async fn commit(&mut self, client: &Client) -> Result<(), ClientError> {
         let (producer_id, producer_epoch) = (self.id, self.epoch);
-        let request = |_| EndTxnRequest { transactional_id: ID.into(), producer_id, producer_epoch, committed: true };
+        let id = self.transactional_id.clone().expect("it is transactional");
+        let request = |_| EndTxnRequest { transactional_id: id.clone(), producer_id, producer_epoch, committed: true };
         let response = client.call_versioned(coordinator(self.cluster), self.versions.1, request).await?;
         self.epoch = self.epoch.max(response.producer_epoch);
         ClientError::check("EndTxn", response.error_code, None)

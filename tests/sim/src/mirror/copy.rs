@@ -111,6 +111,9 @@ impl World<'_> {
             return Ok(());
         };
         mirror.set_source_epoch(source.replica.leader_epoch());
+        if let Some(start) = mirror.doubtful_start() {
+            mirror.on_start_checked(start, start);
+        }
         let Some(request) = mirror.request(self.now) else { return Ok(()) };
         let own_last =
             if request.compares() { BatchSummary::before(&log, request.log_end).map_err(failed)? } else { None };

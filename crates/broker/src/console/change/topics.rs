@@ -17,7 +17,8 @@ use stream_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use super::{
     CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, settings, shown, try_run,
 };
-use crate::monitoring::reports::HoldScope;
+use crate::monitoring::reports::gather::gather;
+use crate::monitoring::reports::{HoldScope, Query};
 
 /// A topic with a record that is newer than this still has producers (ms).
 const RECENT_MS: i64 = 5 * 60_000;
@@ -175,6 +176,7 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
     let image = pages.broker.image();
     let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
     warnings.extend(topic_deletion_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
+    warnings.extend(set_aside_warning(pages, name));
     let mut says = vec![format!("Partitions: {}", topic.partitions.len())];
     if has_recent_records(pages, &client, &topic, &estimate)? {
         let warning = "Records were produced in the last five minutes. Those that follow are deleted too, and a producer may re-create the topic.";
@@ -188,6 +190,16 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
         warnings.push(format!("These groups lose their committed offsets in it: {}.", groups.join(", ")));
     }
     Ok(Effect { says, warnings, missing: missing(name, &estimate), ..Effect::default() })
+}
+
+fn set_aside_warning(pages: &Pages, name: &str) -> Option<String> {
+    let gathered = gather(pages, &Query { set_aside_of: Some(name.to_owned()), ..Query::default() });
+    let silent: Vec<i32> = gathered.unreachable().map(|(node, _)| node.get()).collect();
+    let mut copies = Vec::new();
+    for (node, report) in gathered.reports {
+        copies.extend(report.set_aside.into_iter().map(|copy| (node.get(), copy)));
+    }
+    stream_admin::set_aside::clause(&copies, &silent).map(|clause| format!("Topic {name}: {clause}."))
 }
 
 fn has_recent_records(pages: &Pages, client: &Client, topic: &Topic, estimate: &LossEstimate) -> Result<bool, Refused> {

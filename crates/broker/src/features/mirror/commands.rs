@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use stream_client::Target;
 use stream_metadata::controller::mirror::AlterMirrors;
 use stream_metadata::controller::mirror::{TopicTransition, Transition, check_mirrors_enabled};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::api::{Change, ChangeRequest, Changed, RESTORED, Refusal, Status};
+use stream_mirror::peer::PeerRequest;
 use stream_mirror::status::Round;
 use stream_mirror::{review, security, skip};
 use stream_types::mirror::MirrorState;
@@ -160,7 +162,7 @@ impl Mirrors {
             }
         }
         if transition == Transition::UndoDemote && !changed.topics.is_empty() {
-            self.check_other_cluster(&image, &mut changed).await;
+            Box::pin(self.check_other_cluster(&image, &mut changed)).await?;
         }
         if matches!(transition, Transition::Promote { .. } | Transition::Force) {
             self.note_quiet_time(&image, request, &transitions);
@@ -189,13 +191,25 @@ impl Mirrors {
         Ok(changed)
     }
 
-    /// Refuses to make a second primary of a topic whose mirror was promoted.
-    async fn check_other_cluster(&self, image: &MetadataImage, changed: &mut Changed) {
-        let promotions = async { Source::connect_to_any(&self.context).await?.promotions().await };
-        let Ok(promotions) = Box::pin(promotions).await else {
-            let warning = "the other cluster could not be asked: if it was promoted, both accept writes now";
-            return changed.warnings.push(warning.to_owned());
+    /// Refuses to make a second primary of a topic whose mirror was promoted, or is about to be.
+    async fn check_other_cluster(&self, image: &MetadataImage, changed: &mut Changed) -> Result<(), Refusal> {
+        let read = async {
+            let source = Source::connect_to_any(&self.context).await?;
+            let coordinator = source.client.brokers().first().map_or(Target::Any, |broker| Target::Node(broker.id));
+            // In this order, a promotion that completes in between is in both.
+            let peer = source.peer(coordinator, &PeerRequest::default()).await?.unwrap_or_default();
+            Ok::<_, String>((peer.completing, source.promotions().await?))
         };
+        let Ok((completing, promotions)) = read.await else {
+            let warning = "the other cluster could not be asked: if it was promoted, both accept writes now";
+            changed.warnings.push(warning.to_owned());
+            return Ok(());
+        };
+        if let Some(name) =
+            changed.topics.iter().find(|name| image.topic(name).is_some_and(|it| completing.contains(&it.id)))
+        {
+            return Err(Refusal::retriable(format!("the other cluster is completing the promotion of {name}")));
+        }
         for promoted in promotions.iter().filter(|it| image.is_read_only(&it.name) && changed.topics.contains(&it.name))
         {
             if image.topic(&promoted.name).is_some_and(|topic| promoted.check(image, topic).is_ok()) {
@@ -203,6 +217,7 @@ impl Mirrors {
                 changed.refused.insert(promoted.name.clone(), reason.to_owned());
             }
         }
+        Ok(())
     }
 
     fn is_meant_by_all(&self, image: &MetadataImage, topic: &TopicImage, transition: &Transition) -> bool {
@@ -232,7 +247,7 @@ impl Mirrors {
                 Err("it is demoted: 'mirror demote --undo' allows writes again".to_owned())
             }
             (Transition::Promote { .. }, Some(mirror)) if mirror.state == MirrorState::Failed => Err(format!(
-                "it has failed ({}): mirror it again with 'mirror start {name}', delete it, or promote it with --force",
+                "it has failed ({}): 'mirror status' says what only each cluster has, and how to go on",
                 mirror.reason
             )),
             _ => Ok(topic),

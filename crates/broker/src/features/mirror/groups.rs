@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use stream_client::{ClientError, ListedGroup};
+use stream_client::{ClientError, ListedGroup, OffsetSpec, ShareOffset};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::topic_key;
 use stream_metadata::controller::mirror::AlterMirrors;
-use stream_metadata::features::has_version_3;
+use stream_metadata::features::{has_version_3, has_version_4};
 use stream_metadata::image::ARCHIVE_GROUP_KEY;
 use stream_mirror::api::Refusal;
 use stream_mirror::skip::{self, Skips};
@@ -17,7 +17,7 @@ use stream_types::{Offset, PartitionIndex, TopicPartition};
 
 use super::Mirrors;
 use super::peers::PeerQuery;
-use super::source::{Source, unreadable};
+use super::source::{Source, TopicOffsets, unreadable};
 use crate::coordinators::internal_topics::InternalTopic;
 use crate::coordinators::shards::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
@@ -50,6 +50,14 @@ impl Mirrors {
         copied == copies.len()
     }
 
+    /// A share group that is marked as a copy delivers nothing of mirror topics.
+    pub(super) async fn mark_queues(&self, groups: Vec<String>, are_copies: bool) -> Result<(), Refusal> {
+        if groups.is_empty() || !has_version_4(&self.context.image()) {
+            return Ok(());
+        }
+        self.submit(AlterMirrors::MarkQueues { groups, are_copies }).await.map(drop)
+    }
+
     /// Fences the transactions of rejoining topics, and lowers their group offsets. It needs no source, and can be repeated.
     pub(super) async fn complete_rejoins(&self) -> Result<(), Refusal> {
         let image = self.context.image();
@@ -70,6 +78,7 @@ impl Mirrors {
         if !self.copy_offsets(&scope, &copies).await {
             return Err(Refusal::retriable("the group offsets of a rejoin are not lowered yet"));
         }
+        self.mark_queues(copies.iter().filter(|it| it.is_share).map(|it| it.group.clone()).collect(), true).await?;
         self.submit(AlterMirrors::MarkGroups {
             groups: copies.into_iter().map(|copy| copy.group).collect(),
             have_moved: false,
@@ -111,6 +120,15 @@ impl Source {
         for group in archive_groups(&survey.image) {
             has_members.remove(&group);
         }
+        // Before the groups: records that arrive in between then count as unfinished.
+        let mut bounds = [TopicOffsets::new(), TopicOffsets::new()];
+        if !share_groups.is_empty() {
+            let topics = self.topics(Some(&Vec::from_iter(scope.topics.keys().map(String::as_str)))).await?;
+            bounds = [
+                self.offsets(&topics, OffsetSpec::Earliest).await?,
+                self.offsets(&topics, OffsetSpec::LastStable).await?,
+            ];
+        }
         for some in Vec::from_iter(has_members).chunks(GROUPS_AT_ONCE) {
             let reads: Vec<_> = some
                 .iter()
@@ -120,7 +138,7 @@ impl Source {
                         is_share: share_groups.contains(id),
                         ..SourceGroup::default()
                     };
-                    self.group(scope, id, listed)
+                    self.group(scope, id, listed, &bounds)
                 })
                 .collect();
             for (group, (id, _)) in join_all(reads).await.into_iter().zip(some) {
@@ -170,12 +188,24 @@ impl Source {
         Ok(unrelated)
     }
 
-    async fn group(&self, scope: &GroupScope, id: &str, listed: SourceGroup) -> Result<SourceGroup, ClientError> {
+    /// `bounds` are the starts and the ends of the topics.
+    async fn group(
+        &self,
+        scope: &GroupScope,
+        id: &str,
+        mut listed: SourceGroup,
+        bounds: &[TopicOffsets; 2],
+    ) -> Result<SourceGroup, ClientError> {
         let mut stable = None;
         for _ in 0..STABLE_ATTEMPTS {
             stable = match listed.is_share {
                 true if self.client.find_share_group(id).await?.is_none() => Some(BTreeMap::new()),
-                true => Some(self.client.group_positions(id, true).await?),
+                true => {
+                    let offsets = self.client.share_offsets(id).await?;
+                    listed.finished_count =
+                        offsets.iter().filter_map(|(key, it)| finished_count(key, *it, bounds)).sum();
+                    Some(offsets.into_iter().filter_map(|(key, it)| Some((key, it.as_committed()?))).collect())
+                }
                 false => self.client.all_stable_offsets(id).await?,
             };
             if stable.is_some() {
@@ -197,6 +227,12 @@ impl Source {
         );
         Ok(SourceGroup { is_unstable, offsets: offsets.collect(), ..listed })
     }
+}
+
+/// The offsets from a share group's start offset on that its lag leaves out.
+fn finished_count((topic, index): &(String, i32), position: ShareOffset, bounds: &[TopicOffsets; 2]) -> Option<i64> {
+    let [start, end] = bounds.each_ref().map(|all| Some(all.get(topic)?.get(usize::try_from(*index).ok()?)?.get()));
+    Some((end? - position.start_offset?.max(start?)).saturating_sub_unsigned(position.lag?).max(0))
 }
 
 /// They report the progress of each cluster's own archive.

@@ -1,4 +1,5 @@
-//! Watches the source for a day after a promotion, for records of a producer that was not moved.
+//! Watches the source for a day after a promotion, for records of a producer that was not moved. A standby watches for as long as it
+//! is one, because a switch would leave those records behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,9 +34,11 @@ impl LateRecords {
     /// Returns the source's error for a topic that it denies to the mirror. That must not hold up the other topics.
     pub(super) async fn check(&mut self, mirrors: &Mirrors, source: &Source) -> Result<Option<String>, String> {
         let (image, now) = (mirrors.context.image(), mirrors.context.clock.wall());
-        let watched = image
-            .mirrors()
-            .filter(|(topic, it)| is_watched(it, now) && !self.rejoined.contains(&(topic.id, it.promoted_at)));
+        let is_standby = source.is_ours && image.mirror_source().all_except.is_some();
+        let is_due =
+            |it: &MirrorTopic| is_watched(it, now) || (is_standby && !it.state.is_mirror() && it.promoted_at.is_some());
+        let watched =
+            image.mirrors().filter(|(topic, it)| is_due(it) && !self.rejoined.contains(&(topic.id, it.promoted_at)));
         let watched: BTreeMap<&str, _> = watched.map(|(topic, mirror)| (&*topic.name, (topic.id, mirror))).collect();
         let names: Vec<&str> = watched.keys().copied().collect();
         let topics = source.topics(Some(&names)).await?;

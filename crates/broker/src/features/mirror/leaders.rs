@@ -122,7 +122,15 @@ impl Mirrors {
     /// Of the mirror partitions that this broker leads.
     pub(crate) fn local_progress(&self) -> Vec<Progress> {
         let now = self.context.clock.wall();
-        self.all_led().iter().map(|led| led.state.lock().machine.progress(now)).collect()
+        let progress = |led: &Arc<Led>| {
+            let mut progress = led.state.lock().machine.progress(now);
+            // Damage that is no hole yet, such as a segment that cannot be read.
+            if led.partition.is_damaged() && led.partition.reader().is_some_and(|log| log.holes().is_empty()) {
+                progress.error.get_or_insert_with(|| "its log here is damaged".to_owned());
+            }
+            progress
+        };
+        self.all_led().iter().map(progress).collect()
     }
 
     pub(super) fn all_led(&self) -> Vec<Arc<Led>> {
@@ -232,6 +240,9 @@ impl Mirrors {
     async fn follow_log_starts(&self, image: &MetadataImage) {
         let due = |led: Arc<Led>| {
             let (partition, mut state) = (&led.partition, led.state.lock());
+            if state.machine.has_unchecked_start() {
+                self.needs_routes.notify_one();
+            }
             let held_from = state.held_from.take();
             let start =
                 state.machine.due_log_start().filter(|_| partition.leader_epoch() == state.machine.leader_epoch())?;

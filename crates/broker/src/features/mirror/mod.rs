@@ -7,10 +7,12 @@
 mod commands;
 mod fetcher;
 mod groups;
+mod history;
 mod late_records;
 mod leaders;
 mod peers;
 mod plan;
+mod ranges;
 mod rejoin;
 mod review;
 mod role;
@@ -32,7 +34,7 @@ use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition};
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_mirror::api::{Refusal, Status};
 use stream_mirror::rejoin::PromotedTopic;
-use stream_mirror::status::Round;
+use stream_mirror::status::{Round, Unshared};
 use stream_types::{PartitionIndex, Uuid, WallMillis};
 use tokio::sync::{Notify, watch};
 
@@ -85,8 +87,8 @@ pub(crate) struct Mirrors {
     verify_source: Mutex<Option<source::Source>>,
     /// Of `promote --quiet-time`, by topic. Each renewal repeats it, and a new coordinator waits the default until then.
     quiet_times: Mutex<BTreeMap<Uuid, Duration>>,
-    /// The topics that the other cluster has promoted, as last seen.
-    peer_promotions: Mutex<Vec<PromotedTopic>>,
+    /// The topics that the other cluster has promoted, as last seen, and what each cluster has got in them since.
+    peer_promotions: Mutex<Vec<(PromotedTopic, Option<Unshared>)>>,
 }
 
 impl Mirrors {

@@ -38,6 +38,8 @@ pub(super) enum PeerQuery {
     CopyOffsets(GroupScope, Vec<OffsetCopy>),
     /// Aborts the open transactions with these topics. Release 0.4.0 does not respond.
     FenceWriters(BTreeSet<String>),
+    /// The committed transactions that truncating these logs to the offsets would tear. Release 0.5.0 does not respond.
+    Torn(Vec<(PartitionKey, Offset)>),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -51,6 +53,8 @@ pub(crate) struct PeerResponse {
     pub(super) copied: usize,
     /// The partitions of `__transaction_state` that have no such transaction left.
     pub(super) fenced: Vec<i32>,
+    /// As [`stream_log::Log::torn_records`].
+    pub(super) torn: Vec<(PartitionKey, Option<(Offset, i64)>)>,
 }
 
 /// A leader's log in this cluster.
@@ -112,6 +116,16 @@ impl Mirrors {
                     };
                     for (key, end, log) in tokio::task::spawn_blocking(read).await.unwrap_or_default() {
                         response.logs.extend(self.with_tiered_batch(key, end, log).await.map(|log| (key, log)));
+                    }
+                }
+                PeerQuery::Torn(partitions) => {
+                    for (key, end) in partitions {
+                        let Some(partition) = self.context.partitions.get(key.0, key.1).filter(|it| it.is_leading())
+                        else {
+                            continue;
+                        };
+                        let torn = partition.with_writer(move |log| log.torn_records(end)).await;
+                        response.torn.extend(torn.map(|torn| (key, torn)));
                     }
                 }
                 PeerQuery::FenceWriters(topics) => {

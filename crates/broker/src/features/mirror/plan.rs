@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_client::{OffsetSpec, Topic};
 use stream_metadata::controller::NewTopic;
-use stream_metadata::controller::mirror::{NewMirror, NewMirrorPartition};
+use stream_metadata::controller::mirror::{NEEDS_NEW_COPY, NewMirror, NewMirrorPartition};
 use stream_metadata::features::require_version_3;
 use stream_metadata::image::{SCHEMAS_TOPIC, SourceObservation};
 use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
@@ -36,6 +36,8 @@ pub(super) struct Planner<'a> {
     /// With `--rejoin`.
     promotions: Option<BTreeMap<String, PromotedTopic>>,
     logs: BTreeMap<PartitionKey, LocalLog>,
+    /// The source's history lacks what this cluster last saw of it.
+    pub(super) is_source_restored: bool,
 }
 
 /// A topic that can become a mirror.
@@ -79,7 +81,19 @@ impl<'a> Planner<'a> {
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
         let (configs, logs) = (source.configs(&names).await?, mirrors.local_logs(wanted).await);
         let defaults = config::defaults(&image, &mirrors.context.static_config);
-        Ok(Planner { mirrors, source, image, defaults, configs, starts, ends, by_time, promotions, logs })
+        Ok(Planner {
+            mirrors,
+            source,
+            image,
+            defaults,
+            configs,
+            starts,
+            ends,
+            by_time,
+            promotions,
+            logs,
+            is_source_restored: false,
+        })
     }
 
     /// Exempts compacted topics from `--from`: their old records are current values.
@@ -112,7 +126,7 @@ impl<'a> Planner<'a> {
         let mut summary = PlannedTopic { name: name.clone(), partitions: partitions.len(), ..PlannedTopic::default() };
         summary.configs = copy.changes.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
         let replacement = match own {
-            Some(own) => self.continue_logs(topic, own, &mut partitions).await?,
+            Some(own) => self.continue_logs(topic, own, &mut partitions, &mut summary).await?,
             None => None,
         };
         for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
@@ -180,24 +194,34 @@ impl<'a> Planner<'a> {
         Some(partitions.collect())
     }
 
-    /// An existing topic has to be empty, a failed mirror of the same topic, or the former primary of a rejoin.
+    /// An existing topic has to be empty, a mirror of the same topic that has failed or is incomplete, or the former primary of a rejoin.
     async fn continue_logs(
         &self,
         topic: &Topic,
         own: &TopicImage,
         partitions: &mut [NewMirrorPartition],
+        summary: &mut PlannedTopic,
     ) -> Result<Option<Replacement>, Refusal> {
         let logs: Option<Vec<LocalLog>> =
             own.partitions.keys().map(|index| self.logs.get(&(own.id, *index)).copied()).collect();
         let logs = logs.ok_or_else(|| Refusal::retriable(format!("a partition of {} has no leader here", own.name)))?;
+        let new_copy = |reason: &str| {
+            Some(Replacement { reason: reason.to_owned(), common_ends: logs.iter().map(|log| log.end).collect() })
+        };
+        if self.image.mirror(own.id).is_some_and(|mirror| mirror.state.is_copying()) {
+            return Ok(new_copy("it lacks records of the source"));
+        }
         if let Some(failed) = self.image.mirror(own.id).filter(|mirror| mirror.state == MirrorState::Failed) {
             if !SourceTopics::is_same(failed.source_topic_id, topic.id) {
                 let reason = "it mirrors an earlier topic of this name".to_owned();
                 require_version_3(&self.image, "setting it aside")
-                    .map_err(|advice| format!("{reason}: delete it here; {advice}"))?;
+                    .map_err(|advice| format!("{reason}, and may have the only copy of its records; {advice}"))?;
                 return Ok(Some(Replacement { reason, common_ends: Vec::new() }));
             }
             self.check_history(topic, own, &failed.reason, &logs).await?;
+            if failed.reason.contains(NEEDS_NEW_COPY) {
+                return Ok(new_copy("it may have missed tombstones or markers"));
+            }
             partitions
                 .iter_mut()
                 .zip(&logs)
@@ -216,7 +240,7 @@ impl<'a> Planner<'a> {
             None => Err("it already has records here: on a former primary use --rejoin, and otherwise check that this is the right cluster".to_owned()),
         };
         match promoted {
-            Ok(promoted) => self.rejoin(topic, own, promoted, &logs, partitions).await,
+            Ok(promoted) => self.rejoin(topic, own, promoted, &logs, partitions, summary).await,
             Err(_) if logs.iter().all(|log| log.end == Offset::ZERO) => Ok(None),
             Err(reason) => Err(reason.into()),
         }

@@ -2,17 +2,17 @@
 
 use std::ops::Range;
 
-use stream_client::{OffsetSpec, Topic};
+use stream_client::Topic;
 use stream_metadata::TopicImage;
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::controller::mirror::NewMirrorPartition;
-use stream_metadata::features::has_version_3;
-use stream_mirror::api::{RESTORED, Refusal, TRUNCATED};
+use stream_metadata::features::{has_version_3, has_version_4};
+use stream_mirror::api::{PlannedTopic, RESTORED, Refusal, TRUNCATED};
 use stream_mirror::history::{self, Evidence};
 use stream_mirror::rejoin::{ComparedLogs, PromotedTopic};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex};
 
-use super::peers::LocalLog;
+use super::peers::{LocalLog, PeerQuery};
 use super::plan::Planner;
 
 /// The topic here is set aside as a whole, and a new one copies the source from its beginning.
@@ -31,12 +31,13 @@ impl Planner<'_> {
         failure: &str,
         logs: &[LocalLog],
     ) -> Result<(), Refusal> {
+        // A later `mirror start` may have accepted the new history for other topics, so the epochs are a reason to compare too.
         let has_skipped = own.partitions.keys().zip(&topic.partitions).any(|(index, partition)| {
             let known = self.image.mirror_partition(own.id, *index).observed.leader_epoch;
-            self.source.was_restored(Some(known), partition.leader_epoch, None)
+            self.source.is_ours && history::was_restored(known, LeaderEpoch(partition.leader_epoch), None)
         });
         let cause = [TRUNCATED, RESTORED].into_iter().find(|cause| failure.contains(cause));
-        let Some(cause) = cause.or(has_skipped.then_some(RESTORED)) else { return Ok(()) };
+        let Some(cause) = cause.or((has_skipped || self.is_source_restored).then_some(RESTORED)) else { return Ok(()) };
         for (index, log) in (0..).zip(logs).filter(|(_, log)| log.start < log.end) {
             if self.compare(topic, own, index, log.start..log.end, None).await? != Evidence::Same {
                 return Err(format!("{cause}, and lacks the last record of partition {index}").into());
@@ -53,9 +54,10 @@ impl Planner<'_> {
         promoted: &PromotedTopic,
         logs: &[LocalLog],
         partitions: &mut [NewMirrorPartition],
+        summary: &mut PlannedTopic,
     ) -> Result<Option<Replacement>, Refusal> {
         let (config, mut rejoined, mut stored) = (self.config(topic), Vec::new(), None);
-        let unexpired_starts = self.unexpired_starts(topic, &config, logs).await?;
+        let unexpired_starts = self.unexpired_starts(topic, logs).await?;
         for ((index, log), (partition, unexpired_start)) in (0..).zip(logs).zip(partitions.iter().zip(unexpired_starts))
         {
             let source = self.source_start(topic, index)..partition.observed.end;
@@ -76,6 +78,10 @@ impl Planner<'_> {
                 (point.offset > Offset::ZERO).then_some((promoted.promoted_at, point.common_end));
             rejoined.push(partition);
         }
+        let torn = self.torn_transactions(own, &rejoined).await?;
+        let is_tiered =
+            |(index, first, _): &(_, Offset, _)| self.image.tiered(own.id, *index).is_some_and(|it| it.end > *first);
+        stored = stored.or(torn.iter().any(is_tiered).then_some("tiered"));
         // Without `hanzo.version` 3 the controller refuses the topic, and says why.
         if let Some(place) = stored.filter(|_| has_version_3(&self.image)) {
             let common_ends: Vec<Offset> = rejoined.iter().filter_map(|it| Some(it.rejoin?.common_end)).collect();
@@ -87,7 +93,32 @@ impl Planner<'_> {
             }));
         }
         partitions[..rejoined.len()].copy_from_slice(&rejoined);
+        summary.set_aside_records += torn.iter().map(|(.., count)| count).sum::<i64>();
         Ok(None)
+    }
+
+    /// The partitions in which this cluster has committed transactions that the source has aborted, because it never got their markers.
+    /// Each comes with their first offset, and the number of their records that both clusters have.
+    async fn torn_transactions(
+        &self,
+        own: &TopicImage,
+        partitions: &[NewMirrorPartition],
+    ) -> Result<Vec<(PartitionIndex, Offset, i64)>, Refusal> {
+        let points = own.partitions.keys().zip(partitions).filter_map(|(index, it)| Some((*index, it.rejoin?)));
+        let truncated = points.filter(|(_, point)| point.common_end > Offset::ZERO && point.common_end < point.log_end);
+        let truncated: Vec<_> = truncated.map(|(index, point)| ((own.id, index), point.common_end)).collect();
+        if truncated.is_empty() {
+            return Ok(Vec::new());
+        }
+        let responses = self.mirrors.call_all(PeerQuery::Torn(truncated.clone())).await;
+        let found: std::collections::BTreeMap<_, _> = responses.into_iter().flat_map(|it| it.torn).collect();
+        if found.len() < truncated.len() && has_version_4(&self.image) {
+            return Err(Refusal::retriable(format!("a partition of {} cannot be read here", own.name)));
+        }
+        Ok(found
+            .into_iter()
+            .filter_map(|((_, index), torn)| torn.map(|(first, count)| (index, first, count)))
+            .collect())
     }
 
     /// Finds the newest of these offsets at which the logs can be compared. `log` has this cluster's batch at the last one.
@@ -115,26 +146,13 @@ impl Planner<'_> {
         Ok(Evidence::None)
     }
 
-    /// The source's first offsets within `retention.ms`, if this cluster lacks any that it has.
-    async fn unexpired_starts(
-        &self,
-        topic: &Topic,
-        config: &TopicConfig,
-        logs: &[LocalLog],
-    ) -> Result<Vec<Offset>, Refusal> {
+    /// The source's first offsets that it means to keep, if this cluster lacks any that it has. The retention here may be outdated.
+    async fn unexpired_starts(&self, topic: &Topic, logs: &[LocalLog]) -> Result<Vec<Offset>, Refusal> {
         let lacks_some = (0..).zip(logs).any(|(index, log)| self.source_start(topic, index) < log.start);
-        let mut starts = None;
-        if lacks_some && config.cleanup_policy.delete && config.retention_ms >= 0 {
-            let oldest = OffsetSpec::At(self.mirrors.context.clock.wall().0.saturating_sub(config.retention_ms));
-            starts = self
-                .source
-                .offsets(std::slice::from_ref(topic), oldest)
-                .await
-                .map_err(Refusal::retriable)?
-                .remove(&topic.name);
-        }
-        let all_expired = |start: Offset| if start < Offset::ZERO { Offset(i64::MAX) } else { start };
-        Ok(starts.unwrap_or_else(|| vec![Offset::ZERO; logs.len()]).into_iter().map(all_expired).collect())
+        let Some(Ok(config)) = self.configs.get(&topic.name).filter(|_| lacks_some) else {
+            return Ok(vec![Offset::ZERO; logs.len()]);
+        };
+        self.source.unexpired_starts(topic, config, self.mirrors.context.clock.wall()).await.map_err(Refusal::retriable)
     }
 
     fn source_start(&self, topic: &Topic, index: i32) -> Offset {

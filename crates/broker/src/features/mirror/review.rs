@@ -6,6 +6,7 @@ use stream_client::{Target, Topic};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, NewAcl};
 use stream_metadata::image::SCHEMAS_TOPIC;
+use stream_mirror::peer::Peer;
 use stream_mirror::review::{Review, TopicFacts};
 use stream_mirror::skip::{self, Skips};
 use stream_schema::registry::Subject;
@@ -17,7 +18,7 @@ impl Mirrors {
     /// `new_acls` are not copied yet. What the source does not tell is no difference.
     pub(super) async fn review<'a>(
         &self,
-        source: &Source,
+        (source, peer): (&Source, Option<&Peer>),
         (image, skips): (&'a MetadataImage, &'a Skips),
         topics: &[TopicFacts],
         new_acls: &[NewAcl],
@@ -32,7 +33,15 @@ impl Mirrors {
         }
         if let Some(authorizer) = &self.context.config.authorizer {
             let acls = image.security().acls.values().map(AclBinding::from).chain(new_acls.iter().map(NewAcl::binding));
-            review.acls(topics, &Vec::from_iter(acls), !authorizer.allow_everyone_if_no_acl_found);
+            let acls = Vec::from_iter(acls);
+            review.acls(topics, &acls, !authorizer.allow_everyone_if_no_acl_found);
+            let mut bearers = self.context.config.sasl.listeners.values().filter_map(|it| it.bearer.as_ref());
+            if bearers.all(|bearer| bearer.policy.groups_claim.is_none()) {
+                review.group_acls(&acls);
+            }
+        }
+        if source.is_ours {
+            review.peer(peer, self.backups());
         }
         review
     }

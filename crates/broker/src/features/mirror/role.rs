@@ -8,18 +8,22 @@ use stream_client::{Target, Topic};
 use stream_metadata::MetadataImage;
 use stream_mirror::SourceEnd;
 use stream_mirror::api::Finding;
-use stream_mirror::peer::{Peer, PeerRequest, Role};
+use stream_mirror::peer::{Backups, Peer, PeerRequest, Role};
 use stream_mirror::rejoin::PromotedTopic;
 use stream_mirror::review::list;
-use stream_types::{ErrorCode, PartitionIndex};
+use stream_mirror::status::Unshared;
+use stream_types::mirror::MirrorState;
+use stream_types::{ErrorCode, PartitionIndex, Uuid};
 use stream_wire::node_message::MessageKind;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Mirrors;
 use super::source::{Source, unreadable};
 
 /// While the source file leads to Apache Kafka, which never takes a topic back.
 const FOREIGN_PEER_INTERVAL: Duration = Duration::from_secs(60);
+/// A cluster without a controller still responds, so that its standby can copy what is left.
+const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Has a primary notice that its standby was promoted. An unreachable standby is no news: it reports its own trouble.
 pub(super) async fn watch_peer(mirrors: Arc<Mirrors>) {
@@ -38,7 +42,14 @@ pub(super) async fn watch_peer(mirrors: Arc<Mirrors>) {
         }
         if let Some(source) = kept.as_ref().filter(|source| source.is_ours) {
             match source.promotions().await {
-                Ok(promotions) => *mirrors.peer_promotions.lock() = promotions,
+                Ok(promotions) => {
+                    let mut counted = Vec::new();
+                    for promoted in promotions.into_iter().filter(|it| is_writable(&context.image(), it)) {
+                        let unshared = Box::pin(mirrors.records_since(source, &promoted)).await;
+                        counted.push((promoted, unshared));
+                    }
+                    *mirrors.peer_promotions.lock() = counted;
+                }
                 Err(_) => kept = None,
             }
         }
@@ -55,9 +66,14 @@ impl Mirrors {
 
     /// Responds to the other cluster.
     pub(crate) async fn describe_role(&self, request: PeerRequest) -> Result<Peer, ErrorCode> {
-        // This broker must not confirm a demotion that was undone, or list a removal that was.
-        self.context.metadata.catch_up().await?;
+        let is_current =
+            timeout(CONTROLLER_WAIT_MAX, self.context.metadata.catch_up()).await.is_ok_and(|it| it.is_ok());
         let image = self.context.image();
+        let has_known_history = request.known_history.is_none_or(|known| image.has_history(known));
+        // A broker that lags must not deny its history, list a removal that was undone, or confirm such a demotion.
+        if !is_current && (!has_known_history || request.lists_removals || !request.demoted_topics.is_empty()) {
+            return Err(ErrorCode::NotController);
+        }
         let topics = BTreeSet::from_iter(request.demoted_topics).into_iter().filter_map(|id| image.topics().by_id(id));
         let partitions = topics.flat_map(|topic| topic.partitions.keys().map(|index| (topic.id, *index)));
         let demoted = partitions.filter_map(|(id, index)| {
@@ -71,22 +87,70 @@ impl Mirrors {
             source_cluster_id: image.mirror_source().cluster_id.clone(),
             removed: if request.lists_removals { image.removed_copies() } else { BTreeSet::new() },
             demoted: demoted.collect(),
+            history: image.history_position(),
+            has_known_history,
+            lost_beginnings: image.topics().iter().flat_map(|topic| topic.lost_beginnings()).collect(),
+            may_lag: !is_current,
+            completing: self.completing_promotions(&image),
+            backups: Some(self.backups()),
         })
     }
 
-    /// The problem of topics that take writes here, although their mirrors were promoted. Writes go on: that may have been a drill.
+    pub(super) fn backups(&self) -> Backups {
+        match (self.context.config.backup_tail_interval, self.context.config.backup_interval) {
+            (Some(_), _) => Backups::Continuous,
+            (None, Some(_)) => Backups::Checkpoints,
+            (None, None) => Backups::None,
+        }
+    }
+
+    /// By their ids in the source. Only the coordinator knows those that its next round may stop.
+    fn completing_promotions(&self, image: &MetadataImage) -> BTreeSet<Uuid> {
+        let round = self.round.borrow();
+        let completing = image.mirrors().filter(|(topic, mirror)| {
+            let is_clear = round.obstacles.get(&topic.id).is_some_and(Vec::is_empty);
+            mirror.state.is_stopping() || (mirror.state == MirrorState::Promoting && is_clear)
+        });
+        completing.map(|(_, mirror)| mirror.source_topic_id).collect()
+    }
+
+    /// What each cluster has got in a topic since the other one promoted it.
+    async fn records_since(&self, source: &Source, promoted: &PromotedTopic) -> Option<Unshared> {
+        let topic = source.topics(Some(&[&promoted.name])).await.ok()?.pop()?;
+        let own = Arc::clone(self.context.image().topic(&promoted.name)?);
+        let count = |ranges: Vec<std::ops::Range<stream_types::Offset>>| {
+            let later =
+                (0..).zip(ranges).map(|(index, it)| it.end.get() - promoted.copied_end(PartitionIndex(index)).get());
+            later.map(|count| count.max(0)).sum()
+        };
+        Some(Unshared { here: count(self.local_ranges(&own).await?), there: count(source.ranges(&topic).await.ok()??) })
+    }
+
+    /// The problem of topics that take writes here, although their mirrors were promoted. Writes go on: that may have been a mistake.
     pub(super) fn second_primary(&self, image: &MetadataImage) -> Option<Finding> {
         let promotions = self.peer_promotions.lock();
-        let is_writable = |it: &&PromotedTopic| {
-            !image.is_read_only(&it.name) && image.topic(&it.name).is_some_and(|topic| it.check(image, topic).is_ok())
+        let writable = || promotions.iter().filter(|(promoted, _)| is_writable(image, promoted));
+        let topics = list(writable().map(|(promoted, _)| promoted.name.clone()))?;
+        let count = |side: fn(&Unshared) -> i64| {
+            let total: Option<i64> = writable().map(|(_, unshared)| unshared.as_ref().map(side)).sum();
+            total.map_or("an unknown number of".to_owned(), |total| total.to_string())
         };
-        let topics = list(promotions.iter().filter(is_writable).map(|topic| topic.name.clone()))?;
         let message = format!(
-            "the other cluster has promoted its mirrors of {topics}, and both clusters accept writes: keep clients away from this one \
-             and run 'hanzo-stream mirror start --all --rejoin' here; after a drill, delete those topics there and mirror them again"
+            "the other cluster has promoted its mirrors of {topics}, and both clusters accept writes: {} later records are only here, \
+             and {} only there. If the clients have moved there, run 'hanzo-stream mirror start --all --rejoin' here, which ends all \
+             writes here and sets this cluster's later records aside. If they are to stay here, save the later records there before \
+             you delete those topics there and mirror them again",
+            count(|unshared| unshared.here),
+            count(|unshared| unshared.there),
         );
         Some(Finding::new("mirror-peer-promoted", "", message))
     }
+}
+
+/// Whether this cluster still takes writes in a topic that the other one has taken over.
+fn is_writable(image: &MetadataImage, promoted: &PromotedTopic) -> bool {
+    !image.is_read_only(&promoted.name)
+        && image.topic(&promoted.name).is_some_and(|own| promoted.check(image, own).is_ok())
 }
 
 impl Source {

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_client::{OffsetSpec, Topic};
+use stream_client::{OffsetSpec, Target, Topic};
 use stream_metadata::MetadataImage;
 use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition, Transition};
 use stream_metadata::features::has_version_3;
 use stream_mirror::api::{RESTORED, Refusal};
+use stream_mirror::peer::{Peer, Role};
 use stream_mirror::review::{self, TopicFacts};
 use stream_mirror::skip::{self, Skips};
 use stream_mirror::status::{self, Round};
@@ -16,7 +17,7 @@ use stream_mirror::{
     GroupCopier, PromotionGate, SourceTopics, Survey, config, expired_promotions, group_scope, history, security,
 };
 use stream_types::mirror::{GroupScope, MirrorState};
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, WallMillis};
+use stream_types::{ErrorCode, Monotonic, WallMillis};
 use tokio::time::{sleep, timeout};
 
 use super::Mirrors;
@@ -81,6 +82,7 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
         let mut round = Round { began: Some(context.clock.wall()), ..Round::default() };
         // While the source is down, its last review is the best that a forced promotion has.
         (round.groups, round.differences) = (before.groups.clone(), before.differences.clone());
+        round.unshared.clone_from(&before.unshared);
         if let Err(interruption) = Box::pin(coordinator.run_round(&mirrors, &mut round)).await {
             match interruption {
                 Interruption::Source(error) => round.source_error = Some(error),
@@ -198,10 +200,13 @@ impl Coordinator {
         round.progress = mirrors.progress().await;
         self.copy_due_offsets(mirrors, round).await;
         let source = Source::connect(context, self.source.take()).await?;
+        // First, because a promotion waits for what it finds. The second of its two rounds then reads after the demotion.
+        let watched = self.late_records.check(mirrors, &source).await;
         if context.image().is_mirroring() {
-            self.compare(mirrors, &source, round).await?;
+            Box::pin(self.compare(mirrors, &source, round)).await?;
         }
-        round.watch_error = self.late_records.check(mirrors, &source).await?;
+        round.watch_error = watched?;
+        round.unshared = mirrors.compare_failed(&source).await?;
         self.source = Some(source);
         Ok(())
     }
@@ -219,8 +224,21 @@ impl Coordinator {
         source.read_groups(&scope, &skips, &mut survey).await?;
         let security = mirrors.read_security(source, &skips, image.mirror_source().all_except.is_some(), None).await;
         let configs = source.configs(&Vec::from_iter(scope.topics.keys().map(String::as_str))).await?;
-        // The topics come last. If their epochs show no restore, all that was read before is of the history that this cluster has.
-        let topics = self.existing_topics(mirrors, source, &mut survey, round).await?;
+        // These come last. If they show no restore, all that was read before is of the history that this cluster has.
+        let topics = source.topics(Some(&Vec::from_iter(survey.topics().map(|(topic, _)| &*topic.name)))).await?;
+        let known = image.mirror_source().history;
+        let (peer, is_restored) = source.read_history(Target::Any, known).await?;
+        let restored = match is_restored {
+            true => topics.iter().map(|topic| topic.name.clone()).collect(),
+            false => source.restored_by_epochs(&image, &round.progress, &topics).await?,
+        };
+        let topics = self.existing_topics(mirrors, topics, &restored, &mut survey).await?;
+        if is_restored {
+            let advice = || format!("{RESTORED}, so nothing is copied; 'mirror start --all' follows it as it is now");
+            round.errors.extend((!history::has_restored_source(&context.image())).then(|| (String::new(), advice())));
+            return Ok(());
+        }
+        mirrors.follow_history(known, peer.as_ref()).await?;
         let (mut differing_acls, mut unmirrored) = (Vec::new(), BTreeMap::new());
         if history::has_restored_source(&context.image()) {
             round.skipped.push("ACLs, quotas and new topics (the source was restored)".to_owned());
@@ -230,10 +248,11 @@ impl Coordinator {
             } else {
                 differing_acls = mirrors.follow_security(security, &skips, &mut survey, round).await?;
             }
-            unmirrored = mirrors.start_later_topics(source).await?;
+            unmirrored = mirrors.start_later_topics(source, &self.late_records.counts()).await?;
         }
         mirrors.follow_topics(configs.clone(), &topics, &mut survey).await?;
-        source.read_ends(&topics, &mut survey).await?;
+        source.read_ends(&topics, peer.as_ref(), &mut survey).await?;
+        source.check_rejoined_starts(&topics, &configs, &mut survey, round).await?;
         self.wait_for_offline_topics(&mut survey, &unmirrored)?;
         round.errors.extend(survey.topic_errors.clone());
         round.errors.extend(survey.group_errors.first().map(|error| (String::new(), error.clone())));
@@ -245,21 +264,16 @@ impl Coordinator {
             mirrors.needs_round.notify_one();
             return Ok(());
         }
-        self.copy_groups(mirrors, &scope, &mut survey, round).await?;
-
-        let (image, facts) = (context.image(), mirrors.facts(&topics, configs, &survey, round));
-        // Until the cluster is upgraded, the operator could not leave the schemas out, and is only warned.
-        for topic in facts
-            .iter()
-            .filter(|it| !it.unknown_schema_ids.is_empty() && !skips.has(skip::SCHEMAS) && has_version_3(&image))
-        {
-            survey.topic_errors.entry(topic.name.clone()).or_insert_with(review::schemas_obstacle);
+        // After a migration from Kafka, workers may move before the promotion.
+        for (groups, are_copies) in survey.changed_queues().into_iter().zip([true, false]).filter(|_| source.is_ours) {
+            mirrors.mark_queues(groups, are_copies).await?;
         }
-        let stops = self.gate.review(context.clock.monotonic(), &survey, &round.progress);
-        (round.groups, round.obstacles) = (status::groups(&survey), self.gate.obstacles().clone());
-        mirrors.submit_transitions(stops).await?;
+        self.copy_groups(mirrors, &scope, &mut survey, round).await?;
+        let facts = mirrors.facts(&topics, configs, &survey, round);
+        self.stop_promoted(mirrors, &facts, &skips, &mut survey, round).await?;
 
-        let mut review = mirrors.review(source, (&image, &skips), &facts, &[]).await;
+        let image = context.image();
+        let mut review = mirrors.review((source, peer.as_ref()), (&image, &skips), &facts, &[]).await;
         review.promoted_acls(&differing_acls);
         let is_old = |copied: &Option<WallMillis>| copied.is_some_and(|at| survey.began.wall.0 - at.0 > STALE_MILLIS);
         review
@@ -267,6 +281,29 @@ impl Coordinator {
         review.transactions(self.gate.hanging_transactions(context.clock.monotonic()));
         round.differences = review.differences;
         Ok(())
+    }
+
+    /// Notes what each topic's promotion waits for, and stops the leaders of those that wait for nothing.
+    async fn stop_promoted(
+        &mut self,
+        mirrors: &Mirrors,
+        facts: &[TopicFacts],
+        skips: &Skips,
+        survey: &mut Survey,
+        round: &mut Round,
+    ) -> Result<(), Refusal> {
+        let context = &mirrors.context;
+        let image = context.image();
+        // Until the cluster is upgraded, the operator could not leave the schemas out, and is only warned.
+        for topic in facts
+            .iter()
+            .filter(|it| !it.unknown_schema_ids.is_empty() && !skips.has(skip::SCHEMAS) && has_version_3(&image))
+        {
+            survey.topic_errors.entry(topic.name.clone()).or_insert_with(review::schemas_obstacle);
+        }
+        let stops = self.gate.review(context.clock.monotonic(), survey, &round.progress);
+        (round.groups, round.obstacles) = (status::groups(survey), self.gate.obstacles().clone());
+        mirrors.submit_transitions(stops).await.map(drop)
     }
 
     /// Groups wait for a topic whose end is unknown, because they may have written to it. After a while the other topics go on.
@@ -358,36 +395,22 @@ impl Coordinator {
         true
     }
 
-    /// The source's topics that are copied. Mirrors of deleted topics fail, and all do after a restore of the source.
+    /// Those of the source's `topics` that are still copied. Mirrors of deleted topics fail, and so do the `restored` ones.
     async fn existing_topics(
         &mut self,
         mirrors: &Mirrors,
-        source: &Source,
+        topics: Vec<Topic>,
+        restored: &[String],
         survey: &mut Survey,
-        round: &Round,
     ) -> Result<Vec<Topic>, Interruption> {
         let own: BTreeMap<&str, _> =
             survey.topics().map(|(topic, mirror)| (&*topic.name, (topic.id, mirror))).collect();
-        let names: Vec<&str> = own.keys().copied().collect();
         let (mut existing, mut failures, mut errors) = (Vec::new(), Vec::new(), BTreeMap::new());
-        let topics = source.topics(Some(&names)).await?;
-        let was_restored = |topic: &Topic, promoted: Option<&LeaderEpoch>| {
-            let Some(own) = survey.image.topic(&topic.name) else { return false };
-            own.partitions.keys().zip(&topic.partitions).any(|(index, partition)| {
-                let stored = survey.image.mirror_partition(own.id, *index).observed;
-                let observed = round.progress.get(own, *index).map_or(stored, |report| report.observed);
-                source.was_restored(
-                    (observed.seen_at.0 > 0).then_some(observed.leader_epoch),
-                    partition.leader_epoch,
-                    promoted,
-                )
-            })
-        };
-        let promoted = source.promotion_epochs(topics.iter().any(|topic| was_restored(topic, None))).await?;
         for topic in topics {
             let Some((&name, &(topic_id, mirror))) = own.get_key_value(&*topic.name) else { continue };
+            let is_restored = restored.contains(&topic.name);
             let found = match topic.checked() {
-                Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => {
+                Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) && !is_restored => {
                     errors.insert(name.to_owned(), unreadable(error));
                     continue;
                 }
@@ -395,7 +418,6 @@ impl Coordinator {
             };
             let failure =
                 self.source_topics.failure(survey.began.monotonic, topic_id, mirror, found.as_ref().map(|it| it.id));
-            let is_restored = found.as_ref().is_some_and(|topic| was_restored(topic, promoted.get(name)));
             match failure.or(is_restored.then_some(RESTORED)) {
                 Some(reason) => {
                     tracing::warn!("the mirror of {name} has failed: {reason}");
@@ -416,12 +438,16 @@ impl Coordinator {
 
 impl Source {
     /// Adds the ends to a survey that has the groups, and what else depends on the source's offsets.
-    async fn read_ends(&self, topics: &[Topic], survey: &mut Survey) -> Result<(), String> {
+    async fn read_ends(&self, topics: &[Topic], peer: Option<&Peer>, survey: &mut Survey) -> Result<(), String> {
         let (ends, image) = (self.ends(topics).await?, Arc::clone(&survey.image));
         let own_id = |name: &str| image.topic(name).map(|topic| topic.id);
-        let promoting: Vec<_> =
-            topics.iter().filter(|it| image.mirror_state(&it.name) == Some(MirrorState::Promoting)).collect();
-        survey.demoted = self.demoted(&promoting, &ends).await.into_iter().filter_map(|it| own_id(&it.name)).collect();
+        survey.can_demote = peer.is_some() && self.has_mirrors().await?;
+        let may_be_demoted = |topic: &&Topic| {
+            peer.is_some_and(|peer| peer.role == Role::Demoted)
+                || image.mirror_state(&topic.name) == Some(MirrorState::Promoting)
+        };
+        let demoted = self.demoted(&Vec::from_iter(topics.iter().filter(may_be_demoted)), &ends).await;
+        survey.demoted = demoted.into_iter().filter_map(|it| own_id(&it.name)).collect();
         survey.ends = ends.into_iter().filter_map(|(name, ends)| Some((own_id(&name)?, ends))).collect();
 
         let offsets = survey.source_groups.values().flat_map(|group| &group.offsets);

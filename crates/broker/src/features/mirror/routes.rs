@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_client::{ClientError, Topic};
+use stream_client::{ClientError, Target, Topic};
+use stream_metadata::MetadataImage;
 use stream_mirror::SourceTopics;
-use stream_types::LeaderEpoch;
+use stream_types::{LeaderEpoch, Offset};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -48,10 +49,11 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
 
 async fn refresh(mirrors: &Mirrors, kept: &mut Option<Source>, copying: &[Arc<Led>]) -> Result<(), String> {
     let source = Source::connect(&mirrors.context, kept.take()).await?;
+    let image = mirrors.context.image();
     let topics = topics_of(&source, copying.iter().map(|led| &*led.partition.id.topic).collect()).await?;
     let was_restored = |led: &Led, promoted: Option<&LeaderEpoch>| {
         let known = led.state.lock().machine.known_source_epoch();
-        source_leader(led, &topics).is_ok_and(|(_, epoch)| source.was_restored(known, epoch.get(), promoted))
+        source_leader(led, &topics).is_ok_and(|(_, epoch)| source.has_skipped_epochs(&image, known, epoch, promoted))
     };
     let promoted = source.promotion_epochs(copying.iter().any(|led| was_restored(led, None))).await?;
     for led in copying {
@@ -64,7 +66,30 @@ async fn refresh(mirrors: &Mirrors, kept: &mut Option<Source>, copying: &[Arc<Le
             Err(error) => state.machine.on_error(mirrors.context.clock.monotonic(), error),
         }
     }
+    check_starts(&source, &image, copying).await?;
     *kept = Some(source);
+    Ok(())
+}
+
+/// Asks the source whether its log starts have moved because records were deleted, or because they were lost.
+async fn check_starts(source: &Source, image: &MetadataImage, copying: &[Arc<Led>]) -> Result<(), String> {
+    if !source.is_ours {
+        let all = Offset(i64::MAX);
+        copying.iter().for_each(|led| led.state.lock().machine.on_start_checked(all, all));
+        return Ok(());
+    }
+    // Taken before the request, so that the response covers the losses that have moved them.
+    let starts = copying.iter().filter_map(|led| Some((led, led.state.lock().machine.doubtful_start()?)));
+    let starts: Vec<_> = starts.collect();
+    if starts.is_empty() {
+        return Ok(());
+    }
+    // An older release tells no losses, and the review says so.
+    let peer = source.check_history(Target::Any, image).await?.unwrap_or_default();
+    for (led, start) in starts.into_iter().filter(|_| !peer.may_lag) {
+        let deleted_below = peer.deleted_below(led.source_topic_id, led.partition.id.partition, start);
+        led.state.lock().machine.on_start_checked(start, deleted_below);
+    }
     Ok(())
 }
 

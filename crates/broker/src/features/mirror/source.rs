@@ -7,9 +7,9 @@ use bytes::Bytes;
 use stream_client::client_properties::config_of_file;
 use stream_client::{Client, ClientConfig, ClientError, OffsetSpec, ResourceType, Target, Topic};
 use stream_codec::batch::BatchHeader;
-use stream_metadata::features::HANZO_VERSION;
+use stream_metadata::features::{HANZO_VERSION, MIRROR_LEVEL};
 use stream_mirror::rejoin::PromotedTopic;
-use stream_mirror::{BatchSummary, SourceEnd, history};
+use stream_mirror::{BatchSummary, SourceEnd};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use stream_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -194,9 +194,10 @@ impl Source {
         Ok(promotions.into_iter().map(|topic| (topic.name, topic.leader_epoch)).collect())
     }
 
-    /// Whether a partition has another history than when it had the epoch `known`.
-    pub(super) fn was_restored(&self, known: Option<LeaderEpoch>, found: i32, promoted: Option<&LeaderEpoch>) -> bool {
-        self.is_ours && known.is_some_and(|known| history::was_restored(known, LeaderEpoch(found), promoted.copied()))
+    /// Whether `mirror demote` works in it. Its features may change while this client is kept.
+    pub(super) async fn has_mirrors(&self) -> Result<bool, String> {
+        let finalized = self.client.offered_versions(Target::Any).await.map_err(unreadable)?.finalized;
+        Ok(finalized.iter().any(|(name, level)| name == HANZO_VERSION && *level >= MIRROR_LEVEL))
     }
 
     /// The batch with records that has the last offset below `end`.

@@ -76,6 +76,11 @@ impl SourceLeader {
     pub(super) async fn connect(context: &Context, node: i32) -> Result<SourceLeader, String> {
         let source = Source::connect(context, None).await?;
         let connection = source.client.connect(Target::Node(node)).await.map_err(unreadable)?;
+        let image = context.image();
+        if image.mirror_source().history.is_some() {
+            // After the connection was opened. A restored leader may have the epoch that this cluster knows.
+            source.check_history(Target::Node(node), &image).await?;
+        }
         Ok(SourceLeader { source, connection })
     }
 

@@ -10,14 +10,16 @@ use stream_codec::batch::{BatchError, BatchHeader};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::CLUSTER;
 use stream_metadata::controller::mirror::{AlterMirrors, NewMirror, SecurityCopy, StartMirrors};
+use stream_metadata::features::has_version_4;
 use stream_metadata::image::{MarkKey, MirrorMark, SCHEMAS_TOPIC};
 use stream_mirror::api::{ChangeRequest, Changed, Plan, RESTORED, Refusal, StartOptions};
-use stream_mirror::peer::PeerRequest;
+use stream_mirror::peer::{Peer, PeerRequest, continues};
 use stream_mirror::review::TopicFacts;
 use stream_mirror::skip::{self, Skips};
-use stream_mirror::{Survey, schema_ids, security};
+use stream_mirror::status::Round;
+use stream_mirror::{SourceTopics, Survey, schema_ids, security};
 use stream_types::mirror::{GroupScope, MirrorState};
-use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid};
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid, planted};
 use tokio::time::timeout;
 
 use super::plan::{Planner, TopicPlan};
@@ -41,8 +43,7 @@ impl Mirrors {
         let (source, skips) = (Source::connect_to_any(&self.context).await?, Skips::of(&image, &options.skip));
         let mut security = self.read_security(&source, &skips, is_all, Some(caller)).await;
         security.acl_error.take().map_or(Ok(()), Err)?;
-        let peer =
-            source.peer(Target::Any, &PeerRequest { lists_removals: options.rejoin, ..PeerRequest::default() }).await?;
+        let (peer, is_source_restored) = self.read_peer(&source, &image, options.rejoin).await?;
         let removed =
             peer.as_ref().filter(|it| it.has_taken_over(&image)).map(|it| it.removed.clone()).unwrap_or_default();
 
@@ -53,6 +54,7 @@ impl Mirrors {
             if is_all { removed_topics(&image, &removed, &patterns(&except)?, &mut changed) } else { BTreeMap::new() };
         let topics = self.select(&source, request, &patterns(&except)?, options.rejoin, &mut changed).await?;
         let mut planner = Planner::read(self, &source, &topics, options).await?;
+        planner.is_source_restored = is_source_restored;
         if is_all {
             planner.keep_compacted_whole();
         }
@@ -60,7 +62,8 @@ impl Mirrors {
         self.check_rejoining_groups(&plans).await?;
         self.complete_plan(&source, &plans, &skips, &security, &mut changed.plan).await?;
         let (mut copy, _) = security::compare(&image, &security.found, &skips);
-        changed.plan.differences = self.review(&source, (&image, &skips), &facts, &copy.new_acls).await.differences;
+        changed.plan.differences =
+            self.review((&source, peer.as_ref()), (&image, &skips), &facts, &copy.new_acls).await.differences;
         let warnings = self.start_warnings(&plans, request, options.rejoin, &changed);
         changed
             .warnings
@@ -75,6 +78,7 @@ impl Mirrors {
             validate_only: request.is_dry_run,
             skipped: options.skip.clone(),
             removed_topics: removed_topics.into_values().collect(),
+            history: peer.as_ref().and_then(|peer| peer.history),
             ..automatic(&source, plans)
         };
         changed.refused.extend(self.submit_start(start).await?);
@@ -100,6 +104,24 @@ impl Mirrors {
             let _ = self.complete_rejoins().await;
         }
         Ok(changed)
+    }
+
+    /// Also whether the source has another history now. The command accepts that for all topics, so none may still be copying.
+    async fn read_peer(
+        &self,
+        source: &Source,
+        image: &MetadataImage,
+        lists_removals: bool,
+    ) -> Result<(Option<Peer>, bool), Refusal> {
+        let is_same = image.mirror_source().cluster_id == source.cluster_id;
+        let known_history = image.mirror_source().history.filter(|_| is_same);
+        let peer =
+            source.peer(Target::Any, &PeerRequest { lists_removals, known_history, ..PeerRequest::default() }).await?;
+        let is_restored = !continues(peer.as_ref(), known_history);
+        if is_restored && image.mirrors().any(|(_, mirror)| mirror.state.is_copying()) {
+            return Err(format!("{RESTORED}: 'hanzo-stream mirror status' says how to go on").into());
+        }
+        Ok((peer, is_restored))
     }
 
     /// The topics that can be mirrored. The others are refused in `changed`.
@@ -178,8 +200,12 @@ impl Mirrors {
             .collect()
     }
 
-    /// Returns the topics that `--all` cannot mirror, each with the reason.
-    pub(super) async fn start_later_topics(&self, source: &Source) -> Result<BTreeMap<String, Refusal>, Refusal> {
+    /// Returns the topics that `--all` cannot mirror, each with the reason. `late` counts the source's records in promoted ones.
+    pub(super) async fn start_later_topics(
+        &self,
+        source: &Source,
+        late: &BTreeMap<Uuid, i64>,
+    ) -> Result<BTreeMap<String, Refusal>, Refusal> {
         let image = self.context.image();
         let Some(except) = image.mirror_source().all_except.as_deref().map(patterns).transpose()? else {
             return Ok(BTreeMap::new());
@@ -187,6 +213,11 @@ impl Mirrors {
         let mut topics = source.topics(None).await?;
         topics.retain(|it| it.error_code == 0 && !self.is_reserved(it) && !except.is_match(&it.name));
         let mut refused = missing_rejoins(&image, source, &topics).await?;
+        for topic in topics.iter().filter(|_| source.is_ours && !planted::is("a-promoted-topic-counts-as-moved")) {
+            if let Some(reason) = left_behind(&image, topic, late) {
+                refused.entry(topic.name.clone()).or_insert(reason.into());
+            }
+        }
         topics.retain(|topic| image.mirror_state(&topic.name).is_none());
         let planner = Planner::read(self, source, &topics, &StartOptions::default()).await?;
         let mut plans = Vec::new();
@@ -241,6 +272,11 @@ impl Mirrors {
         let is_restored = |name: &str| {
             image.topic(name).and_then(|it| image.mirror(it.id)).is_some_and(|it| it.reason.contains(RESTORED))
         };
+        // A copy is replaced only by name, and by what the leaders say now.
+        let progress = if names.is_some() { self.progress().await } else { Default::default() };
+        let round = Round { progress, ..Round::clone(&self.round.borrow()) };
+        let is_incomplete =
+            |name: &str| names.is_some() && image.topic(name).is_some_and(|own| round.is_incomplete(own));
         for topic in source.topics(names.as_deref()).await? {
             let (name, state) = (topic.name.clone(), image.mirror_state(&topic.name));
             let reason = match topic.checked() {
@@ -248,6 +284,13 @@ impl Mirrors {
                     "it does not exist in the source".to_owned()
                 }
                 Err(error) => unreadable(error),
+                Ok(topic) if state == Some(MirrorState::Mirroring) && is_incomplete(&name) && has_version_4(&image) => {
+                    selected.push(topic);
+                    continue;
+                }
+                Ok(_) if state == Some(MirrorState::Mirroring) && is_incomplete(&name) => {
+                    "setting it aside needs hanzo.version 4: upgrade every node, then run 'hanzo-stream cluster upgrade'".to_owned()
+                }
                 Ok(_) if state.is_some_and(|state| state.is_copying() || state.is_stopping()) => continue,
                 Ok(topic) if self.is_reserved(&topic) => "each cluster has its own".to_owned(),
                 Ok(_) if except.is_match(&name) => "it is excluded".to_owned(),
@@ -348,6 +391,21 @@ async fn missing_rejoins(
     let mut promoted = source.promotions().await?;
     promoted.retain(|it| own.get(&it.name).is_some_and(|topic| it.check(image, topic).is_ok()));
     Ok(promoted.into_iter().map(|it| (it.name, "it has not rejoined".to_owned().into())).collect())
+}
+
+/// Why a topic of the source has not moved, although its namesake here is promoted.
+fn left_behind(image: &MetadataImage, topic: &Topic, late: &BTreeMap<Uuid, i64>) -> Option<String> {
+    let own = image.topic(&topic.name)?;
+    let mirror = image.mirror(own.id).filter(|mirror| !mirror.state.is_mirror())?;
+    if mirror.promoted_at.is_none() || !SourceTopics::is_same(mirror.source_topic_id, topic.id) {
+        return Some("this cluster has another topic of that name".to_owned());
+    }
+    late.get(&own.id).map(|count| {
+        format!(
+            "it is promoted here, and lacks {count} later records of the source; to mirror it again, save what was written here, and \
+             demote and delete it here"
+        )
+    })
 }
 
 /// The topics that the new primary has promoted and then deleted, by name. Deletion protection keeps a topic.

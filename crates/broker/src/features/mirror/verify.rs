@@ -1,7 +1,7 @@
 //! Reads the source for `mirror verify`, because only the brokers have its credentials.
 
 use bytes::Bytes;
-use stream_client::{OffsetSpec, ReadBatch};
+use stream_client::{OffsetSpec, ReadBatch, Target};
 use stream_metadata::config_def::effective_topic_config;
 use stream_mirror::SourceTopics;
 use stream_mirror::api::{Refusal, SourceRange, SourceRanges, SourceRead};
@@ -28,6 +28,7 @@ impl Mirrors {
         let topics = source.topics(Some(&names)).await?;
         let (starts, ends) =
             (source.offsets(&topics, OffsetSpec::Earliest).await?, source.offsets(&topics, OffsetSpec::Latest).await?);
+        let peer = source.read_history(Target::Any, None).await?.0.unwrap_or_default();
         let (image, mut found) = (self.context.image(), SourceRanges::default());
         for topic in topics {
             let name = topic.name.clone();
@@ -46,7 +47,10 @@ impl Mirrors {
                 effective_topic_config(&image, &self.context.static_config, &name).cleanup_policy.compact;
             for ((partition, start), end) in (0..).zip(starts).zip(ends) {
                 let stored = image.mirror_partition(own.id, PartitionIndex(partition));
+                let deleted_below = peer.deleted_below(mirror.source_topic_id, PartitionIndex(partition), *start);
+                let lost_from = Some(deleted_below.max(stored.start_offset)).filter(|from| from < start);
                 found.ranges.push(SourceRange {
+                    lost_from: lost_from.filter(|_| mirror.state.is_mirror()).map(|from| from.get()),
                     topic: name.clone(),
                     partition,
                     start: stored.start_offset.max(*start).get(),

@@ -114,7 +114,9 @@ impl Queues {
     }
 
     fn sources(self: &Arc<Self>, plan: &FetchPlan) -> Sources {
-        plan.partitions.iter().map(|id| (*id, self.open(&plan.group_id, *id, plan.subscribes))).collect()
+        // A copy looks empty, so that workers keep polling until its promotion.
+        let own = plan.partitions.iter().filter(|id| !self.is_copy(&plan.group_id, **id));
+        own.map(|id| (*id, self.open(&plan.group_id, *id, plan.subscribes))).collect()
     }
 
     async fn pass_with_min_bytes(self: &Arc<Self>, plan: &FetchPlan, sources: &Sources) -> Pass {

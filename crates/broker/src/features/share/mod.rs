@@ -122,6 +122,10 @@ impl Queues {
     /// The queue, which may still be loading or already be closed. With `subscribes`, loading it creates a missing group or state.
     fn open(self: &Arc<Self>, group_id: &str, id: PartitionId, subscribes: bool) -> Result<Arc<Queue>, ErrorCode> {
         let partition = self.led_partition(id)?;
+        // Loading its state would make it this cluster's own, and stop the copy.
+        if self.is_copy(group_id, id) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         if let Some(queue) = self.find(group_id, id) {
             return Ok(queue);
         }
@@ -137,6 +141,11 @@ impl Queues {
             queue
         });
         Ok(Arc::clone(queue))
+    }
+
+    /// Whether this cluster is a standby, whose primary runs these tasks.
+    fn is_copy(&self, group_id: &str, (topic_id, _): PartitionId) -> bool {
+        self.context.image().is_copied_queue(group_id, topic_id)
     }
 
     fn led_partition(&self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {

@@ -11,6 +11,7 @@ pub(crate) mod gather;
 pub(crate) mod group_rows;
 mod groups;
 mod holds;
+mod set_aside;
 mod share_group;
 mod status;
 mod streams_group;
@@ -75,6 +76,9 @@ pub(crate) struct Query {
     /// Its replicas and its configuration.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) broker: bool,
+    /// The topic whose set-aside records are wanted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) set_aside_of: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -148,6 +152,8 @@ pub(crate) struct Report {
     pub(crate) history_since: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) broker: Option<BrokerReport>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) set_aside: Vec<stream_client::SetAsideCopy>,
 }
 
 /// This broker as one user may see it.
@@ -185,6 +191,9 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     }
     if let Some(scope) = &query.holds {
         reporter.add_holds(scope, &mut report);
+    }
+    if let Some(topic) = &query.set_aside_of {
+        reporter.add_set_aside(topic, &mut report);
     }
     if query.transactions {
         reporter.add_transactions(&mut report);

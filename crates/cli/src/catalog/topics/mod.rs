@@ -115,6 +115,9 @@ async fn add_consequences(
         let Some(topic) = settings.and_then(|_| topics.iter().find(|topic| topic.name == change.name)) else {
             continue;
         };
+        if matches!(work, TopicWork::Delete { .. }) {
+            change.dangers.extend(stream_admin::set_aside::deletion_warning(client, topic).await);
+        }
         change.dangers.extend(hold.limit_warning(client, &topic.name).await);
         let tried = || format!("counting what topic '{}' loses", topic.name);
         let estimate = losses.under_hold(topic, before, after, &hold).await.tried(tried)?;

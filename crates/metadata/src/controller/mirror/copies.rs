@@ -10,7 +10,7 @@ use stream_types::{PartitionIndex, Uuid};
 use super::Draft;
 use crate::acl::NewAcl;
 use crate::controller::{AlterClientQuotas, ConfigValue, CreateAcls, NewPartitions, QuotaChange};
-use crate::features::has_version_3;
+use crate::features::{has_version_3, has_version_4};
 use crate::image::{ConfigResourceType, MirrorMark, MirrorSource, QuotaEntity};
 use crate::{ConfigResource, MetadataRecord, TopicImage};
 
@@ -94,7 +94,15 @@ impl Draft<'_> {
     fn mark_acl(&mut self, id: Uuid, is_copy: bool) {
         self.mark(MirrorMark::Acl(id), is_copy);
         if let Some(acl) = self.image().security().acls.get(&id).cloned().filter(|_| has_version_3(self.image())) {
-            self.mark(MirrorMark::SharedAcl((&acl).into()), is_copy);
+            self.mark_copy(MirrorMark::SharedAcl((&acl).into()), is_copy);
+        }
+    }
+
+    /// A removal is remembered: if the source is restored to before it and rejoins, it has to repeat it.
+    fn mark_copy(&mut self, mark: MirrorMark<'_>, exists: bool) {
+        self.mark(mark, exists);
+        if has_version_4(self.image()) {
+            self.mark(MirrorMark::Removed(&mark.key()), !exists);
         }
     }
 
@@ -104,7 +112,9 @@ impl Draft<'_> {
         match self.controller.copy_configs(&resource, values) {
             Ok(records) => {
                 self.write(records);
-                values.iter().for_each(|(key, value)| self.mark(MirrorMark::GroupKey(group, key), value.is_some()));
+                values
+                    .iter()
+                    .for_each(|(key, value)| self.mark_copy(MirrorMark::GroupKey(group, key), value.is_some()));
             }
             Err(error) => self.refused.push((format!("the configuration of group {group}"), error.message)),
         }
@@ -122,7 +132,7 @@ impl Draft<'_> {
         self.write(decision.records);
         match decision.reply.entries.into_iter().find_map(|(_, result)| result.err()) {
             Some(error) => self.refused.push((format!("the quota {}", change.key), error.message)),
-            None => self.mark(mark, change.value.is_some()),
+            None => self.mark_copy(mark, change.value.is_some()),
         }
     }
 }

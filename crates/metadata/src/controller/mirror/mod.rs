@@ -20,13 +20,13 @@ use stream_codec::stored::metadata::PartitionEpochsRecord;
 use stream_types::{ErrorCode, LeaderEpoch, Now, PartitionIndex, Uuid, WallMillis};
 
 pub use copies::SecurityCopy;
-pub use reports::{LeaderEvent, LeaderReport};
+pub use reports::{LeaderEvent, LeaderReport, NEEDS_NEW_COPY};
 pub use start::{NewMirror, NewMirrorPartition, RejoinPoint, StartMirrors};
 pub use transitions::{TopicTransition, Transition};
 
 use super::{ApiError, Controller, Decision, RandomSource};
 use crate::features::{are_mirrors_enabled, require_version_3};
-use crate::image::{MirrorMark, MirrorPartition, MirrorTopic, mark_record};
+use crate::image::{HistoryPosition, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, mark_record};
 use crate::{MetadataImage, MetadataRecord, TopicImage};
 
 /// A change of mirror topics, or of what is copied with them.
@@ -46,6 +46,10 @@ pub enum AlterMirrors {
     EndAll,
     /// Leaves things out of the copy and the review, or takes them in again. Needs `hanzo.version` 3.
     Skip { items: Vec<String>, is_skipped: bool },
+    /// The source's history has gone on from `known`. This variant and the next need `hanzo.version` 4.
+    FollowHistory { known: Option<HistoryPosition>, position: HistoryPosition },
+    /// These share groups are copies, or no longer are.
+    MarkQueues { groups: Vec<String>, are_copies: bool },
 }
 
 /// The names that were refused, each with the reason. All others have succeeded.
@@ -87,6 +91,10 @@ impl Controller {
             AlterMirrors::CopySecurity(copy) => draft.copy_security(copy),
             AlterMirrors::EndAll => draft.end_all(false),
             AlterMirrors::Skip { items, is_skipped } => draft.skip(items, *is_skipped),
+            AlterMirrors::FollowHistory { known, position } => draft.follow_history(*known, *position),
+            AlterMirrors::MarkQueues { groups, are_copies } => {
+                groups.iter().for_each(|group| draft.mark(MirrorMark::CopiedQueue(group), *are_copies));
+            }
         }
         Decision { records: draft.records, reply: Ok(draft.refused) }
     }
@@ -130,6 +138,16 @@ impl Draft<'_> {
                 Ok(()) => self.mark(MirrorMark::Skipped(item), is_skipped),
                 Err(reason) => self.refused.push((item.clone(), reason)),
             }
+        }
+    }
+
+    /// A delayed command must neither go back, nor replace the history that a later `mirror start` has accepted.
+    fn follow_history(&mut self, known: Option<HistoryPosition>, position: HistoryPosition) {
+        let source = self.image().mirror_source().clone();
+        if source.history == known {
+            self.write([MirrorSource { history: Some(position), ..source }.to_record()]);
+        } else {
+            self.refused.push((source.cluster_id, "another history was recorded meanwhile".to_owned()));
         }
     }
 

@@ -12,6 +12,9 @@ use crate::features::has_version_3;
 use crate::image::{MirrorMark, MirrorSource, MirrorTopic, SourceObservation};
 use crate::restore::SKIPPED_EPOCHS;
 
+/// Part of the stored reason of a topic that has failed because a partition could only be copied again, and must keep its records.
+pub const NEEDS_NEW_COPY: &str = "it has to be copied again";
+
 /// A report about one partition. That of a former leader is ignored.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LeaderReport {
@@ -106,17 +109,13 @@ impl Draft<'_> {
 
     fn copy_again(&mut self, topic: &TopicImage, report: &LeaderReport, log_end: Offset) {
         let (index, leader_epoch, now) = (report.partition, next_epoch(report.leader_epoch), self.now);
-        if self.image().tiered(topic.id, index).is_some() {
-            return self.fail(topic, index, "the source has deleted transaction markers before they were copied");
-        }
-        if self.image().archive_limit(&topic.name, index).is_some_and(|limit| limit < log_end)
+        if self.image().tiered(topic.id, index).is_some()
+            || self.image().archive_limit(&topic.name, index).is_some_and(|limit| limit < log_end)
             || self.image().hold_settings(&topic.name).is_some()
         {
-            return self.fail(
-                topic,
-                index,
-                "it has to be copied again, but the archive or a retention group holds its records",
-            );
+            let reason =
+                format!("{NEEDS_NEW_COPY}, but tiered storage, the archive or a retention group holds its records");
+            return self.fail(topic, index, &reason);
         }
         self.change_partition(topic.id, index, |stored| {
             // A copy that always takes longer than `delete.retention.ms` would otherwise start over for ever.

@@ -8,9 +8,10 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, planted
 use super::copies::copied_keys;
 use super::{Draft, next_epoch};
 use crate::controller::{ApiError, CreateTopics, NewTopic};
-use crate::features::require_version_3;
+use crate::features::{has_version_4, require_version_3};
 use crate::image::{
-    MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation, is_internal_topic, mark_record,
+    HistoryPosition, MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation,
+    is_internal_topic, mark_record,
 };
 use crate::restore::unissued_producer_id;
 use crate::{MetadataImage, TopicImage};
@@ -32,6 +33,9 @@ pub struct StartMirrors {
     /// Topics that the new primary has deleted. They are set aside first.
     #[serde(default)]
     pub removed_topics: Vec<Uuid>,
+    /// The source's, which is followed from now on.
+    #[serde(default)]
+    pub history: Option<HistoryPosition>,
 }
 
 /// One topic to mirror.
@@ -104,7 +108,7 @@ impl Draft<'_> {
         let stale = if has_mirrors { Default::default() } else { self.image().removed_copies() };
         let is_outdated = |key: &MarkKey| match key.0 {
             MirrorMark::SKIPPED => !is_same && !before.cluster_id.is_empty(),
-            MirrorMark::MOVED_GROUP | MirrorMark::PROMOTED_SOURCE => !is_same || !has_mirrors,
+            MirrorMark::MOVED_GROUP | MirrorMark::PROMOTED_SOURCE | MirrorMark::REMOVED => !is_same || !has_mirrors,
             _ => !is_same || stale.contains(key),
         };
         let marks = self.image().mirrors.marks.iter().filter(|(key, ())| is_outdated(key));
@@ -119,6 +123,7 @@ impl Draft<'_> {
             all_except: start.all_except.clone().or(before.all_except.filter(|_| is_same && has_mirrors)),
             first_producer_id: next_producer_id,
             epoch: if is_same { before.epoch } else { 0 },
+            history: start.history.filter(|_| has_version_4(self.image())),
         };
         self.write([ProducerIdsRecord { next_producer_id, ..Default::default() }.into(), source.to_record()]);
     }
@@ -132,7 +137,7 @@ impl Draft<'_> {
         if existing.as_ref().is_some_and(|topic| self.image().is_restoring(topic.id)) {
             return Err("it is being restored here".to_owned());
         }
-        if before.as_ref().is_some_and(|mirror| mirror.state.is_copying()) {
+        if before.as_ref().is_some_and(|mirror| mirror.state.is_copying()) && new.replaces.is_none() {
             return Ok(());
         }
         if existing.as_ref().map(|topic| (topic.id, before.as_ref().map(|mirror| mirror.epoch))) != new.existing {
@@ -158,6 +163,14 @@ impl Draft<'_> {
                 }
                 None => *stored = started,
             });
+            if wanted.rejoin.is_some_and(|point| point.offset == Offset::ZERO)
+                && partition.recovery.lost_beginning.is_some()
+            {
+                // The log is copied again, with all that the source has.
+                let mut recovery = partition.recovery.clone();
+                recovery.lost_beginning = None;
+                self.write([recovery.to_record(topic.id, *index).into()]);
+            }
         }
         let mirror = failed.unwrap_or_else(|| MirrorTopic {
             source_topic_id: new.source_topic_id,
@@ -203,7 +216,7 @@ impl Draft<'_> {
     fn check_existing(&self, topic: &TopicImage, new: &NewMirror) -> Result<(), String> {
         let (here, there) = (topic.partition_count(), new.partitions.len());
         if here > there {
-            return Err(format!("it has {here} partitions here, and {there} in the source: delete it here"));
+            return Err(format!("it has {here} partitions here, and {there} in the source: add the others there"));
         }
         for (index, partition) in topic.partitions.keys().zip(&new.partitions) {
             // The sender replaces such a topic if it can, so either an upload has just ended or the cluster is not upgraded.

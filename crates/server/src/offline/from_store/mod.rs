@@ -102,8 +102,9 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         store.block_on(store.write_owner(&Owner { cluster_id, generation }))?;
         // Without the seals an old node stops at its next check of the store, within seconds.
         let has_changed = store.block_on(seal_tails(&store, plan.image.store_generation(), &seen)).unwrap_or(true);
-        if has_changed && options.at.is_none() && !planted::is("a-restore-reads-before-it-seals") {
-            plan = Plan { generation, ..read_plan(config, &store, options, &spool)? };
+        if has_changed && options.at.is_none() {
+            let read = read_plan(config, &store, options, &spool).map_err(OfflineError::after_takeover)?;
+            plan = Plan { generation, ..read };
         }
         store.block_on(later::keep_unused(&store, &mut plan));
     }

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use stream_client::OffsetSpec;
-use stream_mirror::api::Change;
+use stream_mirror::api::{Change, ChangeRequest, StartOptions};
 use stream_sim::random::Random;
 use stream_types::WallMillis;
 
-use super::{Complication, delete_topic};
+use super::Complication;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, setup, sleep_ms};
 use crate::retry;
 use crate::virtual_host::is_virtual;
@@ -141,7 +141,7 @@ impl Run {
         self.old_primary().rejoin().await;
     }
 
-    /// A retention group keeps it from copying an empty partition again. It must say so, and the operator then deletes the topic there.
+    /// A retention group keeps it from copying an empty partition again. It must say so, and the operator then names the topic.
     async fn complete_restored_standby(&self) {
         if !self.plan.has(Feature::Holds) {
             return;
@@ -150,8 +150,8 @@ impl Run {
             let status = self.cluster.mirror_status().await?;
             let partition = format!("{TOPIC}-");
             if status.problems.iter().any(|it| it.kind == "mirror-incomplete" && it.message.starts_with(&partition)) {
-                delete_topic(&self.cluster).await;
-                return Ok(());
+                let start = ChangeRequest::new(Some(vec![TOPIC.to_owned()]), Change::Start(StartOptions::default()));
+                return self.cluster.try_to_change_mirrors(&start).await.map(drop);
             }
             self.audit_records(&self.cluster).await
         })

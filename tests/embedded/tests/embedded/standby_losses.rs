@@ -1,0 +1,305 @@
+//! One cluster of a pair loses records or goes back, and the other keeps them. `a` is the first primary, and `b` its standby.
+
+use std::time::Duration;
+
+use stream_client::{ConfigResource, OffsetSpec};
+use stream_embedded::{Cluster, Scratch, eventually, never, on_virtual_host, retry, script_finds};
+use stream_mirror::api::{Change, ChangeRequest, StartOptions};
+
+use crate::standby::{
+    AUTHORIZER, ORDERS, SUPER_USER, allow, commit, committed, is_on_disk, lose_disk_and_restore, pair, read, revoke,
+    switch, users, write,
+};
+use crate::standby_switch::{assert_not_promoted, obstacles};
+use crate::transactions::Producer;
+
+const LOG: &str = "orders-0";
+const SHORT_SEGMENTS: &str = "segment.ms=1000";
+
+/// Each part gets a segment of its own in both clusters.
+async fn write_segments(primary: &Cluster, standby: &Cluster, parts: &[&str]) {
+    for part in parts {
+        write(primary, part).await;
+        standby.catch_up().await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+}
+
+async fn log_start(cluster: &Cluster) -> i64 {
+    let list = async || cluster.client.list_offsets(ORDERS, &[(0, OffsetSpec::Earliest)]).await;
+    retry("the log start is listed", list).await[&0].offset
+}
+
+async fn delete_records(cluster: &Cluster, below: i64) {
+    retry("records are deleted", async || cluster.client.delete_records(ORDERS, 0, below).await).await;
+}
+
+/// `mirror start orders`, which has to set the copy aside.
+async fn copy_again(standby: &Cluster) {
+    let start = ChangeRequest::new(Some(vec![ORDERS.to_owned()]), Change::Start(StartOptions::default()));
+    let plan = retry("it is started", async || standby.try_to_change_mirrors(&start).await).await.plan;
+    assert!(plan.topics[0].replaced.is_some(), "{plan:?}");
+    standby.catch_up().await;
+    standby.wait_for_mirrors("it is complete", |it| it.problems.is_empty()).await;
+}
+
+async fn assert_kept(standby: &Cluster, values: &str) {
+    standby.catch_up().await;
+    never("the last copy is deleted", eventually("it differs", async || read(standby).await != values)).await;
+}
+
+#[test]
+fn a_standby_keeps_what_its_source_has_lost_and_follows_what_it_deletes() {
+    script_finds(&[("a-lost-beginning-counts-as-deleted", "the last copy is deleted")], async |bugs| {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=0", SHORT_SEGMENTS, bugs).await;
+        write_segments(&a, &b, &["ab", "cd", "ef", "g"]).await;
+        for start in [2, 4] {
+            a.stop(&[1]).await;
+            assert!(a.remove_oldest_segment(1, LOG));
+            a.start(&[1]).await;
+            a.wait_for_problem(&["records-lost"]).await;
+            assert_eq!(log_start(&a).await, start);
+            assert_eq!(a.accept_loss(ORDERS, 0, false).await.refusal, None);
+            assert_kept(&b, "abcdefg").await;
+        }
+        assert!(b.catch_up().await.notes.iter().any(|it| it.message.contains("has lost offsets 0 to 3 of orders-0")));
+        tokio::join!(a.stop(&[1]), b.stop(&[1]));
+        tokio::join!(a.start(&[1]), b.start(&[1]));
+        assert_kept(&b, "abcdefg").await;
+
+        delete_records(&a, 1).await;
+        eventually("it follows a deletion of lost records", async || read(&b).await == "bcdefg").await;
+        switch(&a, &b).await;
+        assert_eq!(read(&a).await, "bcdefg", "the former primary gets them back");
+        switch(&b, &a).await;
+        delete_records(&a, 3).await;
+        eventually("it follows a later deletion", async || read(&b).await == "defg").await;
+        assert_eq!(b.catch_up().await.notes, []);
+    });
+}
+
+#[test]
+fn a_standby_keeps_the_records_of_a_sole_replica_that_has_lost_its_disk() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let store = format!("remote.log.storage.system.enable=true {}", scratch.store("a"));
+        let a = Cluster::new(&[1, 2], &[1], &store, "");
+        let b = Cluster::new(&[1], &[1], &scratch.source_file("b"), "");
+        scratch.set_source("b", &a);
+        tokio::join!(a.start_all(), b.start_all());
+        a.create_topic(ORDERS, &[&[2]], "").await;
+        b.change_mirrors(Change::Start(StartOptions::default())).await;
+        write(&a, "abc").await;
+        tokio::join!(b.catch_up(), a.back_up(&[1, 2]));
+        a.kill(&[2]).await;
+        a.replace_disk(2);
+        a.start(&[2]).await;
+        assert_eq!(a.produce(ORDERS, 0, "d").await, 3, "the backup has only its offsets");
+        assert_kept(&b, "abcd").await;
+    });
+}
+
+#[test]
+fn a_standby_with_a_hole_is_not_promoted_until_it_is_copied_again() {
+    script_finds(&[("a-mirror-ignores-its-holes", "it was promoted")], async |bugs| {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=0", SHORT_SEGMENTS, bugs).await;
+        write_segments(&a, &b, &["ab", "cd", "ef"]).await;
+        commit(&a, "billing", ORDERS, 1).await;
+        b.stop(&[1]).await;
+        assert!(b.remove_segment(1, LOG, 2));
+        b.start(&[1]).await;
+        a.change_mirrors(Change::Demote).await;
+        assert_not_promoted(&b).await;
+        let status = b.wait_for_mirrors("it says why", |it| obstacles(it).contains("offsets 2 to 3")).await;
+        assert_eq!(status.topics[0].lag_records, Some(2));
+        assert!(b.accept_loss(ORDERS, 0, false).await.refusal.is_some_and(|it| it.contains("mirror start orders")));
+
+        b.change_mirrors(Change::CancelPromotion).await;
+        copy_again(&b).await;
+        switch(&a, &b).await;
+        assert_eq!((read(&b).await.as_str(), committed(&b, "billing").await), ("abcdef", Some(1)));
+    });
+}
+
+/// `b` has taken over, and `a` has returned and expired the first records, which `b` still has.
+async fn pair_after_expiry(scratch: &Scratch, bugs: &'static str) -> (Cluster, Cluster) {
+    let (a, b) = pair(scratch, "log.retention.check.interval.ms=500", "retention.ms=60000", bugs).await;
+    write(&a, "ab").await;
+    b.catch_up().await;
+    b.promote(Change::Force).await;
+    // They share a segment with a record that never expires.
+    let mut batch = stream_codec::batch::BatchBuilder::new();
+    batch.push(stream_client::wall_millis() + 3_000_000, None, Some(b"c"), &[]);
+    b.produce_batch(ORDERS, 0, &batch.build().expect("one record makes a batch")).await;
+    tokio::time::sleep(Duration::from_secs(61)).await;
+    eventually("they expire", async || log_start(&a).await == 2).await;
+    (a, b)
+}
+
+#[test]
+fn a_rejoin_goes_by_the_retention_of_the_new_primary() {
+    for config in ["retention.ms=86400000", "hanzo.retention.groups=billing"] {
+        on_virtual_host(async || {
+            let scratch = Scratch::create();
+            let (a, b) = pair_after_expiry(&scratch, "").await;
+            b.alter_config(&ConfigResource::topic(ORDERS), config).await;
+            a.rejoin().await;
+            switch(&b, &a).await;
+            assert_eq!(read(&a).await, "abc", "{config}");
+        });
+    }
+}
+
+#[test]
+fn expired_records_stop_a_switch_back_only_if_a_group_needs_them() {
+    script_finds(&[("a-promotion-ignores-log-starts", "it was promoted")], async |bugs| {
+        let scratch = Scratch::create();
+        let (a, b) = pair_after_expiry(&scratch, bugs).await;
+        a.rejoin().await;
+        a.catch_up().await;
+        assert_eq!((a.catch_up().await.problems, read(&a).await), (vec![], "c".to_owned()));
+        commit(&b, "slow", ORDERS, 1).await;
+        b.change_mirrors(Change::Demote).await;
+        assert_not_promoted(&a).await;
+        assert!(a.wait_for_mirror_problem("mirror-incomplete").await.contains("lacks the source's offsets 1 to 1"));
+        a.change_mirrors(Change::CancelPromotion).await;
+        copy_again(&a).await;
+        assert_eq!(read(&a).await, "abc");
+    });
+}
+
+/// After the moment that `a` returns to: alice's ACL is revoked, and the group moves on.
+async fn move_on(a: &Cluster, b: &Cluster) {
+    revoke(a, "alice").await;
+    commit(a, "billing", ORDERS, 3).await;
+    b.catch_up().await;
+}
+
+async fn assert_stopped(b: &Cluster) {
+    assert!(b.wait_for_mirror_problem("mirror-failed").await.contains("restored"));
+    let is_whole =
+        async || read(b).await == "abc" && committed(b, "billing").await == Some(3) && users(b).await.is_empty();
+    never("the standby goes back", eventually("it differs", async || !is_whole().await)).await;
+}
+
+#[test]
+fn a_standby_stops_when_three_brokers_return_to_their_snapshots() {
+    script_finds(&[("a-mirror-follows-a-restored-source", "mirror-failed")], async |bugs| {
+        let scratch = Scratch::create();
+        let secured = |name| format!("{AUTHORIZER} {SUPER_USER} {}", scratch.source_file(name));
+        let a = Cluster::new(&[1, 2, 3], &[1, 2, 3], &secured("a"), bugs);
+        let b = Cluster::new(&[1], &[1], &secured("b"), bugs);
+        scratch.set_source("a", &b);
+        scratch.set_source("b", &a);
+        tokio::join!(a.start_all(), b.start_all());
+        a.create_topic(ORDERS, &[&[1, 2, 3]], "").await;
+        b.change_mirrors(Change::Start(StartOptions::default())).await;
+        write(&a, "abc").await;
+        tokio::join!(allow(&a, "alice"), commit(&a, "billing", ORDERS, 1));
+        b.catch_up().await;
+        a.kill(&a.nodes()).await;
+        a.start_all().await;
+        assert_eq!(b.catch_up().await.problems, [], "a restart is no restore");
+
+        // Of running brokers, so the controller's term stays the same.
+        a.wait_until_healthy().await;
+        let snapshots = [1, 2, 3].map(|node| a.copy_files(node));
+        move_on(&a, &b).await;
+        a.kill(&a.nodes()).await;
+        (1..).zip(&snapshots).for_each(|(node, snapshot)| a.restore_files(node, snapshot));
+        a.start_all().await;
+        assert_stopped(&b).await;
+
+        b.promote(Change::Force).await;
+        a.rejoin().await;
+        eventually("the former primary revokes the ACL again", async || users(&a).await.is_empty()).await;
+    });
+}
+
+#[test]
+fn a_standby_stops_when_its_source_is_restored_to_before_two_switches() {
+    script_finds(&[("a-mirror-follows-a-restored-source", "mirror-failed")], async |bugs| {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "", "", bugs).await;
+        write(&a, "abc").await;
+        tokio::join!(allow(&a, "alice"), commit(&a, "billing", ORDERS, 1));
+        b.catch_up().await;
+        a.stop(&[1]).await;
+        let snapshot = a.copy_files(1);
+        a.start(&[1]).await;
+        switch(&a, &b).await;
+        switch(&b, &a).await;
+        move_on(&a, &b).await;
+        a.kill(&[1]).await;
+        a.restore_files(1, &snapshot);
+        a.restore_in_place(&scratch).await;
+        a.start(&[1]).await;
+        assert_stopped(&b).await;
+    });
+}
+
+#[test]
+fn a_standby_without_topics_does_not_follow_a_restored_source_either() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "", "").await;
+        b.change_mirrors(Change::Start(StartOptions { except: vec![".*".to_owned()], ..Default::default() })).await;
+        b.client.delete_topic(ORDERS).await.expect("a mirror topic can be deleted");
+        allow(&a, "alice").await;
+        a.back_up(&[1]).await;
+        revoke(&a, "alice").await;
+        b.catch_up().await;
+        a.kill(&[1]).await;
+        lose_disk_and_restore(&a, &scratch).await;
+        assert!(b.wait_for_mirror_problem("mirror-incomplete").await.contains("restored"));
+        assert_eq!(users(&b).await, "");
+    });
+}
+
+#[test]
+fn a_rejoin_sets_aside_a_committed_transaction_whose_marker_was_not_copied() {
+    script_finds(&[("a-rejoin-sets-only-the-marker-aside", "they are counted")], async |bugs| {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "hanzo.set.aside.max.bytes=0", "", bugs).await;
+        let mut committed = Producer::alone(&a).await;
+        committed.produce(0, "first").await;
+        write(&a, "a").await;
+        committed.produce(1, "second").await;
+        Producer::named(&a, "open").await.produce(0, "never committed").await;
+        b.catch_up().await;
+        b.promote(Change::Force).await;
+        committed.commit(&a.client).await.expect("it is open");
+        eventually("it has its marker", async || a.stored(1, LOG).len() > 4 || read(&a).await.contains("second")).await;
+
+        let plan = a.rejoin().await.plan;
+        assert_eq!(plan.topics[0].set_aside_records, 3, "they are counted, with the marker");
+        a.catch_up().await;
+        let copies = |value: &str| a.stored_anywhere(1, LOG).iter().filter(|(_, stored)| stored == value).count();
+        let counts = async || ["first", "a", "second", "never committed"].map(copies);
+        assert_eq!(counts().await, [2, 1, 2, 1]);
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(counts().await, [2, 1, 2, 1], "their aborted copies in the log do not make them evictable");
+    });
+}
+
+#[test]
+fn a_held_standby_that_may_have_missed_a_marker_fails_and_can_be_copied_again() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing", "").await;
+        for id in ["first", "second", "third"] {
+            Producer::named(&a, id).await.produce(0, id).await;
+        }
+        b.catch_up().await;
+        b.stop(&[1]).await;
+        write(&a, "xy").await;
+        delete_records(&a, 4).await;
+        b.start(&[1]).await;
+        assert!(b.wait_for_mirror_problem("mirror-failed").await.contains("mirror start orders"));
+        assert_eq!(b.logged("copies the partition again"), [""; 0]);
+        copy_again(&b).await;
+        assert!(is_on_disk(&b, LOG, "third") && b.stored(1, LOG).into_values().any(|value| value == "y"));
+    });
+}
