@@ -1,5 +1,6 @@
 """Mistakes of the operator, and a source that loses data: each is named, and the mirror keeps its records."""
 
+import re
 import shutil
 
 import pytest
@@ -93,11 +94,14 @@ def test_a_truncated_source_fails_the_mirror_even_if_it_has_grown_again(source, 
         m.write(source, "events", "uvw")
         m.write(source, "events", "xyz")
     wait_for(lambda: set(m.states(target).values()) == {"failed"}, SECONDS, lambda: f"both fail: {m.status(target)}", every=0.2)
-    m.wait_for_finding(target, "mirror-failed", "the source was truncated")
+    # The comparison of records and the check of the source's history run side by side, and each finds it.
+    cause = re.compile("the source was (truncated|restored)")
+    assert [bool(cause.search(it["message"])) for it in m.status(target)["problems"] if it["kind"] == "mirror-failed"] == [True, True]
     assert m.values(target, "events") == m.values(target, "short") == list("abc")
     assert target.run("mirror", "verify", "events").returncode == 1
-    assert "the source was truncated" in target.refusal("mirror", "start", "events")
-    assert mirror(target, "start", "--all")["topics"] == []
+    assert cause.search(target.refusal("mirror", "start", "events"))
+    target.run("mirror", "start", "--all")
+    assert set(m.states(target).values()) == {"failed"}
 
 
 def test_records_that_retention_took_first_are_reported(source, target):

@@ -173,9 +173,22 @@ def test_a_failover_and_the_pipe_bring_every_committed_record_to_the_new_primary
     [torn] = [record for record in m.records(b, "orders") if record[3] == b"torn"]
     assert (torn[2], torn[4], torn[5][1]) == (fields["key"], fields["headers"], fields["timestamp"])
 
-    _, preview = Rest(a.http_url(1)).ask("POST", "/api/v1/topics/orders/delete", {})
+    _, preview = Rest(a.http_url(1)).ask("POST", "/api/v1/topics/orders/delete", {}, {"Content-Type": "application/json"})
     assert copy["name"] in str(preview["warnings"])
     assert f"may be the only copy: {copy['name']} on broker 1" in a.run("topics", "delete", "orders", "--yes").stderr
+
+
+def test_a_rejoin_of_the_wrong_cluster_changes_nothing(pair):
+    a, b = pair
+    force, _, rejoin = commands("standby", "## Fail over")
+    a.create_topic("empty")
+    m.catch_up(b)
+    run(force, a, b)
+    m.write(a, a.create_topic("later"), "a")
+    m.write(a, "empty", "b")
+    run(rejoin.replace("a:9092", "b:9092"), a, b, status=1)
+    assert m.states(b) == {"orders": "promoted", "empty": "promoted"} and not m.status(b)["all"]
+    assert "to set aside: the records of empty that the source does not have (1)" in run(rejoin, a, b)
 
 
 def test_a_standby_that_was_promoted_by_mistake_blocks_a_switch_until_it_mirrors_again(pair):

@@ -127,8 +127,17 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
             print(&format!("left out: {}; their offsets here are old or missing\n", escaped(&stale.join(", "))))?;
         }
     }
-    match (obstacles(&status, &names), arguments.dry_run) {
-        _ if unpromoted(&status, &names).next().is_none() => Ok(()),
+    outcome(session, arguments, &status, &names)
+}
+
+fn outcome(
+    session: &Session,
+    arguments: &PromoteArguments,
+    status: &Status,
+    names: &BTreeSet<String>,
+) -> Result<(), CliError> {
+    match (obstacles(status, names), arguments.dry_run) {
+        _ if unpromoted(status, names).next().is_none() => Ok(()),
         (obstacles, true) if arguments.force || obstacles.is_empty() => Ok(()),
         (obstacles, true) => Err(session.refused(obstacles)),
         (obstacles, false) if arguments.force => {

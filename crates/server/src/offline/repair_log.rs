@@ -20,11 +20,8 @@ use super::stopped_node::{StoppedNode, list, print_fact, print_line, restore_own
 /// # Errors
 /// When the directories are not those of a stopped node with the partition's only replica, or the storage fails.
 pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Result<(), OfflineError> {
-    let id = log_dir::parse_partition_dir(partition).ok_or_else(|| {
-        OfflineError::Refused(format!(
-            "{partition:?} is not a partition: write its topic and its number, as in orders-0"
-        ))
-    })?;
+    let usage = || format!("{partition:?} is not a partition: write its topic and its number, as in orders-0");
+    let id = log_dir::parse_partition_dir(partition).ok_or_else(|| OfflineError::Refused(usage()))?;
     let node = StoppedNode::open(config)?;
     let (dir, topic_id) = locate(&node, &id)?;
     if needs_replay(&*node.disk, &dir)? {
@@ -47,15 +44,13 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
     stored = for_standby.clone().unwrap_or(stored);
     for loss in &plan.losses {
         if for_standby.as_ref() == Some(&loss.offsets) {
-            facts.push((
-                "lost",
-                format!("{}; the broker gives them up, so that a standby keeps its copy", describe(loss)),
-            ));
+            let text = format!("{}; the broker gives them up, so that a standby keeps its copy", describe(loss));
+            facts.push(("lost", text));
             continue;
         }
         if loss.overlaps(&stored) {
-            facts
-                .push(("damaged", format!("{}; the broker fetches what the object store has of them", describe(loss))));
+            let text = format!("{}; the broker fetches what the object store has of them", describe(loss));
+            facts.push(("damaged", text));
             continue;
         }
         facts.push(match lacks_room(loss) {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use self::Part::{Has, Meets, SoleReplica, ThreeBrokers};
+use self::Part::{Has, Meets, SoleReplica};
 use super::Fault::{self, *};
 use super::Feature::{self, *};
 
@@ -26,25 +26,7 @@ pub(super) const REFUSED: &[&[Part]] = &[
 ];
 
 /// Combinations that are known to break a rule, and how. This is the only such list, and a fix removes its row.
-pub const EXCLUDED: &[(&[Part], &str)] = &[
-    (
-        &[SoleReplica, Has(Standby), Meets(LostSegment)],
-        "a standby takes its source's loss for retention, and deletes the last copy",
-    ),
-    (&[ThreeBrokers, Has(Standby), Has(Snapshot)], "a standby follows its source back to an earlier configuration"),
-    (
-        &[Has(Standby), Has(Snapshot), Has(Failover)],
-        "a cluster that rejoins from a snapshot keeps an ACL that was deleted",
-    ),
-    (
-        &[Has(Standby), Has(RestoreToTime), Has(Compaction)],
-        "a restored cluster that rejoins keeps a key that was deleted",
-    ),
-    (
-        &[Has(Standby), Has(Holds), Meets(LongOutage)],
-        "after a missed offset, a standby keeps records that were deleted",
-    ),
-];
+pub const EXCLUDED: &[(&[Part], &str)] = &[];
 
 const FIRST_EXCLUDED_SEED: u64 = 9_000_000_000;
 const SEEDS_PER_ROW: u64 = 1_000;

@@ -166,7 +166,7 @@ fn a_restored_source_that_has_lost_nothing_is_mirrored_again() {
 
 #[test]
 fn a_restored_primary_gets_its_records_back_before_it_leads_again() {
-    script_finds(&[("a-rejoin-trusts-log-starts", "nothing is lost")], async |bugs| {
+    script_finds(&[("a-rejoin-trusts-log-starts", "lacks the source's offsets 0 to 2")], async |bugs| {
         let scratch = Scratch::create();
         let (a, b) = pair(&scratch, "", "", bugs).await;
         write(&a, "abc").await;

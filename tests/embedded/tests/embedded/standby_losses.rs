@@ -25,9 +25,12 @@ async fn write_segments(primary: &Cluster, standby: &Cluster, parts: &[&str]) {
     }
 }
 
+async fn offset(cluster: &Cluster, wanted: OffsetSpec) -> i64 {
+    retry("the offset is listed", async || cluster.client.list_offsets(ORDERS, &[(0, wanted)]).await).await[&0].offset
+}
+
 async fn log_start(cluster: &Cluster) -> i64 {
-    let list = async || cluster.client.list_offsets(ORDERS, &[(0, OffsetSpec::Earliest)]).await;
-    retry("the log start is listed", list).await[&0].offset
+    offset(cluster, OffsetSpec::Earliest).await
 }
 
 async fn delete_records(cluster: &Cluster, below: i64) {
@@ -95,8 +98,9 @@ fn a_standby_keeps_the_records_of_a_sole_replica_that_has_lost_its_disk() {
         a.kill(&[2]).await;
         a.replace_disk(2);
         a.start(&[2]).await;
-        assert_eq!(a.produce(ORDERS, 0, "d").await, 3, "the backup has only its offsets");
-        assert_kept(&b, "abcd").await;
+        assert_eq!(a.produce(ORDERS, 0, "d").await, 0, "only tiered and compacted topics are in this backup");
+        b.wait_for_mirror_problem("mirror-failed").await;
+        assert_eq!(read(&b).await, "abc");
     });
 }
 
@@ -271,7 +275,7 @@ fn a_rejoin_sets_aside_a_committed_transaction_whose_marker_was_not_copied() {
         b.catch_up().await;
         b.promote(Change::Force).await;
         committed.commit(&a.client).await.expect("it is open");
-        eventually("it has its marker", async || a.stored(1, LOG).len() > 4 || read(&a).await.contains("second")).await;
+        eventually("it has its marker", async || offset(&a, OffsetSpec::Latest).await == 5).await;
 
         let plan = a.rejoin().await.plan;
         assert_eq!(plan.topics[0].set_aside_records, 3, "they are counted, with the marker");

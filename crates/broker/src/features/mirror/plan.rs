@@ -134,10 +134,9 @@ impl<'a> Planner<'a> {
             let copy_start = partition.rejoin.map(|point| point.offset).max(partition.start_offset);
             summary.records +=
                 (partition.observed.end.get() - copy_start.or(log.map(|it| it.end)).unwrap_or_default().get()).max(0);
-            summary.has_replaced_partitions |= partition
-                .rejoin
-                .zip(log)
-                .is_some_and(|(point, log)| point.common_end <= log.start && log.start < log.end);
+            let copied_end = promoted.map_or(Offset::ZERO, |it| it.copied_end(index));
+            summary.has_replaced_partitions |= (partition.rejoin.zip(log))
+                .is_some_and(|(point, log)| point.common_end <= log.start && log.start < log.end.min(copied_end));
             summary.set_aside_records += match (&replacement, log) {
                 (Some(_), Some(log)) => log.end.get() - log.start.get(),
                 _ => partition

@@ -58,16 +58,18 @@ impl Mirrors {
         if is_all {
             planner.keep_compacted_whole();
         }
-        let (plans, facts) = self.plan_topics(&planner, &topics, &removed_topics, &mut changed).await?;
+        let (mut plans, facts) = self.plan_topics(&planner, &topics, &removed_topics, &mut changed).await?;
+        if options.rejoin && is_all && is_new_primary(&image, &plans, &changed) {
+            plans.clear();
+        }
         self.check_rejoining_groups(&plans).await?;
         self.complete_plan(&source, &plans, &skips, &security, &mut changed.plan).await?;
         let (mut copy, _) = security::compare(&image, &security.found, &skips);
         changed.plan.differences =
             self.review((&source, peer.as_ref()), (&image, &skips), &facts, &copy.new_acls).await.differences;
         let warnings = self.start_warnings(&plans, request, options.rejoin, &changed);
-        changed
-            .warnings
-            .extend(warnings.into_iter().filter(|(name, _)| !removed_topics.contains_key(name)).map(|(_, it)| it));
+        let warnings = warnings.into_iter().filter(|(name, _)| !removed_topics.contains_key(name));
+        changed.warnings.extend(warnings.map(|(_, warning)| warning));
         if plans.is_empty() && !changed.refused.is_empty() {
             changed.plan.removed.clear();
             return Ok(changed);
@@ -183,10 +185,13 @@ impl Mirrors {
             );
             warnings.push((SCHEMAS_TOPIC.to_owned(), warning));
         }
-        if rejoin && request.topics.is_none() {
+        if rejoin && request.topics.is_none() && !(plans.is_empty() && is_new_primary(&image, plans, changed)) {
             let own = self.writable_topics(&image).into_iter().filter(|name| !is_planned(name));
             warnings.extend(own.map(|name| {
-                (name.clone(), format!("{name} does not rejoin: it stays writable, and its records are only here"))
+                (
+                    name.clone(),
+                    format!("{name} does not rejoin: it stays writable, and may have records that are only here"),
+                )
             }));
         }
         warnings
@@ -372,6 +377,15 @@ impl Mirrors {
         plan.not_copied.push("delegation tokens, broker settings and transactional ids".to_owned());
         Ok(())
     }
+}
+
+/// Whether a rejoin was sent to the cluster that has taken over. Starting the source's other topics would make it a standby.
+fn is_new_primary(image: &MetadataImage, plans: &[TopicPlan], changed: &Changed) -> bool {
+    changed.refused.keys().any(|name| image.mirror_state(name) == Some(MirrorState::Promoted))
+        && plans
+            .iter()
+            .all(|plan| plan.new.partitions.iter().all(|it| it.rejoin.is_none()) && plan.new.replaces.is_none())
+        && !image.mirrors().any(|(_, mirror)| mirror.state.is_copying())
 }
 
 /// After a rejoin, the topics that are still this cluster's own although the source has taken them over.
