@@ -55,8 +55,8 @@ impl<'a> Fields<'a> {
     pub(crate) fn flag(self, key: &str) -> Result<bool, CatalogError> {
         let Some(node) = self.node(key) else { return Ok(false) };
         match text(node, key)? {
-            "true" => Ok(true),
-            "false" => Ok(false),
+            "true" | "True" | "TRUE" => Ok(true),
+            "false" | "False" | "FALSE" => Ok(false),
             _ => Err(CatalogError::new(node.at, format!("{key} must be true or false"))),
         }
     }

@@ -109,6 +109,14 @@ impl Client {
         self.ask(target, R::KEY, i16::MAX, &encode).await?.decode::<R>()
     }
 
+    /// Connects to a broker, without a retry.
+    ///
+    /// # Errors
+    /// When that one attempt fails.
+    pub async fn try_to_connect(&self, target: Target) -> Result<(), ClientError> {
+        self.connection(target, self.retry().left()).await.map(drop)
+    }
+
     /// As [`Client::call`], with a request that depends on its version, which is at most `max`.
     ///
     /// # Errors

@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn security_that_cannot_be_had_is_refused() {
-        for protocol in ["plaintext", "TLS", "SASL"] {
+        for protocol in ["plain", "TLS", "SASL"] {
             assert!(refusal(&format!("security.protocol={protocol}")).contains("is none of"), "{protocol}");
         }
         for key in ["ssl.engine.factory.class", "sasl.client.callback.handler.class", "ssl.trustore.location"] {

@@ -145,6 +145,15 @@ fn number_4_users_come_from_the_login_file_of_the_jvm() {
 }
 
 #[test]
+fn the_login_file_that_bitnami_generates_is_replaced_by_its_variables() {
+    let options = format!("-Djava.security.auth.login.config={}", login_file::GENERATED);
+    let variables = [("KAFKA_OPTS", &*options), ("KAFKA_CLIENT_USERS", "ada"), ("KAFKA_CLIENT_PASSWORDS", "hunter2")];
+    let sasl = [("listeners", "SASL_PLAINTEXT://:9092")];
+    assert_eq!(load("", &variables, &sasl).unwrap().config.declared.users[0].name, "ada");
+    assert!(load("", &variables[..1], &sasl).unwrap_err().to_string().starts_with("cannot read /opt/bitnami"));
+}
+
+#[test]
 fn number_6_a_file_is_read_in_whatever_it_was_written() {
     let latin = std::fs::read(path("06-latin1-comment.properties")).unwrap();
     assert_eq!(load_bytes(&latin, &[], &[]).unwrap().config.topics.num_partitions, 3);
@@ -195,7 +204,7 @@ fn number_7_the_apache_images_stores_are_where_it_has_them() {
         memory_bytes: 1 << 30,
         bitnami_volume: false,
         is_image: false,
-        kafka_volume: false,
+        volumes: Default::default(),
     };
     let outside = declared::Outside { variable: &|_| None, read_file: &|_| Err(std::io::ErrorKind::NotFound.into()) };
     let loaded = ServerConfig::from_sources(&Arguments::default(), None, environment, &machine, &outside).unwrap();

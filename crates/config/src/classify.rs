@@ -10,6 +10,12 @@ use stream_metadata::config_def::{self, KeyClass};
 use super::keys;
 use super::settings::{Settings, Source};
 
+/// No client has keys that begin so.
+const OWN_PREFIX: &str = "hanzo.";
+
+const NO_VOLUME: &str = "is on no volume: all records are lost when this container is removed; to keep them, mount a volume there, \
+                         or set log.dirs to a directory of one";
+
 /// Something to tell the operator once; the server starts all the same.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Warning {
@@ -78,6 +84,15 @@ pub enum Warning {
         /// What the certificate has.
         names: Vec<String>,
     },
+    /// Other nodes connect to a name that the certificate has only as its common name.
+    CommonNameOnly {
+        /// Where.
+        listener: String,
+        /// The name.
+        host: String,
+    },
+    /// A log directory in the container's own layer.
+    NoVolume(PathBuf),
     /// Files with secrets that are open to everybody.
     OpenSecrets {
         /// The files.
@@ -93,18 +108,27 @@ pub enum Warning {
     NoMirrorSource(std::path::PathBuf),
 }
 
+impl Warning {
+    /// The code and subject of its note in `cluster status`, if it has one.
+    pub fn status_code(&self) -> Option<(&'static str, String)> {
+        match self {
+            Warning::Unknown { key, .. } if key.starts_with(OWN_PREFIX) => Some(("unknown-key", key.clone())),
+            Warning::NoVolume(dir) => Some(("data-on-no-volume", dir.display().to_string())),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Warning::NotNeeded { key, given } => {
                 write!(f, "{key} ({given}) is a Kafka key that has no effect on this broker")
             }
-            Warning::ZooKeeper { key, given } => {
-                write!(
-                    f,
-                    "{key} ({given}) belongs to ZooKeeper mode; metadata is kept by the controller quorum here, remove it"
-                )
-            }
+            Warning::ZooKeeper { key, given } => write!(
+                f,
+                "{key} ({given}) belongs to ZooKeeper mode; metadata is kept by the controller quorum here, remove it"
+            ),
             Warning::ZooKeeperWithoutQuorum { given } => write!(
                 f,
                 "zookeeper.connect ({given}) belongs to ZooKeeper mode and joins no brokers here; if there are several, replace it \
@@ -116,9 +140,7 @@ impl fmt::Display for Warning {
             Warning::Unknown { key, given, nearest: Some(nearest) } => {
                 write!(f, "{key} ({given}) is not a known key; did you mean {nearest}?")
             }
-            Warning::Unknown { key, given, nearest: None } => {
-                write!(f, "{key} ({given}) is not a known key")
-            }
+            Warning::Unknown { key, given, nearest: None } => write!(f, "{key} ({given}) is not a known key"),
             Warning::Catalog { path, warning } => write!(f, "{} {warning}", path.display()),
             Warning::CertificatesAsked { listeners } => write!(
                 f,
@@ -140,6 +162,12 @@ impl fmt::Display for Warning {
                 names.join(", "),
                 if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" }
             ),
+            Warning::CommonNameOnly { listener, host } => write!(
+                f,
+                "the certificate of listener {listener} has {host} only as its common name: other nodes will reject it, and \
+                 cannot replicate; issue one with subjectAltName DNS:{host}"
+            ),
+            Warning::NoVolume(dir) => write!(f, "{} {NO_VOLUME}", dir.display()),
             Warning::NoMirrorSource(path) => write!(f, "hanzo.mirror.source.file: {} is not a file", path.display()),
             Warning::CreateTopics => f.write_str(
                 "KAFKA_CREATE_TOPICS creates no topics here; list them in a catalog, and name that in hanzo.catalog.file",
@@ -180,7 +208,7 @@ pub(crate) fn classify(settings: &Settings) -> Vec<Warning> {
 
 /// Whether a `KAFKA_X` variable is meant for a server: somebody knows the key, or it is a typing error away from one.
 pub(crate) fn is_plausible(key: &str) -> bool {
-    is_of_provider(key) || config_def::classify_key(key) != KeyClass::Unknown(None)
+    is_of_provider(key) || key.starts_with(OWN_PREFIX) || config_def::classify_key(key) != KeyClass::Unknown(None)
 }
 
 /// Whether a key is of one of the providers that `config.providers` lists; their names are the user's own.

@@ -41,6 +41,7 @@ mod ssl;
 mod store;
 #[cfg(test)]
 mod tests;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -78,6 +79,7 @@ pub use settings::HIDDEN;
 pub use settings::{Setting, Settings, Source};
 pub use ssl::CIPHER_SUITES;
 pub use ssl::{ClientAuth, Store, StoreContent, TlsSettings};
+pub use volumes::Volumes;
 
 /// Which of Kafka's process roles this node has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -349,6 +351,8 @@ pub struct ServerConfig {
     pub log_format: LogFormat,
     /// `hanzo.log.level`: a level, or `target=level` pairs separated by commas.
     pub log_level: String,
+    /// The warnings that `cluster status` repeats, because records may depend on them.
+    pub status_notes: Vec<Warning>,
     settings: Settings,
 }
 

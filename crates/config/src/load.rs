@@ -23,7 +23,7 @@ use super::{
     FlushPolicy, GroupSettings, Listener, LogFormat, LogSettings, MetricsSettings, NetworkSettings, OffsetsSettings,
     QuotaSettings, SaslSettings, ServerConfig, TlsSettings, TokenSettings, TopicSettings, TransactionSettings, Warning,
     authorizer, capture, classify, cluster, connections, http, image, listener, login_file, network, placeholders,
-    ports, properties, registry, relied_on, rest, sasl, security, ssl,
+    ports, properties, registry, relied_on, rest, sasl, security, ssl, volumes,
 };
 
 /// What the command line says about the configuration.
@@ -97,6 +97,7 @@ impl ServerConfig {
         for tls in &loaded.config.tls {
             let certificate = check_certificates(tls)?;
             loaded.warnings.extend(loaded.config.other_name(tls, &certificate));
+            loaded.warnings.extend(loaded.config.common_name_only(tls, &certificate));
         }
         let mut paths = open_files.into_inner();
         if let Some(path) = &arguments.config_file
@@ -121,6 +122,21 @@ impl ServerConfig {
             host: host.clone(),
             names: certificate.alternative_names.iter().cloned().chain([certificate.subject.clone()]).collect(),
         })
+    }
+
+    /// Java's clients accept a host in the common name. Our brokers do not, when they connect to each other.
+    fn common_name_only(&self, tls: &TlsSettings, certificate: &CertificateFacts) -> Option<Warning> {
+        let is_between_nodes = self.cluster.outgoing_tls.iter().any(|outgoing| outgoing.listener == tls.listener);
+        let advertised = self.advertised_listeners.iter().find(|listener| listener.name == tls.listener);
+        let voter = || self.quorum_voters.iter().find(|voter| voter.node_id == self.node_id);
+        let host = &advertised.map(|listener| &listener.endpoint).or_else(|| Some(&voter()?.endpoint))?.host;
+        let is_name = host.parse::<std::net::IpAddr>().is_err();
+        (is_between_nodes
+            && tls.names_are_checked
+            && is_name
+            && certificate.is_for(host)
+            && !certificate.has_host_names())
+        .then(|| Warning::CommonNameOnly { listener: tls.listener.clone(), host: host.clone() })
     }
 
     /// Refuses what clusters of several nodes do not have yet.
@@ -168,7 +184,12 @@ impl ServerConfig {
         if let Some(image_tls) = &image_tls {
             image_tls.infer(&mut settings);
         }
-        if let Some(path) = login_file {
+        let is_replaced = |path: &PathBuf| {
+            path == Path::new(login_file::GENERATED)
+                && !declared.users.is_empty()
+                && (outside.read_file)(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        };
+        if let Some(path) = login_file.filter(|path| !is_replaced(path)) {
             let listeners = network::sasl_listeners(&settings)?;
             if login_file::infer(&mut settings, &path, &listeners, outside)? {
                 declared.open_files.push(path);
@@ -198,6 +219,10 @@ impl ServerConfig {
         let source_file = config.mirror_source_file.as_ref().filter(|path| config.roles.broker && !path.is_file());
         warnings.extend(source_file.cloned().map(Warning::NoMirrorSource));
         warnings.extend(image_tls.and_then(|image_tls| image_tls.warning(&config.settings, &config.tls)));
+        let is_lasting = machine.is_image && !arguments.ephemeral;
+        let unmounted = config.log_dirs.iter().filter(|dir| is_lasting && machine.volumes.lack(dir));
+        warnings.extend(unmounted.cloned().map(Warning::NoVolume));
+        config.status_notes = warnings.iter().filter(|warning| warning.status_code().is_some()).cloned().collect();
         Ok(Loaded { config, warnings })
     }
 }
@@ -264,7 +289,7 @@ pub(super) fn layer(
         ephemeral::infer(&mut settings);
     }
     image::infer_listeners(&mut settings, machine);
-    image::infer_log_dirs(&mut settings, bitnami, machine);
+    volumes::infer_log_dirs(&mut settings, bitnami, machine);
     Ok(settings)
 }
 
@@ -272,8 +297,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let reader = Reader { settings: &settings };
     let network = network::resolve(&settings, machine)?;
     let (sasl, net) = (sasl_settings(&settings, &network, &declared)?, network_settings(reader, &network.listeners)?);
-    let all_listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
-    let mut tls = ssl::resolve(&settings, &all_listeners, network.controllers.as_ref())?;
+    let mut tls = listener_tls(&settings, &network)?;
     let cluster = cluster_settings(&settings, &network, &declared)?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls, &sasl)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
@@ -335,8 +359,14 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         is_ephemeral: false,
         log_format: log_format(reader),
         log_level: log_level(reader)?,
+        status_notes: Vec::new(),
         settings,
     })
+}
+
+fn listener_tls(settings: &Settings, network: &network::Network) -> Result<Vec<TlsSettings>, ConfigError> {
+    let listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
+    ssl::resolve(settings, &listeners, network.controllers.as_ref())
 }
 
 fn cluster_settings(

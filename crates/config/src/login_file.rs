@@ -12,6 +12,8 @@ use super::settings::Settings;
 /// The variable that names it.
 pub(super) const VARIABLE: &str = "KAFKA_OPTS";
 const OPTION: &str = "-Djava.security.auth.login.config=";
+/// Bitnami's image writes this file from its variables for users.
+pub(super) const GENERATED: &str = "/opt/bitnami/kafka/config/kafka_jaas.conf";
 const SECTION: &str = "KafkaServer";
 const KEY: &str = "sasl.jaas.config";
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::image;
+use super::volumes::Volumes;
 
 /// Facts of the machine that defaults depend on.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -17,8 +18,8 @@ pub struct Machine {
     pub bitnami_volume: bool,
     /// Whether this is the container image of deploy/Dockerfile.
     pub is_image: bool,
-    /// Whether a volume is mounted where the images of Confluent and Apache keep their data.
-    pub kafka_volume: bool,
+    /// Empty outside the image.
+    pub volumes: Volumes,
 }
 
 impl Machine {
@@ -29,7 +30,7 @@ impl Machine {
             memory_bytes: memory_bytes(),
             bitnami_volume: Path::new("/bitnami/kafka").is_dir(),
             is_image: image::is_here(),
-            kafka_volume: image::has_kafka_volume(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default()),
+            volumes: if image::is_here() { Volumes::probe() } else { Volumes::default() },
         }
     }
 }

@@ -379,7 +379,7 @@ mod tests {
             memory_bytes: 1 << 30,
             bitnami_volume: false,
             is_image: false,
-            kafka_volume: false,
+            volumes: Default::default(),
         };
         let read_file = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
         let outside = Outside { variable: &|_| None, read_file: &read_file };

@@ -17,11 +17,7 @@ pub(crate) fn refuse_unhonoured(settings: &Settings, credentials: &[String]) -> 
     for (key, setting) in settings.iter() {
         // What a row calls honoured is checked where it is read.
         if let Some(problem) = unhonoured_security(key, &setting.text) {
-            return Err(ConfigError::Security {
-                key: key.to_owned(),
-                given: setting.source.clone(),
-                problem: problem.to_owned(),
-            });
+            return Err(ConfigError::Security { key: key.to_owned(), given: setting.source.clone(), problem });
         }
     }
     if let Some(variable) = credentials.first() {

@@ -8,7 +8,7 @@ use super::*;
 
 fn machine() -> Machine {
     let host_name = "box".to_owned();
-    Machine { host_name, memory_bytes: 8 << 30, bitnami_volume: true, is_image: false, kafka_volume: false }
+    Machine { host_name, memory_bytes: 8 << 30, bitnami_volume: true, is_image: false, volumes: Default::default() }
 }
 
 fn environment(variables: &[(&str, &str)]) -> Environment {

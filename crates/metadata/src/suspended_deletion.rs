@@ -12,9 +12,18 @@ pub const RESUME_COMMAND: &str = "hanzo-stream configs alter --all-brokers --del
 
 /// The record that suspends deletion.
 pub fn record() -> MetadataRecord {
+    set(Some("true"))
+}
+
+/// The record that resumes it.
+pub fn resume_record() -> MetadataRecord {
+    set(None)
+}
+
+fn set(value: Option<&str>) -> MetadataRecord {
     let resource = ConfigResource::default_broker();
     let (resource_type, resource_name) = (resource.kind.code(), resource.name.into());
-    ConfigRecord { resource_type, resource_name, name: KEY.into(), value: Some("true".into()) }.into()
+    ConfigRecord { resource_type, resource_name, name: KEY.into(), value: value.map(Into::into) }.into()
 }
 
 impl MetadataImage {

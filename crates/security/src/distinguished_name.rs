@@ -70,6 +70,11 @@ impl CertificateFacts {
         names.iter().any(|name| *name == host || name.strip_prefix("*.").is_some_and(|rest| Some(rest) == domain))
     }
 
+    /// Whether it names any host outside its common name, which rustls does not look at.
+    pub fn has_host_names(&self) -> bool {
+        self.alternative_names.iter().any(|name| name.starts_with("DNSName("))
+    }
+
     /// The kind of its key as people call it.
     pub fn key_kind(&self) -> &'static str {
         const KINDS: &[(&[u8], &str)] = &[

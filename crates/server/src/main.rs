@@ -266,7 +266,7 @@ struct AdoptCommand {
     /// Return the directories to Apache Kafka, including everything written since
     #[arg(long)]
     undo: bool,
-    /// With --dry-run: the node's server.properties, checked for settings that this broker rejects
+    /// With --dry-run: the node's server.properties, checked for rejected settings and for what retention would delete
     #[arg(long, value_name = "FILE", requires = "dry_run")]
     config: Option<PathBuf>,
 

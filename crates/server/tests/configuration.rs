@@ -309,17 +309,19 @@ const WRONG_ARGUMENTS: &[(&[&str], &str)] = &[
     ),
     (
         &["--set", "principal.builder.class=x.Y"],
-        "principal.builder.class (--set) is a security setting that this broker does not support: Java classes cannot be loaded; remove it \
-         only if nothing relies on it",
+        "principal.builder.class (--set) is a security setting that this broker does not support: Java classes cannot be loaded; name users \
+         with ssl.principal.mapping.rules or sasl.oauthbearer.sub.claim.name; remove it only if nothing relies on it",
     ),
     (
         &["--set", "sasl.kerberos.service.name=kafka"],
-        "sasl.kerberos.service.name (--set) is a security setting that this broker does not support: Kerberos is not supported; remove it only if \
+        "sasl.kerberos.service.name (--set) is a security setting that this broker does not support: Kerberos is not supported; use SCRAM, \
+         OAUTHBEARER or client certificates; remove it only if \
          nothing relies on it",
     ),
     (
         &["--set", "password.encoder.secret=hunter2"],
-        "password.encoder.secret (--set) is a security setting that this broker does not support: this setting is not implemented; remove it only \
+        "password.encoder.secret (--set) is a security setting that this broker does not support: this setting is not implemented; keep \
+         passwords out of the file with config.providers; remove it only \
          if nothing relies on it",
     ),
 ];

@@ -31,6 +31,8 @@ pub(crate) use plans::{Plan, Plans, TakePlanRequest, TakenPlan};
 /// This node's configuration, metadata and partitions, and its way to other nodes.
 #[derive(Debug)]
 pub(crate) struct Context {
+    /// Why deletion is suspended, if this node's start knows.
+    pub(crate) suspension_cause: Option<String>,
     pub(crate) config: ServerConfig,
     pub(crate) static_config: Arc<StaticConfig>,
     pub(crate) host: Arc<dyn Host>,

@@ -72,10 +72,11 @@ impl Node {
     /// # Errors
     /// When the configuration, the environment or the storage does not allow a start.
     pub fn start(config: ServerConfig, host: Arc<dyn Host>) -> NodeFuture<'static, Node> {
-        Node::start_with(config, host, |_| Ok(()))
+        Node::start_with(config, host, |_| Ok(None))
     }
 
     /// As [`Node::start`]. `prepare` may change the data directories: it runs after every check that can fail without them.
+    /// If it has suspended deletion, it returns the cause.
     ///
     /// # Errors
     /// Also those of `prepare`.
@@ -84,7 +85,7 @@ impl Node {
     }
 }
 
-type Prepare = fn(&ServerConfig) -> Result<(), NodeError>;
+type Prepare = fn(&ServerConfig) -> Result<Option<String>, NodeError>;
 
 async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) -> Result<Node, NodeError> {
     let cores = host.cpus();
@@ -93,7 +94,8 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
     let bearer_keys = BearerKeys::load(&config).map_err(NodeError::configuration)?;
     let (listeners, certificates) = bind_all(&*host, &mut config, &startup_retry).await?;
     let http_sockets = bind_http(&config, &startup_retry).await?;
-    startup_retry.retry(|error: &NodeError| error.is_retriable, async || prepare(&config)).await?;
+    let suspension_cause =
+        startup_retry.retry(|error: &NodeError| error.is_retriable, async || prepare(&config)).await?;
     let data_dir = startup_retry.retry(DataDirError::may_pass, async || data_dir::open(&*host, &config)).await;
     let data_dir = data_dir.map_err(NodeError::configuration)?;
     let (disk_watch, disk) = DiskWatch::new(host.disk(), data_dir.paths());
@@ -117,6 +119,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
         controller,
         log_dirs,
         disk_space,
+        suspension_cause,
     });
     let resources = Resources { cores, disk, disk_watch, certificates, bearer_keys };
     let (broker, to_review) = assemble(&context, resources, &data_dir)?;

@@ -22,11 +22,13 @@ impl KafkaTool for ApiVersions {
     async fn run(self) -> Result<(), ToolError> {
         let client = self.server.client()?;
         for broker in client.describe_cluster().await?.brokers {
-            let offered = client.offered_versions(Target::Node(broker.id)).await?;
-            let rack = broker.rack.as_deref().unwrap_or("null");
-            let (id, address) = (broker.id, broker.address());
-            let apis = lines(&offered).join(",\n");
-            print_raw(&format!("{address} (id: {id} rack: {rack} isFenced: false) -> (\n{apis}\n)\n"))?;
+            let (target, rack) = (Target::Node(broker.id), broker.rack.as_deref().unwrap_or("null"));
+            // As in Kafka, this is no failure: health checks run it in a container that cannot reach the other brokers' addresses.
+            let result = match client.try_to_connect(target).await {
+                Ok(()) => format!("(\n{}\n)", lines(&client.offered_versions(target).await?).join(",\n")),
+                Err(error) => format!("ERROR: {error}"),
+            };
+            print_raw(&format!("{} (id: {} rack: {rack} isFenced: false) -> {result}\n", broker.address(), broker.id))?;
         }
         Ok(())
     }

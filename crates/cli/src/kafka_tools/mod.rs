@@ -198,7 +198,8 @@ fn parse<T: KafkaTool>(name: &'static str, words: &[String]) -> Result<Option<T>
         }
         _ => argument,
     });
-    let matched = command.try_get_matches_from(T::prepare(words));
+    let words: Vec<String> = words.iter().map(|word| with_two_hyphens(&command, word)).collect();
+    let matched = command.try_get_matches_from(T::prepare(&words));
     match matched.and_then(|matches| T::from_arg_matches(&matches)) {
         Ok(arguments) => Ok(Some(arguments)),
         Err(error) if error.kind() == ErrorKind::DisplayHelp => {
@@ -207,6 +208,17 @@ fn parse<T: KafkaTool>(name: &'static str, words: &[String]) -> Result<Option<T>
         }
         Err(error) => Err(ToolError::Usage(usage(&error))),
     }
+}
+
+/// Kafka's tools take `-topic` for `--topic`.
+fn with_two_hyphens(command: &clap::Command, word: &str) -> String {
+    fn has_option(command: &clap::Command, name: &str) -> bool {
+        let is_named =
+            |it: &clap::Arg| it.get_long() == Some(name) || it.get_all_aliases().is_some_and(|all| all.contains(&name));
+        command.get_arguments().any(is_named) || command.get_subcommands().any(|command| has_option(command, name))
+    }
+    let name = word.strip_prefix('-').and_then(|rest| rest.split('=').next());
+    if name.is_some_and(|name| has_option(command, name)) { format!("-{word}") } else { word.to_owned() }
 }
 
 /// What is wrong with the arguments, in one line.
@@ -272,5 +284,6 @@ mod tests {
         // Abbreviations that can mean one thing only, and both ways to write a value.
         assert_eq!(refusal(&["--boot", "a:1", "--list"]), "");
         assert_eq!(refusal(&["--bootstrap-server=a:1", "--list"]), "");
+        assert_eq!(refusal(&["-bootstrap-server=a:1", "-describe", "-topic", "a"]), "");
     }
 }

@@ -61,13 +61,14 @@ impl Security {
     /// For a key of these that nobody knows or that cannot be honoured, and for stores that cannot be read.
     pub fn from_properties(properties: &BTreeMap<String, String>) -> Result<Security, SecurityError> {
         let keys = Keys::new(properties)?;
-        let (tls, sasl) = match keys.text("security.protocol").unwrap_or("PLAINTEXT") {
+        let protocol = keys.text("security.protocol").unwrap_or("PLAINTEXT");
+        let (tls, sasl) = match protocol.to_ascii_uppercase().as_str() {
             "PLAINTEXT" => (false, false),
             "SSL" => (true, false),
             "SASL_PLAINTEXT" => (false, true),
             "SASL_SSL" => (true, true),
-            other => {
-                let problem = format!("'{other}' is none of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL");
+            _ => {
+                let problem = format!("'{protocol}' is none of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL");
                 return Err(SecurityError::new("security.protocol", problem));
             }
         };

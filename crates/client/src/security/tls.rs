@@ -53,6 +53,19 @@ impl fmt::Debug for Tls {
     }
 }
 
+/// Why rustls refuses to present a certificate.
+fn unusable_certificate(certificate: Option<&CertificateDer<'_>>, error: &rustls::Error) -> String {
+    match (certificate.and_then(|der| stream_security::certificate_facts(der)), error) {
+        (Some(facts), _) if facts.version < 3 => format!(
+            "the certificate of {} is X.509 version 1, as 'openssl x509 -req' issues without extensions; sign it again with \
+             -extfile and a file that has a line such as subjectAltName=DNS:HOST",
+            facts.subject
+        ),
+        (_, rustls::Error::InconsistentKeys(_)) => format!("key and certificate do not match: {error}"),
+        _ => format!("the key or its certificate cannot be used: {error}"),
+    }
+}
+
 impl Tls {
     pub(super) fn from_keys(keys: &Keys<'_>, warnings: &mut Vec<String>) -> Result<Tls, SecurityError> {
         let provider = Arc::new(CryptoProvider { cipher_suites: cipher_suites(keys)?, ..ring::default_provider() });
@@ -83,7 +96,7 @@ impl Tls {
         let config = match material {
             Some((key, material)) => builder
                 .with_client_auth_cert(material.chain, material.key)
-                .map_err(|error| SecurityError::new(key, format!("key and certificate do not match: {error}")))?,
+                .map_err(|error| SecurityError::new(key, unusable_certificate(certificate.as_ref(), &error)))?,
             None => builder.with_no_client_auth(),
         };
         Ok(Tls { current: Arc::new(Mutex::new(Stores { config: Arc::new(config), certificate })) })

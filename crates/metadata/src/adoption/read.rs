@@ -12,7 +12,7 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchIter, RecordView};
 use stream_codec::stored::control::{KRaftVersionRecord, LeaderChangeMessage, VotersRecord};
 use stream_codec::{Decoder, Message};
-use stream_types::{LeaderEpoch, NodeId, Offset, limits};
+use stream_types::{LeaderEpoch, NodeId, Offset, WallMillis, limits};
 
 use crate::error::MetadataError;
 use crate::image::MetadataImage;
@@ -56,6 +56,7 @@ pub struct KafkaMetadata {
     voters: BTreeSet<NodeId>,
     /// Of the last batch.
     leader_epoch: LeaderEpoch,
+    last_written: Option<WallMillis>,
     pub(super) quorum: DynamicQuorum,
     migration: i8,
     footer_seen: bool,
@@ -78,6 +79,7 @@ impl KafkaMetadata {
             unknown: UnknownRecords::new(),
             voters: BTreeSet::new(),
             leader_epoch: LeaderEpoch(0),
+            last_written: None,
             quorum: DynamicQuorum::default(),
             migration: 0,
             footer_seen: false,
@@ -113,6 +115,7 @@ impl KafkaMetadata {
             };
             rest = rest.slice(batch.bytes().len()..);
             let header = batch.header();
+            self.last_written = Some(WallMillis(header.max_timestamp)).filter(|time| time.0 > 0);
             if header.next_offset() <= self.next_offset {
                 continue;
             }
@@ -133,6 +136,11 @@ impl KafkaMetadata {
     /// The offset after the last record taken.
     pub fn next_offset(&self) -> Offset {
         self.next_offset
+    }
+
+    /// The time of the log's last batch. An idle controller writes one twice a second, so this is about when Kafka stopped.
+    pub fn last_written(&self) -> Option<WallMillis> {
+        self.last_written
     }
 
     /// Records that were left out.

@@ -25,11 +25,24 @@ const SECURITY_KEYS: &[&str] = &[
     "controller.sasl.mechanism",
 ];
 
+/// Keys that look like security settings and protect nothing, also for one listener. Kafka's broker ignores the last two itself.
+const INERT_KEYS: &[&str] = &[
+    "early.start.listeners",
+    "num.network.threads",
+    "sasl.login.refresh.buffer.seconds",
+    "sasl.login.refresh.min.period.seconds",
+    "sasl.login.refresh.window.factor",
+    "sasl.login.refresh.window.jitter",
+    "ssl.secure.random.implementation",
+    "sasl.mechanism",
+    "ssl.enabled.mechanisms",
+];
+
 /// Whether `key` is about security. One that is not honoured may say Kafka's default and nothing else.
 pub fn is_security_key(key: &str) -> bool {
-    // Kafka takes this key for one listener too, and it protects nothing.
-    let is_thread_count = key.starts_with("listener.name.") && key.ends_with(".num.network.threads");
-    SECURITY_KEYS.contains(&key) || (!is_thread_count && SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
+    let of_listener = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'));
+    let is_inert = INERT_KEYS.contains(&of_listener.map_or(key, |(_, key)| key));
+    SECURITY_KEYS.contains(&key) || (!is_inert && SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
 }
 
 /// Values of Kafka's security keys that ask for what this broker does anyway.
@@ -46,7 +59,7 @@ const HARMLESS: [(&str, &[&str]); 3] = [
 ];
 
 /// Why a security setting is refused, at startup and at run time; `None` if the broker does what it says.
-pub fn unhonoured_security(key: &str, value: &str) -> Option<&'static str> {
+pub fn unhonoured_security(key: &str, value: &str) -> Option<String> {
     let row = super::broker_key(key);
     let is_harmless = |row: &super::ConfigKey| {
         let named = HARMLESS.iter().any(|(name, values)| *name == row.name && values.contains(&value.trim()));
@@ -55,12 +68,32 @@ pub fn unhonoured_security(key: &str, value: &str) -> Option<&'static str> {
     if !is_security_key(key) || value.is_empty() || row.is_some_and(is_harmless) {
         return None;
     }
-    Some(match row.map(|row| row.kind) {
+    let cause = match row.map(|row| row.kind) {
         Some(super::ConfigType::Class) => "Java classes cannot be loaded",
         _ if key.contains("kerberos") => "Kerberos is not supported",
         _ => "this setting is not implemented",
+    };
+    let nearest = nearest_key(ConfigResourceType::Broker, key).filter(|_| row.is_none());
+    let replacement = REPLACEMENTS.iter().find(|(part, _)| key.contains(part)).map(|(_, text)| (*text).to_owned());
+    Some(match nearest.map(|nearest| format!("the nearest key is {nearest}")).or(replacement) {
+        Some(replacement) => format!("{cause}; {replacement}"),
+        None => cause.to_owned(),
     })
 }
+
+/// What does the job of the refused keys that contain this text. The first match counts.
+const REPLACEMENTS: &[(&str, &str)] = &[
+    ("kerberos", "use SCRAM, OAUTHBEARER or client certificates"),
+    ("principal.builder.", "name users with ssl.principal.mapping.rules or sasl.oauthbearer.sub.claim.name"),
+    ("password.encoder.", "keep passwords out of the file with config.providers"),
+    ("sasl.server.callback.", "use SCRAM users, or OAUTHBEARER with sasl.oauthbearer.jwks.endpoint.url"),
+    ("jwt.validator.", "tokens are validated with the keys at sasl.oauthbearer.jwks.endpoint.url"),
+    ("authorizer.", "use ACLs, with authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("controller.sasl.", "write sasl.mechanism.controller.protocol"),
+    ("sasl.", "brokers log in to each other with PLAIN or SCRAM, as sasl.mechanism.inter.broker.protocol says"),
+    ("ssl.", "TLS is built in, and takes ssl.keystore.*, ssl.truststore.* and ssl.cipher.suites"),
+    ("security.providers", "TLS is built in, and takes ssl.keystore.*, ssl.truststore.* and ssl.cipher.suites"),
+];
 
 /// What a key of the server's configuration is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

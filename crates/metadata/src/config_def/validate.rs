@@ -236,7 +236,8 @@ pub(crate) fn check_broker_change(resource_name: &str, name: &str, value: &str) 
         return Err(BrokerRefusal::Config(unknown_key(ConfigResourceType::Broker, name)));
     };
     // Startup would refuse these too, so the advice must not be to set them there.
-    if let Some(problem) = super::unhonoured_security(name, value).or(Some(key.instead).filter(|it| !it.is_empty())) {
+    let instead = || Some(key.instead.to_owned()).filter(|instead| !instead.is_empty());
+    if let Some(problem) = super::unhonoured_security(name, value).or_else(instead) {
         return Err(BrokerRefusal::Request(format!("{name}: {problem}")));
     }
     // A key of one listener belongs to one broker.

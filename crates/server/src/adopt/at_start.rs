@@ -9,13 +9,19 @@ use stream_log::disk::Disk;
 
 use super::error::AdoptError;
 use super::survey::{self, Survey};
-use super::{KAFKA_METADATA_DIR, METADATA_DIR, carry_out, finish, report};
+use super::{KAFKA_METADATA_DIR, METADATA_DIR, carry_out, finish, report, retention};
 
 /// Adopts what is in `log.dirs`, or finishes an adoption that was begun; nothing happens where there is no Kafka's.
+/// Returns why deletion is suspended, if it is because of the adoption.
 ///
 /// # Errors
 /// When there is, and it is not to be adopted without being asked; nothing was changed then.
-pub(crate) fn adopt_at_start(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Result<(), AdoptError> {
+pub(crate) fn adopt_at_start(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Result<Option<String>, AdoptError> {
+    adopt(disk, config)?;
+    retention::check(disk, config)
+}
+
+fn adopt(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Result<(), AdoptError> {
     let has = |name: &'static str| move |dir: &&std::path::PathBuf| disk.list(&dir.join(name)).is_ok();
     let Some(dir) = config.log_dirs.iter().find(has(KAFKA_METADATA_DIR)) else { return Ok(()) };
     if config.log_dirs.iter().any(|dir| has(METADATA_DIR)(&dir)) {
@@ -24,14 +30,11 @@ pub(crate) fn adopt_at_start(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Res
     }
     let survey = Survey::of(&**disk, &config.log_dirs)?;
     let refuse = |reason: String| Err(AdoptError::Refused { dir: dir.clone(), reason });
-    if survey.node_id != config.node_id {
-        return refuse(format!("it belongs to node {}; set node.id={}", survey.node_id, survey.node_id));
+    if let Some(reason) = other_identity(&survey, config) {
+        return refuse(reason);
     }
     if dir != config.first_log_dir() {
         return refuse(format!("Kafka's metadata log is in it; make {} the first of log.dirs", dir.display()));
-    }
-    if let Some(wanted) = config.cluster_id.as_ref().filter(|wanted| **wanted != survey.cluster_id) {
-        return refuse(format!("it belongs to cluster {}, not to {wanted}", survey.cluster_id));
     }
     let unclean = survey.dirs.iter().find(|dir| !dir.clean).map(|_| "Kafka did not stop cleanly".to_owned());
     let adoption = &survey.adoption;
@@ -49,4 +52,17 @@ pub(crate) fn adopt_at_start(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Res
     carry_out::carry_out(disk, &survey, clock::random_u64())?;
     tracing::info!("adopted the data directory of an Apache Kafka node");
     Ok(())
+}
+
+/// Why the broker would not start on this directory with this configuration.
+pub(super) fn mismatch(survey: &Survey, config: &ServerConfig) -> Option<String> {
+    other_identity(survey, config).or_else(|| unsecured::refusal(config, survey.read.metadata.image()))
+}
+
+fn other_identity(survey: &Survey, config: &ServerConfig) -> Option<String> {
+    if survey.node_id != config.node_id {
+        return Some(format!("it belongs to node {}; set node.id={}", survey.node_id, survey.node_id));
+    }
+    let wanted = config.cluster_id.as_ref().filter(|wanted| **wanted != survey.cluster_id)?;
+    Some(format!("it belongs to cluster {}, not to {wanted}", survey.cluster_id))
 }

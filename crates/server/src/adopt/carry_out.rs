@@ -15,7 +15,7 @@ use stream_types::{Now, Uuid};
 
 use super::error::{AdoptError, io_error};
 use super::survey::{KafkaDir, Survey};
-use super::{ADOPTED_DIR, ADOPTING_DIR, KAFKA_METADATA_DIR, METADATA_DIR};
+use super::{ADOPTED_DIR, ADOPTING_DIR, KAFKA_METADATA_DIR, METADATA_DIR, retention};
 
 /// Records of one entry: far below the largest entry that the quorum takes.
 const ENTRY_RECORDS: usize = 1_000;
@@ -39,6 +39,7 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, survey: &Survey, seed: u64) -> Res
         voters: vec![survey.node_id],
     };
     found_quorum(disk, &adopting, node.clone(), &survey.adoption.records, seed)?;
+    retention::mark(&**disk, &adopting, survey.stopped())?;
     disk.sync_dir(&adopting).map_err(io_error("sync", &adopting))?;
     let wanted = survey
         .adoption
@@ -96,7 +97,7 @@ fn identify(disk: &dyn Disk, survey: &Survey) -> Result<Uuid, AdoptError> {
     Ok(first.unwrap_or_default())
 }
 
-/// Founds a quorum of this node alone, with these records as its first entries.
+/// Appends these records to the log of a quorum of this node alone, which is founded if there is none.
 pub(crate) fn found_quorum(
     disk: &Arc<dyn Disk>,
     dir: &Path,

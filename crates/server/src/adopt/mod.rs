@@ -17,6 +17,7 @@ mod carry_out;
 mod error;
 mod kafka_files;
 mod report;
+mod retention;
 mod state_topics;
 mod survey;
 #[cfg(test)]
@@ -36,13 +37,15 @@ use carry_out::finish;
 pub(crate) use carry_out::found_quorum;
 pub(crate) use error::AdoptError;
 pub use report::ReportFormat;
+use retention::Forecast;
+pub(crate) use retention::end_check as end_retention_check;
 pub(crate) use state_topics::{each_record, read_share_states};
 use survey::Survey;
 use undo::Undo;
 
 use stream_broker::offline::data_dir::{ADOPTED_DIR, KAFKA_METADATA_DIR, METADATA_DIR, close_to_others, hand_over};
 use stream_client::clock;
-use stream_config::Arguments;
+use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 
 /// Ours while it is being written, inside Kafka's.
 const ADOPTING_DIR: &str = "hanzo-metadata.adopting";
@@ -84,12 +87,29 @@ fn adopt(arguments: &AdoptArguments) -> Result<(), AdoptError> {
     let survey = Survey::of(&*disk, &arguments.dirs)?;
     let refused = survey.adoption.refused.first().cloned();
     let adopts = refused.is_none() && !arguments.dry_run;
-    report::print(&survey, arguments.format, adopts).map_err(AdoptError::Output)?;
+    let loaded = (arguments.dry_run && refused.is_none()).then(|| {
+        stream_broker::load_config(&Arguments { config_file: arguments.config.clone(), ..Arguments::default() })
+    });
+    // Without a file, nobody said that the environment is the node's.
+    let named = loaded.as_ref().filter(|_| arguments.config.is_some());
+    let forecast =
+        named.and_then(|loaded| loaded.as_ref().ok()).map(|loaded| forecast(&*disk, &survey, &loaded.config));
+    report::print(&survey, forecast.transpose()?.as_ref(), arguments.format, adopts).map_err(AdoptError::Output)?;
     if let Some(reason) = refused {
         return Err(AdoptError::Refused { dir: survey.metadata_dir().to_owned(), reason });
     }
-    if arguments.dry_run {
-        doubts_about(arguments.config.clone()).iter().for_each(|doubt| eprintln!("hanzo-stream: warning: {doubt}"));
+    if let Some(Err(error)) = named {
+        eprintln!("hanzo-stream: warning: the broker would not start: {error}");
+    }
+    for Loaded { config, warnings } in named.into_iter().flatten() {
+        let unknown = warnings.iter().filter(|warning| matches!(warning, Warning::Unknown { .. }));
+        unknown.for_each(|warning| eprintln!("hanzo-stream: warning: {warning}"));
+        if let Some(reason) = at_start::mismatch(&survey, config) {
+            eprintln!("hanzo-stream: warning: the broker would not start: {reason}");
+        }
+    }
+    for warning in loaded.iter().flatten().flat_map(|loaded| stream_broker::client_warnings(&loaded.config)) {
+        eprintln!("hanzo-stream: warning: {warning}");
     }
     if adopts {
         carry_out::carry_out(&disk, &survey, clock::random_u64())?;
@@ -119,15 +139,8 @@ fn undo(arguments: &AdoptArguments) -> Result<(), AdoptError> {
     Ok(())
 }
 
-/// What will not go on as it was with this configuration, or with that of the environment: a move is the wrong time to find out.
-fn doubts_about(config: Option<PathBuf>) -> Vec<String> {
-    let is_named = config.is_some();
-    match stream_broker::load_config(&Arguments { config_file: config, ..Arguments::default() }) {
-        Ok(loaded) => stream_broker::client_warnings(&loaded.config),
-        Err(error) if is_named => vec![format!("the broker would not start: {error}")],
-        // Nobody said that the environment is the node's.
-        Err(_) => Vec::new(),
-    }
+fn forecast(disk: &dyn Disk, survey: &Survey, config: &ServerConfig) -> Result<Forecast, AdoptError> {
+    Forecast::of(disk, &survey.dirs, survey.read.metadata.image(), config, survey.stopped())
 }
 
 /// A second time is a success that changes nothing, but for the last step if a crash came before it.

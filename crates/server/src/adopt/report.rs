@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use stream_metadata::MetadataImage;
 
+use super::retention::Forecast;
 use super::state_topics::StateTopics;
 use super::survey::{KafkaDir, Survey};
 use super::undo::Undo;
@@ -20,13 +21,30 @@ pub enum ReportFormat {
 }
 
 /// Prints what was found. `adopts`: it is about to be adopted; in JSON this is the whole output.
-pub(super) fn print(survey: &Survey, format: ReportFormat, adopts: bool) -> io::Result<()> {
+pub(super) fn print(
+    survey: &Survey,
+    forecast: Option<&Forecast>,
+    format: ReportFormat,
+    adopts: bool,
+) -> io::Result<()> {
     match format {
-        ReportFormat::Table => to_stdout(&table(survey)),
+        ReportFormat::Table => to_stdout(&(table(survey) + &forecast.map(retention_line).unwrap_or_default())),
         // Said when it is done.
         ReportFormat::Json if adopts => Ok(()),
-        ReportFormat::Json => to_stdout(&format!("{:#}\n", as_json(survey, false))),
+        ReportFormat::Json => {
+            let mut json = as_json(survey, false);
+            if let Some(forecast) = forecast {
+                json["retention"] = json!({ "records": forecast.records, "unexplained": forecast.unexplained() });
+            }
+            to_stdout(&format!("{json:#}\n"))
+        }
     }
+}
+
+fn retention_line(forecast: &Forecast) -> String {
+    let outcome =
+        if forecast.unexplained() > 0 { "; the first start would suspend retention and compaction" } else { "" };
+    format!("\nwith this configuration, retention {}{outcome}\n", forecast.describe())
 }
 
 /// Prints that it is done, and what to do next.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use stream_log::disk::{Disk, DiskLock};
 use stream_log::{LogError, check_epochs, checkpoint, log_dir, read_topic_id};
 use stream_metadata::adoption::{Adoption, HeldPartition, Holdings};
-use stream_types::{NodeId, TopicPartition, Uuid};
+use stream_types::{NodeId, TopicPartition, Uuid, WallMillis};
 
 use super::error::{AdoptError, io_error};
 use super::kafka_files::{ReadMetadata, read_metadata};
@@ -77,6 +77,11 @@ impl Survey {
             adoption.image(&cluster_id).map_err(contradiction)?;
         }
         Ok(Survey { cluster_id, node_id, dirs, read, state, adoption, _locks: locks })
+    }
+
+    /// When Kafka stopped. If its log does not say, no downtime is assumed.
+    pub(crate) fn stopped(&self) -> WallMillis {
+        self.read.metadata.last_written().unwrap_or(WallMillis(i64::MAX))
     }
 
     /// The log directory that has the metadata log.

@@ -203,7 +203,7 @@ fn judge(dirs: &[KafkaDir], image: &MetadataImage, way: &mut WayBack) {
 }
 
 /// The metadata as our log has it. A copy in memory is opened: the quorum writes when it starts.
-fn read_ours(disk: &dyn Disk, dir: &Path, config: NodeConfig, seed: u64) -> Result<ReadBack, AdoptError> {
+pub(super) fn read_ours(disk: &dyn Disk, dir: &Path, config: NodeConfig, seed: u64) -> Result<ReadBack, AdoptError> {
     let ours = dir.join(METADATA_DIR);
     let copy: Arc<dyn Disk> = Arc::new(MemoryDisk::new(seed));
     let place = Path::new("/").join(METADATA_DIR);

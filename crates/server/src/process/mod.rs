@@ -4,6 +4,7 @@ mod limits;
 mod signals;
 mod supervisor;
 
+use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use stream_host::Host;
 use self::limits::{leave_no_core, raise_file_limit};
 use self::signals::StopSignals;
 use self::supervisor::Supervisor;
-use crate::adopt::adopt_at_start;
+use crate::adopt::{adopt_at_start, end_retention_check};
 use crate::ephemeral;
 
 /// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or the environment does not allow a
@@ -56,15 +57,20 @@ async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<
         }
     }
     node.serve().await?;
+    end_retention_check(&*linux_host().disk(), node.config());
     if is_ephemeral {
         ephemeral::print_address(&node.config().advertised_listeners[0].endpoint);
+    }
+    // The image's launcher sets this to the phrases of Kafka's log that Testcontainers waits for.
+    if let Ok(line) = std::env::var("HANZO_STREAM_READY_LINE") {
+        let _ = writeln!(std::io::stdout(), "{line}");
     }
     stop.await;
     node.stop().await
 }
 
 /// Takes the data directories over from Apache Kafka, if they are Kafka's.
-fn adopt(config: &ServerConfig) -> Result<(), NodeError> {
+fn adopt(config: &ServerConfig) -> Result<Option<String>, NodeError> {
     adopt_at_start(&linux_host().disk(), config).map_err(|error| {
         let failure = if error.is_storage() { NodeError::storage(&error) } else { NodeError::configuration(&error) };
         NodeError { is_retriable: error.may_pass(), ..failure }

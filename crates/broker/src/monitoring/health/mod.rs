@@ -4,6 +4,7 @@ mod archive;
 mod backup;
 pub(crate) mod capture;
 mod clock;
+mod configuration;
 pub(crate) mod coordinators;
 mod credentials;
 mod damage;
@@ -67,6 +68,7 @@ const SOURCES: &[Source] = &[
     mirror::findings,
     capture::findings,
     credentials::findings,
+    configuration::findings,
     crate::cordon::findings,
     feature_level::findings,
 ];

@@ -5,13 +5,16 @@ use stream_metadata::{MetadataImage, suspended_deletion};
 
 use crate::broker::Broker;
 
-pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
+pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     if !image.is_deletion_suspended() {
         return Vec::new();
     }
+    let cause = broker.suspension_cause.as_deref().unwrap_or(
+        "as after `recover-metadata` or an adoption: check the topics' configurations, and that revoked ACLs, users and tokens \
+         have not returned",
+    );
     let message = format!(
-        "retention, compaction and deletion in the object store are suspended, as after `recover-metadata`: check the topics' \
-         configurations, and that revoked ACLs, users and tokens have not returned; then acknowledge with `{}`",
+        "retention, compaction and deletion in the object store are suspended, {cause}; then acknowledge with `{}`",
         suspended_deletion::RESUME_COMMAND
     );
     vec![Finding::problem("deletion-suspended", "", message)]

@@ -129,7 +129,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .cluster_wide()
         .live()
         .doc("Whether retention, compaction and deletion in the object store are suspended.")
-        .note("Only the dynamic value for all brokers counts; `recover-metadata` sets it (docs/recovery.md)."),
+        .note("Only the dynamic value for all brokers counts; `recover-metadata` sets it (docs/recovery.md), and an adoption may."),
     long("hanzo.disk.reserve.bytes", "67108864")
         .from(0)
         .honoured()
