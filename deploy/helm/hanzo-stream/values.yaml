@@ -66,6 +66,8 @@ pdb:
 
 # Keys of server.properties, such as log.retention.hours: "24". Numbers in quotes: YAML makes 1e+06 of a million.
 config: {}
+# Also applies the broker keys in Bitnami's values, such as extraConfig and logRetentionHours (docs/moving-from-kafka.md).
+useBitnamiConfig: false
 
 # As in a pod's manifest.
 extraEnvVars: []

@@ -1,11 +1,22 @@
 {{/* What the broker's container shares with the one that restores its volume. */}}
 
+{{/* A values file gives every number as a float, which would be printed as 6.048e+08. */}}
+{{- define "hanzo-stream.text" -}}
+{{ if and (kindIs "float64" .) (eq (floor .) .) }}{{ int64 . }}{{ else }}{{ printf "%v" . }}{{ end }}
+{{- end }}
+
+{{- define "hanzo-stream.keyOfVariable" -}}
+{{ toString . | trimPrefix "KAFKA_" | trimPrefix "CFG_" | lower | replace "_" "." }}
+{{- end }}
+
 {{- define "hanzo-stream.configArguments" -}}
-{{- range $key, $value := .Values.config }}
-{{- /* A values file gives every number as a float, which would be printed as 6.048e+08. */}}
-{{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
+{{- range $key, $_ := include "hanzo-stream.bitnami.applied" . | fromYaml }}
 - --set
-- {{ printf "%s=%v" $key $value | quote }}
+- {{ printf "%s=%s" $key .value | quote }}
+{{- end }}
+{{- range $key, $value := .Values.config }}
+- --set
+- {{ printf "%s=%s" $key (include "hanzo-stream.text" $value) | quote }}
 {{- end }}
 {{- end }}
 

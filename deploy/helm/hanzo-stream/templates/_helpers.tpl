@@ -92,9 +92,10 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
 {{- fail (printf "the listeners have the ports %v: give each its own" $ports) }}
 {{- end }}
-{{- if or .Values.replicas (.Values.controller).replicaCount }}
+{{- if .Values.replicas }}
 {{- fail "the number of brokers is called replicaCount in this chart" }}
 {{- end }}
+{{- include "hanzo-stream.bitnami.validate" . }}
 {{- if lt (int .Values.replicaCount) 1 }}
 {{- fail "replicaCount must be at least 1; upgrade an older release with --reset-then-reuse-values, not --reuse-values" }}
 {{- end }}

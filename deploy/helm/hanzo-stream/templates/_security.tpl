@@ -2,7 +2,7 @@
 
 {{/* The broker keys that the values set directly, as YAML: key -> {path, value}. The value is "$" if it comes from a reference. */}}
 {{- define "hanzo-stream.settings" -}}
-{{- $settings := dict }}
+{{- $settings := include "hanzo-stream.bitnami.applied" . | fromYaml }}
 {{- /* In the broker's order of precedence, lowest first. */}}
 {{- range $prefix := list "KAFKA_" "KAFKA_CFG_" }}
 {{- range $.Values.extraEnvVars | default list }}
@@ -116,7 +116,7 @@ Without a listener's name, any listener may provide it. Values that this chart d
 {{- with $need }}{{ $needs = append $needs (dict "path" $setting.path "need" . "listener" $listener) }}{{ end }}
 {{- end }}
 
-{{- /* Where Bitnami's chart takes broker keys. This chart ignores these values. */}}
+{{- /* Where Bitnami's chart takes broker keys. They count even if the chart ignores them. */}}
 {{- range $path := list "extraConfig" "extraConfigYaml" "overrideConfiguration" "controller" "broker" }}
 {{- range $pattern, $need := dict `ssl\.client\.auth\W+required` "required" `sasl\.(enabled\.mechanisms|jaas\.config)` "SASL" `ssl\.keystore\.` "SSL" }}
 {{- if regexMatch $pattern (get $.Values $path | toJson) }}{{ $needs = append $needs (dict "path" $path "need" $need) }}{{ end }}

@@ -15,7 +15,7 @@ list: [rack.names, sasl.client.users, externalAccess.service.loadBalancerNames, 
   externalAccess.service.loadBalancerSourceRanges, externalAccess.service.nodePorts]
 switch: [pdb.create, capture.enabled, rest.enabled, objectStore.continuousBackup, objectStore.tieredStorage, diagnosticMode.enabled,
   objectStore.restoreIfEmpty, networkPolicy.enabled, metrics.serviceMonitor.enabled]
-boolean: [podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled]
+boolean: [useBitnamiConfig, podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled]
 port: [listeners.client.containerPort, listeners.controller.containerPort, listeners.extra.clientPort, listeners.extra.controllerPort,
   listeners.external.containerPort, externalAccess.service.ports.external]
 number: [replicaCount, scaleDownFrom, minReadySeconds, terminationGracePeriodSeconds, capture.trustedProxies, objectStore.backupIntervalMs]

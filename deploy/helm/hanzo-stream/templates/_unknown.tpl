@@ -4,7 +4,7 @@
   terminationGracePeriodSeconds, podLabels, podAnnotations, nodeSelector, tolerations, affinity, topologySpreadConstraints,
   priorityClassName, serviceAccount, podSecurityContext, containerSecurityContext, podAntiAffinityPreset, rack, pdb, config, extraEnvVars,
   extraVolumes, extraVolumeMounts, initContainers, sidecars, listeners, sasl, tls, schemaRegistry, capture, rest, objectStore,
-  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics, externalAccess]
+  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics, externalAccess, useBitnamiConfig]
 image.: [registry, repository, tag, digest, pullPolicy, pullSecrets]
 serviceAccount.: [name]
 rack.: [topologyKey, names]
@@ -41,12 +41,26 @@ metrics.serviceMonitor.: [enabled, existingSecret]
 {{/* A warning, or empty. */}}
 {{- define "hanzo-stream.unknownValues" -}}
 {{- $unknown := list }}
-{{- range $parent, $known := include "hanzo-stream.knownValues" . | fromYaml }}
+{{- $read := list "config" "extraConfig" "extraConfigYaml" "overrideConfiguration" "extraEnvVars" }}
+{{- $parents := include "hanzo-stream.knownValues" . | fromYaml }}
+{{- if .Values.useBitnamiConfig }}
+{{- $roles := (include "hanzo-stream.bitnami.roles" . | fromYaml).names }}
+{{- range $role := list "controller" "broker" }}
+{{- if kindIs "map" (index $.Values $role) }}
+{{- $_ := set $parents (print $role ".") (concat (list "replicaCount" "controllerOnly") (has $role $roles | ternary $read list)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- range $parent, $known := $parents }}
 {{- $values := $.Values }}
+{{- if and $.Values.useBitnamiConfig (not $parent) }}
+{{- $known = concat $known (include "hanzo-stream.bitnami.singleKeys" $ | fromYaml | keys) $read (list "controller" "broker") }}
+{{- end }}
 {{- range splitList "." $parent | compact }}{{ $values = get $values . | default dict }}{{ end }}
 {{- range $key, $_ := $values }}
 {{- if not (has $key $known) }}{{ $unknown = append $unknown (print $parent $key) }}{{ end }}
 {{- end }}
 {{- end }}
 {{- with $unknown }}these values are unknown to this chart and have no effect: {{ join ", " . }}{{ end }}
+{{- if regexMatch `broker\.(config|extra|override)` (join " " $unknown) }}. As in Bitnami's chart, keys under broker need a broker.replicaCount above 0{{ end }}
 {{- end }}

@@ -68,7 +68,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           {{- if .Values.diagnosticMode.enabled }}
           command: [sleep, infinity]
-          {{- else if .Values.config }}
+          {{- else if include "hanzo-stream.configArguments" . }}
           args:
             - server
             {{- include "hanzo-stream.configArguments" . | trim | nindent 12 }}
