@@ -1,0 +1,68 @@
+"""The release workflow and its script. `docker` and `gh` are stand-ins that keep what they are given."""
+
+import hashlib
+import os
+import subprocess
+import tomllib
+
+import pytest
+import yaml
+
+from lib.broker import REPOSITORY, TOOLS
+
+VERSION = tomllib.loads((REPOSITORY / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+STAND_IN = """#!/bin/sh
+echo "${0##*/} $*" >>"$CARGO_TARGET_DIR/calls"
+for word; do case $word in binary=*) cp -r "${word#*=}" "$CARGO_TARGET_DIR/context" ;; esac; done
+"""
+
+
+@pytest.fixture
+def publish(tmp_path):
+    (tmp_path / "bin").mkdir()
+    for name in ("docker", "gh"):
+        (tmp_path / "bin" / name).write_text(STAND_IN)
+        (tmp_path / "bin" / name).chmod(0o755)
+    (tmp_path / "binary").write_text("the binary")
+
+    def run(tag: str, registry: str = "registry.example") -> subprocess.CompletedProcess[str]:
+        path = f"{tmp_path / 'bin'}:{TOOLS / 'kubernetes/bin'}:{os.environ['PATH']}"
+        own = {"PATH": path, "CARGO_TARGET_DIR": str(tmp_path), "HANZO_STREAM_BINARY": str(tmp_path / "binary"), "IMAGE_REGISTRY": registry}
+        command = ["unshare", "--net", REPOSITORY / "deploy/publish", tag]
+        return subprocess.run(command, env=os.environ | own, capture_output=True, text=True, timeout=120, check=False)
+
+    return run
+
+
+def test_actionlint_accepts_the_workflow():
+    workflow = REPOSITORY / ".github/workflows/release.yaml"
+    checked = subprocess.run([TOOLS / "containers/bin/actionlint", workflow], capture_output=True, text=True, timeout=60, check=False)
+    assert checked.returncode == 0, checked.stdout
+
+
+def test_a_tag_publishes_both_processors_the_chart_and_an_image_of_the_same_binary(publish, tmp_path):
+    files = tmp_path / "release-files"
+    files.mkdir()
+    (files / "hanzo-stream-0.0.1-x86_64-linux.tar.gz").touch()
+    done = publish(f"v{VERSION}")
+    assert done.returncode == 0, done.stderr
+
+    docker, gh = (tmp_path / "calls").read_text().splitlines()
+    assert f"--tag registry.example/hanzoai/stream:{VERSION} --push" in docker
+    assert [(tmp_path / "context" / name / "hanzo-stream").read_text() for name in ("amd64", "arm64")] == ["the binary"] * 2
+    attached = {word.removeprefix(f"{files}/") for word in gh.split() if word.startswith(str(files))}
+    sums = {name: digest for digest, name in (line.split() for line in (files / "SHA256SUMS").read_text().splitlines())}
+    archives = {f"hanzo-stream-{VERSION}-{name}-linux.tar.gz" for name in ("x86_64", "aarch64")}
+    packages = {f"hanzo-stream_{VERSION}_{name}.deb" for name in ("amd64", "arm64")}
+    assert attached - {"SHA256SUMS"} == sums.keys() == {*archives, *packages, f"hanzo-stream-{VERSION}.tgz"}
+    assert all(hashlib.sha256((files / name).read_bytes()).hexdigest() == digest for name, digest in sums.items())
+
+    rendered = subprocess.check_output([TOOLS / "kubernetes/bin/helm", "template", files / f"hanzo-stream-{VERSION}.tgz"], text=True)
+    [stateful_set] = [each for each in yaml.safe_load_all(rendered) if each and each["kind"] == "StatefulSet"]
+    assert stateful_set["spec"]["template"]["spec"]["containers"][0]["image"] == f"registry.example/hanzoai/stream:{VERSION}"
+
+
+def test_nothing_is_published_for_another_version_or_without_a_registry(publish, tmp_path):
+    for done, said in ((publish("v0.0.1"), f"the tag must be v{VERSION}"), (publish(f"v{VERSION}", ""), "set IMAGE_REGISTRY")):
+        assert done.returncode == 2 and said in done.stderr, done
+    assert not (tmp_path / "calls").exists()
