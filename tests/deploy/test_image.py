@@ -77,6 +77,7 @@ def test_every_name_of_the_image_is_one_that_the_binary_answers_to(pod):
 def test_the_stateful_set_of_today_runs_its_runbook(pod):
     """The StatefulSet's environment as it is: topics are made, written, read and asked for lag; everything is there after a restart."""
     broker = pod(environment(render(KUBERNETES / "base")))
+    broker.mount_volume("bitnami/kafka")
     broker.start()
     wait_until_ready(broker)
     assert broker.get("/healthz")[0] == 200
@@ -155,6 +156,33 @@ def test_a_compose_file_of_confluent_keeps_its_data(pod):
         assert broker.exec("kafka-topics.sh", "--bootstrap-server", address, "--list").returncode == 0, broker.log()
     assert broker.exec("hanzo-stream", "cluster", "log-dirs", "--bootstrap-server", "localhost:9092").stdout.count("/var/lib/kafka/data") == 1
     assert "belongs to ZooKeeper mode" in broker.log()
+
+
+@pytest.mark.parametrize("place", ["tmp/kafka-logs", "tmp/kraft-combined-logs", "var/lib/kafka/data"])
+def test_the_only_volume_gets_the_data(pod, place):
+    broker = pod({"KAFKA_CFG_NUM_PARTITIONS": "2"})
+    broker.mount_volume(place)
+    broker.start()
+    wait_until_ready(broker)
+    assert (broker.root / place / "meta.properties").exists() and not (broker.root / "bitnami/kafka/data").exists()
+    assert "no volume" not in broker.log() + broker.exec("hanzo-stream", "cluster", "status").stdout
+
+
+def test_data_on_no_volume_is_reported_and_stays_where_it_is(pod):
+    broker = pod({"KAFKA_HANZO_BACKUP_CONTINOUS": "true", "KAFKA_HANZO_WITHOUT_ANY_LIKENESS": "1"})
+    broker.start()
+    wait_until_ready(broker)
+    assert broker.exec("hanzo-stream", "topics", "create", "orders").returncode == 0
+    assert broker.exec("hanzo-stream", "produce", "orders", stdin="kept\n").returncode == 0
+    assert broker.stop() == 0
+    broker.mount_volume("tmp/kafka-logs")
+    broker.start()
+    wait_until_ready(broker)
+    assert broker.exec("hanzo-stream", "consume", "orders", "--from-beginning", "-n", "1").stdout == "kept\n"
+    status = broker.exec("hanzo-stream", "cluster", "status", "--check")
+    assert status.returncode == 0, status
+    for said in ("/bitnami/kafka/data is on no volume", "did you mean hanzo.backup.continuous?", "hanzo.without.any.likeness"):
+        assert said in " ".join(status.stdout.split()) and said in broker.log(), status.stdout
 
 
 def test_three_containers_that_waited_for_zookeeper_do_not_become_three_clusters(pod):

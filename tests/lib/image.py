@@ -15,13 +15,13 @@ from pathlib import Path
 from lib.broker import REPOSITORY, release_binary
 
 DOCKERFILE = REPOSITORY / "deploy" / "Dockerfile"
+ASSEMBLE = REPOSITORY / "deploy" / "image" / "assemble"
 _POD_ADDRESS = "10.99.0.7"
 
 
 def tools() -> list[str]:
-    """The names of Kafka's tools that the Dockerfile makes links for."""
-    loop = re.search(r"for tool in (.*?); do", DOCKERFILE.read_text().replace("\\\n", ""), re.DOTALL)
-    return loop.group(1).split()
+    """The names of Kafka's tools that the image has links for."""
+    return re.search(r"^tools=\((.*?)\)", ASSEMBLE.read_text(), re.DOTALL | re.MULTILINE).group(1).split()
 
 
 def instruction(name: str) -> list[str]:
@@ -37,24 +37,18 @@ def entry_point() -> list[str]:
 def assemble(root: Path, binary: Path | None = None) -> None:
     """Fills `root` as the last stage of the Dockerfile does, with only a shell for busybox. A binary that is not static gets its libraries."""
     binary = binary or release_binary()
-    for directory in ("usr/local/bin", "opt/bitnami/kafka", "opt/kafka", "proc", "etc", "dev", "bitnami/kafka", "var/lib/kafka/data"):
+    for directory in ("proc", "dev"):
         (root / directory).mkdir(parents=True)
-    shutil.copy(binary, root / "usr/local/bin/hanzo-stream")
-    for tool in tools():
-        for name in (tool, f"{tool}.sh"):
-            (root / "usr/local/bin" / name).symlink_to("hanzo-stream")
-    (root / "opt/bitnami/kafka/bin").symlink_to("/usr/local/bin")
-    (root / "opt/kafka/bin").symlink_to("/usr/local/bin")
-    shutil.copy("/bin/sh", root / "usr/local/bin/sh")
-    for library in {*_libraries(binary), *_libraries(Path("/bin/sh"))}:
+    subprocess.run([ASSEMBLE, binary, "/bin/bash", root], check=True)
+    shutil.copy("/bin/sh", root / "bin/sh")
+    for library in {*_libraries(binary), *_libraries(Path("/bin/bash"))}:
         place = root / library.relative_to("/")
         place.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, place)
     for device in ("null", "urandom", "random"):
         status = Path("/dev", device).stat()
         os.mknod(root / "dev" / device, status.st_mode, status.st_rdev)
-    for volume in ("bitnami/kafka", "var/lib/kafka/data"):
-        os.chown(root / volume, 1001, 0)
+        (root / "dev" / device).chmod(0o666)
 
 
 def _libraries(binary: Path) -> list[Path]:
@@ -79,7 +73,7 @@ class Pod:
 
     def mount_volume(self, place: str) -> None:
         """From the next start on there is a volume of its own at this place of the image, which belongs to the image's user."""
-        self._volumes.append(f"mount -t tmpfs -o uid=1001,gid=0,mode=775 none {self.root}/{place} && ")
+        self._volumes.append(f"mount --bind {self.root}/{place} {self.root}/{place} && ")
 
     def start(self) -> None:
         script = (

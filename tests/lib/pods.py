@@ -96,7 +96,8 @@ def _mount(objects: list[dict], root: Path, kind: str = "StatefulSet") -> None:
 class NetworkedPod(Pod):
     def launch(self, namespace: str, arguments: list[str] | None) -> None:
         program, *default = entry_point()
-        script = f'hostname {self.name} && mount -t proc proc {self.root}/proc && exec "$@"'
+        volume = self.root / "bitnami/kafka"
+        script = f'hostname {self.name} && mount --rbind {volume} {volume} && mount -t proc proc {self.root}/proc && exec "$@"'
         isolated = ["nsenter", f"--net=/run/netns/{namespace}", "unshare", "--mount", "--uts", "--pid", "--fork", "--kill-child"]
         command = [*isolated, "sh", "-c", script, "sh", *self._in_root, program, *(arguments or default)]
         with self.log_file.open("ab") as log:

@@ -1,14 +1,14 @@
 """Kafka's tools by our binary, beside transcripts of Kafka's own (lib/names.py says what they are and how they are recorded)."""
 
-import re
 import subprocess
 from pathlib import Path
 
 import pytest
 
 from conftest import broker_class
-from lib.broker import REPOSITORY, release_binary
+from lib.broker import release_binary
 from lib.commands import run
+from lib.image import tools
 from lib.names import FOLDER, Runner, check
 
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -47,9 +47,16 @@ def test_commands_of_older_releases(binary, names_broker, tmp_path):
     assert '"partition":"usage-events-1","size":0,"offsetLag":0,"isFuture":false' in described
 
 
+def test_api_versions_reports_an_unreachable_broker_and_succeeds(binary, own_broker):
+    broker = own_broker(listeners={"OUTSIDE": "PLAINTEXT"})
+    broker.settings["advertised.listeners"] = f"PLAINTEXT://{broker.bootstrap},OUTSIDE://127.0.0.1:1"
+    broker.start()
+    listed = run([binary, "kafka-broker-api-versions", "-bootstrap-server", broker.address("OUTSIDE")])
+    assert listed.startswith("127.0.0.1:1 (id: 1 rack: null isFenced: false) -> ERROR: "), listed
+
+
 def test_every_link_of_the_image_answers(binary, tmp_path):
-    links = re.search(r"for tool in (.*?); do", (REPOSITORY / "deploy" / "Dockerfile").read_text(), re.DOTALL).group(1)
-    names = links.replace("\\\n", " ").split()
+    names = tools()
     assert "kafka-topics" in names and len(names) >= 10
     for name in (spelled for tool in names for spelled in (tool, f"{tool}.sh")):
         link = tmp_path / name
