@@ -108,6 +108,8 @@ def test_kafka_goes_on_where_we_stopped(kafka_data, tmp_path, long_run, version)
     # And forth again.
     done = adopt(data)
     assert done.returncode == 0, done.stderr
+    # The fixture's records are older than a week, and Kafka has kept them: it did not run until its first retention check.
+    broker.expect_complaint("retention and compaction are suspended since the adoption")
     broker.start()
     ours = record.observe(broker.ports["CLIENTS"])
     broker.stop()

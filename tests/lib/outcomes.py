@@ -23,6 +23,7 @@ ALLOWED_SKIPS = (
     (r"capture/test_production\.py::test_capture_leaves_a_leader_that_hangs", "runs with --long"),
     (r"(adopt/test_undo|faults/test_hostile|planted/test_planted|tools/test_matrix|wire/test_delayed_requests)\.py::", r".* --long"),
     (r"store/test_archive\.py::", "runs with --long"),
+    (r"containers/test_containers\.py::test_a_stock_module\w+\[(java|go|node)", "runs with --long"),
     # It needs Kafka 2.8, which only --long installs.
     (r"mirror/test_bad_input\.py::test_an_old_message_format", "runs with --long"),
     (r"(attached/test_(connect|debezium|flink|quix|spring)|clients/test_transactions)\.py::", "runs with --long"),
