@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic, ScramCredentialInfo, Sc
 
 from adopt import record
 from adopt.test_adopt import VERSIONS, adopt, everything, kafka_data, node, quota_of_alice  # noqa: F401
-from lib.broker import HanzoStream, release_binary
+from lib.broker import HanzoStream, release_binary, wait_for
 
 SECONDS = 30
 NAMES = ["__cluster_metadata-0"]
@@ -23,7 +23,7 @@ def write_something(broker: HanzoStream) -> None:
     """What nobody may lose: a topic, records, transactions, offsets, a user, an ACL and a quota; and a topic that is gone."""
     login = record.login(broker.ports["CLIENTS"])
     admin = AdminClient(login)
-    record.finish(admin.create_topics([NewTopic("since", 2, 1, config={"retention.ms": "-1"})]))
+    record.finish(admin.create_topics([NewTopic("since", 2, 1, config={"retention.ms": "-1", "index.interval.bytes": "0"})]))
     record.finish(admin.delete_topics(["trimmed"]))
     credential = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096)
     record.finish(admin.alter_user_scram_credentials([UserScramCredentialUpsertion("carol", credential, b"carol-password")]))
@@ -72,9 +72,10 @@ def test_kafka_goes_on_where_we_stopped(kafka_data, tmp_path, long_run, version)
         pytest.skip("older releases of Apache Kafka are for --long")
     data = kafka_data(version)
     assert adopt(data).returncode == 0
-    broker = node(tmp_path / "node", data)
+    broker = node(tmp_path / "node", data, log_flush_offset_checkpoint_interval_ms="100")
     broker.start()
     write_something(broker)
+    checkpoint = wait_for(lambda: next(data.glob("since-0/*.hanzo-checkpoint.deleted"), None), SECONDS, "a segment checkpoint")
     ours, our_quotas = record.observe(broker.ports["CLIENTS"]), quota_of_alice(broker)
     broker.stop()
 
@@ -90,9 +91,11 @@ def test_kafka_goes_on_where_we_stopped(kafka_data, tmp_path, long_run, version)
     again = adopt(data, "--undo")
     assert (again.returncode, again.stdout) == (0, f"{data} has already been returned to Apache Kafka\n")
 
+    assert checkpoint.exists()
     process, port = record.start(version, data.parent, ours["offsets"])
     try:
         theirs = record.observe(port)
+        assert not checkpoint.exists(), "Apache Kafka could outdate it"
         for part in ours:
             assert theirs[part] == ours[part], part
         assert quotas(port, tmp_path) == our_quotas

@@ -311,6 +311,7 @@ impl Log {
         self.active = Active::new(active, self.active.created);
         // What is being synced in the old directory is reported all the same.
         self.dirty = Dirty::synced(self.dirty.in_flight);
+        self.reader.checkpoint.lock().reset();
         self.sync_before_write = false;
         self.is_changed = true;
         self.dir = dir;

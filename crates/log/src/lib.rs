@@ -51,6 +51,7 @@ mod scan;
 mod scratch;
 mod scrub;
 mod segment;
+mod segment_checkpoint;
 mod slice_batches;
 mod staged_files;
 mod sync;
@@ -79,7 +80,7 @@ pub use last_batch::{BatchMatch, LastBatch};
 pub use log::{Log, Recovery};
 pub use lookup::TimestampOffset;
 pub use memory::{Loan, MemoryBudget};
-pub use open::Cut;
+pub use open::{Cut, Recovered};
 pub use open_files::{is_for_logs, limit_descriptors};
 pub use partition_metadata::read_topic_id;
 pub use producer::{ActiveProducer, VerificationGuard};
@@ -89,7 +90,8 @@ pub use repair::{
     Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, StagedLog, TransactionFate, WrongEpoch,
 };
 pub use retain::{Removal, RetentionHold, RetentionRole};
-pub use scrub::{ClosedSegment, SegmentDamage};
+pub use scrub::{ScrubRange, SegmentDamage};
+pub use segment_checkpoint::{CheckpointWork, StagedCheckpoint, SyncedCheckpoint};
 pub use set_aside::{SetAside, SetAsideReason};
 pub use sync::{LOGS_WORTH_A_VOLUME_SYNC, SyncWork};
 pub use tiered::{LocalRetention, LogState, RemoteRange, SegmentInfo};

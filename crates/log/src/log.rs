@@ -24,12 +24,13 @@ use crate::journal::Journal;
 use crate::memory::MemoryBudget;
 use crate::name;
 use crate::offset_file::OffsetFile;
-use crate::open::{Cut, UnconfirmedEpoch};
+use crate::open::{Cut, Recovered, UnconfirmedEpoch};
 use crate::partition_metadata;
 use crate::producer::Producers;
 use crate::reader::{LogReader, Mark, Place, View};
 use crate::retain::RetentionRole;
 use crate::segment::{MaxTimestamp, Segment};
+use crate::segment_checkpoint::CheckpointState;
 use crate::set_aside::SetAside;
 use crate::sync::Dirty;
 use crate::tail::Tail;
@@ -116,6 +117,8 @@ impl Active {
 pub struct Recovery {
     /// The log directory was shut down cleanly: sizes are trusted and nothing is scanned.
     pub clean: bool,
+    /// Recovery may begin at the segment checkpoint: the journal was replayed completely, and a broker will scrub what is skipped.
+    pub may_resume: bool,
     /// From recovery-point-offset-checkpoint: everything below was synced.
     pub recovery_point: Offset,
     /// From log-start-offset-checkpoint.
@@ -147,6 +150,7 @@ pub(crate) struct Parts {
     pub(crate) epochs: Epochs,
     pub(crate) producers: Producers,
     pub(crate) transactions: Transactions,
+    pub(crate) recovered: Recovered,
 }
 
 impl Log {
@@ -199,6 +203,7 @@ impl Log {
                 epochs: Epochs::default(),
                 producers: Producers::default(),
                 transactions: Transactions::default(),
+                recovered: Recovered::default(),
             },
             config,
             now,
@@ -236,6 +241,8 @@ impl Log {
             disk: parts.disk,
             topic_id: parts.topic_id,
             opened_at: parts.log_end,
+            recovered: parts.recovered,
+            checkpoint: Mutex::new(CheckpointState::new(&config)),
             view: RwLock::new(view),
             empty_offsets: EmptyOffsets::default(),
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
@@ -302,6 +309,7 @@ impl Log {
         if config.tail_cache_bytes_max != self.config.tail_cache_bytes_max {
             self.reader.view.write().tail.set_limits(config.tail_cache_bytes_max, None);
         }
+        self.reader.checkpoint.lock().configure(&config);
         self.config = config;
     }
 

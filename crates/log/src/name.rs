@@ -27,6 +27,9 @@ pub(crate) const EXPIRED: &str = ".expired";
 pub(crate) const REPAIRED: &str = ".repaired";
 /// What Kafka has left to be removed.
 pub(crate) const DELETED: &str = ".deleted";
+/// See `segment_checkpoint/`. Apache Kafka and earlier releases remove a file of such a name when they open the log.
+pub(crate) const SEGMENT_CHECKPOINT: &str = "00000000000000000000.hanzo-checkpoint.deleted";
+pub(crate) const STAGED_SEGMENT_CHECKPOINT: &str = "00000000000000000000.hanzo-checkpoint.tmp.deleted";
 pub(crate) const EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 /// How often the log has moved to another log directory; there once it has.

@@ -23,9 +23,11 @@ use crate::epoch::Epochs;
 use crate::error::ReadError;
 use crate::extent::Continuity;
 use crate::offset_file::OffsetFile;
+use crate::open::Recovered;
 use crate::producer::{ActiveProducer, Producers, Verdict};
 use crate::read::Hint;
 use crate::segment::Segment;
+use crate::segment_checkpoint::CheckpointState;
 use crate::tail::Tail;
 use crate::tiered::RemoteTier;
 use crate::transaction::Transactions;
@@ -131,6 +133,9 @@ pub struct LogReader {
     pub(crate) topic_id: Uuid,
     /// The log's end when it was opened.
     pub(crate) opened_at: Offset,
+    pub(crate) recovered: Recovered,
+    /// Changed by the writer only.
+    pub(crate) checkpoint: Mutex<CheckpointState>,
     pub(crate) view: RwLock<View>,
     pub(crate) empty_offsets: EmptyOffsets,
     /// See `compact/horizon.rs`.
@@ -225,6 +230,11 @@ impl LogReader {
     /// The id of the partition's topic.
     pub fn topic_id(&self) -> Uuid {
         self.topic_id
+    }
+
+    /// What recovery did when the log was opened.
+    pub fn recovered(&self) -> Recovered {
+        self.recovered
     }
 
     /// The first offset that may be read, from this disk or from tiered storage.

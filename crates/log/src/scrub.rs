@@ -1,4 +1,4 @@
-//! Verifies closed segments that no client reads, on the disk and not in the page cache.
+//! Verifies segments that no client reads, on the disk and not in the page cache.
 //!
 //! A segment is opened by its name, which compaction, truncation, retention and a move take away. The log's own thread does those, and
 //! retires the segment each time. So that thread lists the segments, and confirms damage: see [`Log::is_current`].
@@ -22,10 +22,11 @@ const STEP_BYTES: u64 = 256 * 1024;
 /// A larger batch is read only if another one follows it: a damaged length can ask for the rest of the segment.
 const PLAUSIBLE_BATCH_BYTES: usize = 4 << 20;
 
-/// A segment to scrub. It keeps no file open.
+/// The first `size` bytes of a segment, whose offsets are below `end`. It keeps no file open.
 #[derive(Clone, Debug)]
-pub struct ClosedSegment {
+pub struct ScrubRange {
     segment: Weak<Segment>,
+    size: u64,
     end: Offset,
 }
 
@@ -37,28 +38,37 @@ pub struct SegmentDamage {
     pub offset: Offset,
     path: PathBuf,
     error: RangeError,
-    segment: ClosedSegment,
+    segment: ScrubRange,
 }
 
 impl Log {
-    /// The closed segments that reach above the log start, oldest first.
-    pub fn segments_to_scrub(&self) -> Vec<ClosedSegment> {
+    /// The segments that reach above the log start, oldest first, as far as they are written now.
+    pub fn segments_to_scrub(&self) -> Vec<ScrubRange> {
         let view = self.reader.view.read();
-        let closed = view.segments.windows(2).filter(|pair| pair[1].base_offset > view.log_start);
-        closed.map(|pair| ClosedSegment { segment: Arc::downgrade(&pair[0]), end: pair[1].base_offset }).collect()
+        let closed_ends = view.segments.iter().skip(1).map(|next| next.base_offset);
+        let ends = closed_ends.chain((view.end.position > 0).then_some(view.end.offset));
+        let kept = view.segments.iter().zip(ends).filter(|(_, end)| *end > view.log_start);
+        kept.map(|(segment, end)| ScrubRange { segment: Arc::downgrade(segment), size: segment.size(), end }).collect()
+    }
+
+    /// The segment of which recovery has skipped the beginning.
+    pub fn skipped_segment(&self) -> Option<ScrubRange> {
+        let base_offset = self.reader.recovered.resumed_at?.segment;
+        let is_skipped = |range: &ScrubRange| range.segment.upgrade().is_some_and(|it| it.base_offset == base_offset);
+        self.segments_to_scrub().into_iter().find(is_skipped)
     }
 
     /// Whether the damage is in this log, and not in a file that was replaced or deleted while it was read.
     pub fn is_current(&self, damage: &SegmentDamage) -> bool {
-        let ClosedSegment { segment, end } = &damage.segment;
+        let ScrubRange { segment, end, .. } = &damage.segment;
         self.check_online().is_ok()
             && segment.upgrade().is_some_and(|segment| !segment.is_retired())
-            && self.segments_to_scrub().iter().any(|closed| closed.segment.ptr_eq(segment) && closed.end == *end)
+            && self.segments_to_scrub().iter().any(|range| range.segment.ptr_eq(segment) && range.end >= *end)
             && damage.offset >= self.reader.log_start()
     }
 }
 
-impl ClosedSegment {
+impl ScrubRange {
     /// Verifies the checksums, offsets and leader epochs of the batches from the log start on. `pace` gets the size of each step, and
     /// says whether to continue. An I/O error that is no damage ends the scrub of this segment.
     pub fn scrub(&self, reader: &LogReader, mut pace: impl FnMut(u64) -> bool) -> Option<SegmentDamage> {
@@ -83,7 +93,7 @@ impl ClosedSegment {
         offset: &mut Offset,
         pace: &mut impl FnMut(u64) -> bool,
     ) -> io::Result<Result<(), RangeError>> {
-        let size = segment.size();
+        let size = self.size;
         let mut next_base = segment.base_offset;
         *offset = next_base.max(reader.log_start());
         let file = reader.disk.open_uncached(&segment.log_path())?;

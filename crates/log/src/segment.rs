@@ -342,6 +342,11 @@ impl Segment {
         self.disk.modified(&self.log_path())
     }
 
+    /// This process has not seen every batch, so retention has to verify the largest timestamp.
+    pub(crate) fn distrust_timestamp(&self) {
+        *self.timestamp_source.lock() = TimestampSource::Index;
+    }
+
     pub(crate) fn set_max_timestamp(&self, found: Option<MaxTimestamp>) {
         *self.max_timestamp.lock() = found;
     }

@@ -197,6 +197,7 @@ impl Log {
     }
 
     fn prepare_truncation(&mut self) -> Result<(), LogError> {
+        self.discard_checkpoint()?;
         self.dirty.first_unsynced = None;
         if planted::is("journal-replayed-across-truncation") {
             return Ok(());

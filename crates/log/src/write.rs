@@ -246,7 +246,7 @@ impl Log {
             });
         }
         if let Some((journal, _)) = &self.journal {
-            journal.count_appended(group.batches.len());
+            journal.count_appended(group.batches.len(), group.bytes);
         }
     }
 

@@ -17,12 +17,15 @@ use super::retention::{expire, has_jumped};
 use super::rounds::on_each_log;
 use super::schedule::{Schedule, Task};
 use super::scrubber;
+use super::segment_checkpoints::{CheckpointRound, ROUND_BYTES};
 use super::set_aside::SetAsidePruner;
 use crate::broker::Broker;
 use crate::storage::partitions::Partition;
 
 /// While a disk is full, old segments are looked for this often.
 const RETENTION_WHILE_FULL: Duration = Duration::from_secs(10);
+/// Under heavy traffic, the appended bytes are looked at this often. It also bounds what checkpoints cost a fast disk.
+const CHECKPOINT_POLL: Duration = Duration::from_millis(250);
 /// Logs that are tried again each second.
 const OPENED_AT_ONCE: usize = 256;
 
@@ -69,6 +72,8 @@ impl Maintenance {
             cleaner: None,
             last: None,
             synced: HashMap::new(),
+            checkpoint_due_at: 0,
+            appended_at_last_poll: 0,
         };
         let thread =
             spawn_thread(&broker.host, thread::Builder::new().name("maintenance".into()), move || maintainer.run())?;
@@ -93,6 +98,9 @@ struct Maintainer {
     last: Option<Now>,
     /// When logs were synced last that ask for it by `flush.ms`.
     synced: HashMap<(Uuid, PartitionIndex), Monotonic>,
+    /// The count of appended bytes at which segment checkpoints are due. Logs that were just opened may have none.
+    checkpoint_due_at: u64,
+    appended_at_last_poll: u64,
 }
 
 impl Maintainer {
@@ -102,6 +110,7 @@ impl Maintainer {
         let log = &self.broker.config.log;
         let mut schedule = Schedule::new(start.monotonic, log.retention_check_interval, log.checkpoint_interval);
         let mut pruner = SetAsidePruner::default();
+        let syncs_appends = self.broker.config.flush_policy != FlushPolicy::Never;
         loop {
             if let Some(task) = schedule.take_due(clock.monotonic()) {
                 match task {
@@ -120,9 +129,15 @@ impl Maintainer {
                         self.rest();
                         self.broker.transactions.abort_abandoned();
                     }
+                    Task::Syncs if syncs_appends => self.checkpoint_by_bytes(&mut schedule),
                     Task::Syncs => self.sync_due(),
+                    Task::AllSyncs if syncs_appends => {}
                     Task::AllSyncs => self.sync_all(),
-                    Task::Checkpoints => self.write_checkpoints(),
+                    Task::Checkpoints => {
+                        if !(syncs_appends && self.checkpoint_segments()) {
+                            self.write_checkpoints();
+                        }
+                    }
                     Task::Retention => self.expire(start),
                 }
             }
@@ -176,10 +191,43 @@ impl Maintainer {
     }
 
     /// Bounds what the next start has to read after a crash, where no acknowledgement does it.
-    fn sync_all(&self) {
-        if self.broker.config.flush_policy == FlushPolicy::Never {
-            self.sync(&self.broker.partitions.all());
+    fn sync_all(&mut self) {
+        let round = CheckpointRound::write(&self.broker);
+        self.sync(&self.broker.partitions.all());
+        self.complete(round);
+    }
+
+    fn checkpoint_by_bytes(&mut self, schedule: &mut Schedule) {
+        let appended = self.appended_bytes();
+        if appended >= self.checkpoint_due_at {
+            self.checkpoint_segments();
         }
+        if appended - std::mem::replace(&mut self.appended_at_last_poll, appended) > ROUND_BYTES / 16 {
+            schedule.hasten(Task::Syncs, self.broker.clock.monotonic(), CHECKPOINT_POLL);
+        }
+    }
+
+    fn appended_bytes(&self) -> u64 {
+        self.broker.log_dirs.journals().map(|journal| journal.appended_bytes()).sum()
+    }
+
+    /// Returns whether any was due. The recovery points were then written too.
+    fn checkpoint_segments(&mut self) -> bool {
+        self.checkpoint_due_at = self.appended_bytes() + ROUND_BYTES;
+        self.complete(CheckpointRound::write(&self.broker))
+    }
+
+    fn complete(&mut self, round: CheckpointRound) -> bool {
+        if round.is_empty() {
+            return false;
+        }
+        round.await_syncs(&self.signal);
+        // First: recovery rejects a checkpoint above the recovery point, and the previous one would be gone by then.
+        self.write_checkpoints();
+        if round.install(&self.broker) {
+            self.checkpoint_due_at = 0;
+        }
+        true
     }
 
     fn write_checkpoints(&self) {
@@ -192,9 +240,6 @@ impl Maintainer {
 
     /// Syncs logs whose `flush.ms` has passed, where no acknowledgement does it.
     fn sync_due(&mut self) {
-        if self.broker.config.flush_policy != FlushPolicy::Never {
-            return;
-        }
         let now = self.broker.clock.monotonic();
         let mut due = self.broker.partitions.all();
         due.retain(|partition| partition.flush_ms() < i64::MAX);

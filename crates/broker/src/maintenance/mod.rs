@@ -10,6 +10,7 @@ mod retention;
 mod rounds;
 mod schedule;
 mod scrubber;
+mod segment_checkpoints;
 mod set_aside;
 
 pub(crate) use maintainer::Maintenance;

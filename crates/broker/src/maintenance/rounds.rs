@@ -8,7 +8,7 @@ use stream_log::Log;
 use crate::storage::partitions::Partition;
 
 /// Partitions whose logs are worked on before the next ones are sent.
-const PARTITIONS_AT_ONCE: usize = 32;
+pub(super) const PARTITIONS_AT_ONCE: usize = 32;
 
 /// Has `work` done with the log of each partition that is open, and gives each result to `done` on this thread.
 pub(super) fn on_each_log<R: Send + 'static>(

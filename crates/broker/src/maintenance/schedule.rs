@@ -11,7 +11,7 @@ pub(super) enum Task {
     Space,
     /// Close files that nobody uses.
     Idle,
-    /// Sync logs that ask for it by `flush.ms`.
+    /// Sync logs that ask for it by `flush.ms`, or write the segment checkpoints that the appended bytes have made due.
     Syncs,
     /// Sync every log, where no acknowledgement does it.
     AllSyncs,

@@ -1,4 +1,4 @@
-//! The thread that verifies the closed segments of all logs in turn, at `hanzo.scrub.bytes.per.second`.
+//! The thread that verifies the segments of all logs in turn, at `hanzo.scrub.bytes.per.second`.
 //!
 //! It reports damage as a failed read does, so the log is repaired while other replicas are still intact.
 
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread;
 
 use stream_host::spawn_thread;
+use stream_log::{Log, ScrubRange};
 use stream_store::scrub::Pace;
 
 use super::maintainer::StopSignal;
@@ -34,25 +35,31 @@ struct Scrubber {
 
 impl Scrubber {
     fn run(&self) {
+        // At once, because nothing has verified these since the crash.
+        let mut resumed = self.broker.partitions.all();
+        resumed.retain(|partition| partition.reader().is_some_and(|log| log.recovered().skipped_bytes() > 0));
+        if !self.pass(resumed, |log| Vec::from_iter(log.skipped_segment())) {
+            return;
+        }
         let mut pause = self.pace.first_pause();
-        while self.signal.goes_on_after(pause) && self.pass() {
+        while self.signal.goes_on_after(pause) && self.pass(self.broker.partitions.all(), Log::segments_to_scrub) {
             self.broker.metrics.scrubbed.add_pass();
             pause = self.pace.pause();
         }
     }
 
     /// Returns false if the broker stops.
-    fn pass(&self) -> bool {
+    fn pass(&self, partitions: Vec<Arc<Partition>>, select: fn(&Log) -> Vec<ScrubRange>) -> bool {
         // Weak, because a pass can take days, and a deleted partition must not live that long.
-        let mut partitions: Vec<_> = self.broker.partitions.all().iter().map(Arc::downgrade).collect();
+        let mut partitions: Vec<_> = partitions.into_iter().map(|partition| Arc::downgrade(&partition)).collect();
         // A broker that restarts more often than it completes a pass would otherwise never reach the last logs.
         let first = clock::random_u64() % partitions.len().max(1) as u64;
         partitions.rotate_left(first as usize);
-        partitions.iter().filter_map(|partition| partition.upgrade()).all(|partition| self.scrub(&partition))
+        partitions.iter().filter_map(|partition| partition.upgrade()).all(|partition| self.scrub(&partition, select))
     }
 
-    fn scrub(&self, partition: &Arc<Partition>) -> bool {
-        let Some((reader, segments)) = on_log(partition, |log| (log.reader(), log.segments_to_scrub())) else {
+    fn scrub(&self, partition: &Arc<Partition>, select: fn(&Log) -> Vec<ScrubRange>) -> bool {
+        let Some((reader, segments)) = on_log(partition, move |log| (log.reader(), select(log))) else {
             return true;
         };
         let mut goes_on = true;

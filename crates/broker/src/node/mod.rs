@@ -18,6 +18,7 @@ mod open_logs;
 mod owned_store;
 mod publish;
 mod reassigned;
+mod recovery_progress;
 mod redundant_credentials;
 mod register;
 mod relocate;

@@ -14,6 +14,7 @@ use stream_types::Uuid;
 use tokio::sync::oneshot;
 
 use super::publish::Publisher;
+use super::recovery_progress::RecoveryProgress;
 use crate::coordinators::shards::TRANSACTIONS_TOPIC;
 use crate::storage::partitions::{Opened, Partition, WorkerEvent};
 
@@ -115,8 +116,9 @@ impl Publisher {
     pub(super) async fn opened(&self, opening: Vec<Opening>, may_be_stray: bool) -> Vec<(Arc<Partition>, Uuid)> {
         let mut strays = Vec::new();
         let mut unsynced = Vec::new();
+        let mut progress = RecoveryProgress::new(opening.iter().map(|(partition, _)| Arc::clone(partition)).collect());
         for (partition, opened) in opening {
-            match opened.await {
+            match progress.next(opened).await {
                 Ok(Ok(None)) => {}
                 Ok(Ok(Some(work))) => unsynced.push((partition, work)),
                 Ok(Err(LogError::TopicIdMismatch { found, .. })) if may_be_stray => strays.push((partition, found)),
@@ -135,6 +137,7 @@ impl Publisher {
                 tokio::task::spawn_blocking(move || broker.log_dirs.sync_opened(broker.clock.monotonic(), unsynced))
                     .await;
         }
+        progress.finish();
         strays
     }
 }

@@ -138,7 +138,7 @@ impl Deletion {
     }
 }
 
-/// Removes what lies behind a segment's last batch: a failed append, or space that older versions reserved.
+/// Removes what lies behind a segment's last batch: a failed append, or space that older versions reserved. Also for an index's unsynced end.
 pub(crate) fn trim(file: &dyn DiskFile, published_bytes: u64) -> io::Result<()> {
     file.set_len(published_bytes)
 }

@@ -380,6 +380,11 @@ impl DiskFile for OsFile {
         }
     }
 
+    fn start_write_back(&self) {
+        // Linux begins to write dirty pages that it is asked to drop. Errors are left for the sync.
+        let _ = fadvise(&self.file, 0, None, Advice::DontNeed);
+    }
+
     fn set_modified(&self, time: WallMillis) {
         // A failure leaves a later time, which only delays retention.
         let _ = self.file.set_modified(UNIX_EPOCH + Duration::from_millis(time.0.unsigned_abs()));

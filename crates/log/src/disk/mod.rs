@@ -190,6 +190,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         None
     }
 
+    /// A hint for a file that is about to be synced, and will not be read soon.
+    fn start_write_back(&self) {}
+
     /// Sets what [`Disk::modified`] says, where the file system allows it.
     fn set_modified(&self, _time: WallMillis) {}
 

@@ -195,6 +195,10 @@ impl DiskFile for Watched<dyn DiskFile> {
         self.in_flight.run(|| self.inner.deallocate(position, len))
     }
 
+    fn start_write_back(&self) {
+        self.in_flight.run(|| self.inner.start_write_back());
+    }
+
     fn set_modified(&self, time: WallMillis) {
         self.in_flight.run(|| self.inner.set_modified(time));
     }

@@ -1,10 +1,11 @@
 //! Offset and time indexes: arrays of fixed-size entries, sorted, in a file beside the segment.
 //!
 //! An index is a hint. Entries gather in memory and are appended to the file a block at a time; the
-//! file is opened when somebody looks something up. Recovery writes it anew, so it is never synced
-//! before its segment is closed. No lock is held while the disk works.
+//! file is opened when somebody looks something up. Recovery rebuilds its end, so it is synced only
+//! for a segment checkpoint, and when its segment is closed. No lock is held while the disk works.
 
 mod offset;
+mod resume;
 mod time;
 
 use std::fmt;
@@ -18,6 +19,7 @@ use crate::disk::{Disk, DiskFile, read_exact};
 use crate::open_files::KeptFile;
 
 pub(crate) use offset::OffsetEntry;
+pub(crate) use resume::IndexEnd;
 pub(crate) use time::TimeEntry;
 
 /// Entries that are read at once.
@@ -176,10 +178,15 @@ impl<E: Entry> Index<E> {
 
     /// All entries as they are in the file, or will be.
     pub(crate) fn to_bytes(&self) -> io::Result<Vec<u8>> {
+        self.bytes_from(0)
+    }
+
+    /// The same from an entry of the file on.
+    fn bytes_from(&self, first: usize) -> io::Result<Vec<u8>> {
         let (flushed, file) = self.opened()?;
-        let mut bytes = vec![0; flushed * E::BYTES];
+        let mut bytes = vec![0; flushed.saturating_sub(first) * E::BYTES];
         if let Some(file) = file {
-            read_exact(&*file, &mut bytes, 0)?;
+            read_exact(&*file, &mut bytes, (first * E::BYTES) as u64)?;
         }
         self.state.lock().pending.iter().for_each(|entry| entry.encode(&mut bytes));
         Ok(bytes)

@@ -67,6 +67,7 @@ pub struct Journal {
     /// The segments that have entries ahead of the tail.
     segments: Mutex<BTreeMap<SegmentId, Journaled>>,
     appended_batches: AtomicU64,
+    appended_bytes: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -102,6 +103,7 @@ impl Journal {
             ring: Mutex::default(),
             segments: Mutex::default(),
             appended_batches: AtomicU64::new(0),
+            appended_bytes: AtomicU64::new(0),
         }
     }
 
@@ -121,7 +123,13 @@ impl Journal {
         self.appended_batches.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn count_appended(&self, batches: usize) {
+    /// Their size, also while the journal is off.
+    pub fn appended_bytes(&self) -> u64 {
+        self.appended_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_appended(&self, batches: usize, bytes: u64) {
+        self.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.appended_batches.fetch_add(batches as u64, Ordering::Relaxed);
     }
 

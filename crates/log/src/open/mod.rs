@@ -1,7 +1,7 @@
 //! Opening a partition's directory.
 //!
 //! - After a clean shutdown no segment is read, if their sizes are those of the last checkpoint (`verify.rs`).
-//! - Otherwise the end of the log is recovered (`recover.rs`).
+//! - Otherwise the end of the log is recovered (`recover.rs`), from its segment checkpoint on if it has one (`resume.rs`).
 //! - The state of producers is the newest snapshot's before the walk, and then what is walked over. The same goes for aborted
 //!   transactions, whose `.txnindex` files count only for the segments before the walk.
 
@@ -9,6 +9,7 @@ mod covered;
 mod derived;
 mod rebuild;
 mod recover;
+mod resume;
 mod verify;
 mod walked_epochs;
 
@@ -23,13 +24,16 @@ use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::{Disk, DiskFile};
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError};
+use crate::extent::Continuity;
 use crate::gaps;
 use crate::log::{Active, Log, Parts, Recovery};
 use crate::name;
 use crate::offset_file::OffsetFile;
 use crate::producer::{Replay, Snapshots};
+use crate::reader::Place;
 use crate::repair::HolesFile;
 use crate::segment::Segment;
+use crate::segment_checkpoint::SegmentCheckpoint;
 use crate::set_aside::SetAside;
 use crate::transaction::{load_indexes, rebuild_indexes};
 use derived::TopicIdFile;
@@ -53,6 +57,7 @@ struct Contents {
     tombstone_horizon: Offset,
     /// See `dedup/sample_file.rs`.
     has_samples: bool,
+    has_checkpoint: bool,
     /// See `tiered/start_file.rs`.
     remote_start: Option<Offset>,
 }
@@ -66,6 +71,21 @@ pub struct Cut {
     pub bytes: u64,
     /// What was wrong with the first of them.
     pub reason: String,
+}
+
+/// How much of a log a recovery has looked at.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Recovered {
+    /// The size of the batches that it has verified.
+    pub read_bytes: u64,
+    pub(crate) resumed_at: Option<Place>,
+}
+
+impl Recovered {
+    /// What the segment checkpoint has saved it from reading.
+    pub fn skipped_bytes(&self) -> u64 {
+        self.resumed_at.map_or(0, |place| place.position)
+    }
 }
 
 /// The state of a directory while it is recovered.
@@ -94,6 +114,9 @@ struct Opening<'a> {
     set_aside: Option<SetAside>,
     /// What `hanzo-holes` lists.
     listed: HolesFile,
+    /// Unless recovery has rejected it.
+    checkpoint: Option<SegmentCheckpoint>,
+    recovered: Recovered,
 }
 
 impl Log {
@@ -188,6 +211,8 @@ impl Log {
             remote_start: contents.remote_start,
             set_aside: None,
             listed: HolesFile::load(&*disk, &dir)?,
+            checkpoint: contents.has_checkpoint.then(|| SegmentCheckpoint::read(&*disk, &dir, topic_id)).flatten(),
+            recovered: Recovered::default(),
         };
         let log = opening.finish(contents.restored_at)?;
         if log.reader.log_end() < recovery.log_start {
@@ -264,9 +289,14 @@ impl Opening<'_> {
             self.record_migration(log_end)?;
         }
         self.replay.producers.forget_before(restored_at);
-        let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
         let continuity = self.verify(log_end)?;
         self.save_holes(&continuity, &stored_holes)?;
+        Ok(self.into_log(log_end, active, continuity))
+    }
+
+    /// `active` is the last segment, if it was recovered.
+    fn into_log(mut self, log_end: Offset, active: Option<Active>, continuity: Continuity) -> Log {
+        let synced = if active.is_some() { self.recovery.recovery_point.min(log_end) } else { log_end };
         let missing_start = continuity.missing.first().map(|hole| hole.offsets.start.max(self.recovery.log_start));
         let log_start = self.log_start().min(missing_start.unwrap_or(log_end)).min(log_end);
         // The epoch checkpoint may be older than the log start.
@@ -285,11 +315,13 @@ impl Opening<'_> {
                 synced,
                 epochs: self.epochs,
                 producers: self.replay.producers,
+                recovered: self.recovered,
             },
             self.config.clone(),
             self.now,
         );
         log.reader.view.write().continuity = continuity;
+        log.reader.checkpoint.lock().installed = self.checkpoint.map(|it| it.as_installed()).unwrap_or_default();
         (log.cut, log.rebuilt) = (self.cut, self.rebuilt);
         (log.unconfirmed_epoch, log.lacks_tiered_producers) = (self.unconfirmed_epoch, lacks_tiered_producers);
         log.set_aside.extend(self.set_aside);
@@ -297,7 +329,7 @@ impl Opening<'_> {
         if let Some(active) = active {
             log.resume_recovered(active, self.dirty);
         }
-        Ok(log)
+        log
     }
 
     fn log_start(&self) -> Offset {
@@ -336,6 +368,10 @@ impl Opening<'_> {
     /// Loads the producers and the aborted transactions as they were at `offset`.
     fn load_producers(&mut self, offset: Offset) -> Result<(), LogError> {
         self.replay = self.snapshots().load(&self.segments, offset, self.now)?;
+        self.load_aborted(offset)
+    }
+
+    fn load_aborted(&mut self, offset: Offset) -> Result<(), LogError> {
         self.txn_indexes.retain(|base_offset| *base_offset < offset);
         let mut aborted = load_indexes(&**self.disk, self.dir, &self.txn_indexes)?;
         aborted.remove(offset..Offset(i64::MAX));
@@ -394,8 +430,10 @@ fn list(
         accepted_gaps_end: stored_end.get(),
         tombstone_horizon: tombstone_horizon.get(),
         has_samples: names.iter().any(|name| name == crate::dedup::sample_file::FILE_NAME),
+        has_checkpoint: names.iter().any(|name| name == name::SEGMENT_CHECKPOINT),
         remote_start: verify::remote_start(disk, dir, names.iter().any(|name| name == name::REMOTE_START), recovery)?,
     };
+    names.retain(|name| name != name::SEGMENT_CHECKPOINT);
     for (offset, suffix) in names.iter().filter_map(|name| name::parse(name)) {
         match suffix {
             name::LOG => contents.segments.push(offset),

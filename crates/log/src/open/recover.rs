@@ -1,7 +1,7 @@
 //! Recovery after an unclean stop.
 //!
 //! - Every segment that reaches to the recovery point or above is read with its checksums, and its indexes are rebuilt: one that ends
-//!   there may have been closed, and its indexes not synced.
+//!   there may have been closed, and its indexes not synced. The first one is read from its checkpoint on (`resume.rs`).
 //! - Batches above the recovery point are written again. After a failed fsync they are in the page cache only, which calls them clean.
 //! - Above the recovery point the log ends at a torn batch (`damage.rs`), or where a segment does not begin at the end of the one before
 //!   and compaction does not explain it (`gaps.rs`). The rest is truncated, last segment first, so that a crash on the way leaves it to be
@@ -14,6 +14,7 @@ use std::sync::Arc;
 use stream_codec::batch::BatchHeader;
 use stream_types::{Offset, planted};
 
+use super::resume::WalkStart;
 use super::{Cut, Opening};
 use crate::damage::{Diagnosis, SegmentFile};
 use crate::delete::{Cause, remove_auxiliary};
@@ -38,7 +39,7 @@ struct Rewrite {
 }
 
 /// A segment that was walked.
-struct Recovered {
+struct Walked {
     active: Active,
     end: Offset,
     is_cut: bool,
@@ -53,7 +54,10 @@ impl Opening<'_> {
         let first = self.segments.partition_point(|segment| segment.base_offset < point).saturating_sub(1);
         let first_base = self.segments.get(first).map_or(Offset::ZERO, |segment| segment.base_offset);
         self.remove_snapshots_after(first_base)?;
-        if !planted::is("recovery-forgets-producers") {
+        let mut resumed = self.resume(&Arc::clone(&self.segments[first]))?;
+        if planted::is("recovery-forgets-producers") {
+            self.replay.producers = Default::default();
+        } else if resumed.is_none() {
             self.load_producers(first_base)?;
         }
         let mut next_offset = first_base;
@@ -83,7 +87,8 @@ impl Opening<'_> {
                 self.close_recovered(finished, segment.base_offset)?;
                 self.write_snapshot(segment.base_offset)?;
             }
-            let recovered = self.recover_segment(index, &segment)?;
+            let start = resumed.take().unwrap_or_else(|| self.start_of(&segment));
+            let recovered = self.recover_segment(index, &segment, start)?;
             (next_offset, active) = (recovered.end, Some(recovered.active));
             jump = recovered.jump.map(|position| (segment.log_path(), position));
             index += 1;
@@ -102,17 +107,16 @@ impl Opening<'_> {
     }
 
     /// Walks one segment and cuts off what is bad, with all segments after it.
-    fn recover_segment(&mut self, index: usize, segment: &Segment) -> Result<Recovered, LogError> {
+    fn recover_segment(&mut self, index: usize, segment: &Segment, start: WalkStart) -> Result<Walked, LogError> {
         let path = segment.log_path();
-        let indexed = Arc::new(Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0));
+        let WalkStart { mut active, position: first_position, offset: mut next_offset } = start;
+        let indexed = Arc::clone(&active.segment);
         if let Some(place) = self.segments.get_mut(index) {
             *place = Arc::clone(&indexed);
         }
         let file = indexed.file().context("open", &path)?;
-        let mut active = Active::new(Arc::clone(&indexed), self.now);
         active.file = Some(Arc::downgrade(&file));
-        let mut next_offset = segment.base_offset;
-        let mut scanner = Scanner::new(Arc::clone(&file), 0, segment.size(), WALK_CHUNK_BYTES);
+        let mut scanner = Scanner::new(Arc::clone(&file), first_position, segment.size(), WALK_CHUNK_BYTES);
         let (mut rewrite, mut jump) = (Rewrite::default(), None);
         let reason = loop {
             let position = scanner.position();
@@ -144,6 +148,7 @@ impl Opening<'_> {
         };
         rewrite.flush(&*file, segment)?;
         let size = scanner.position();
+        self.recovered.read_bytes += size - first_position;
         let is_cut = reason.is_some();
         if let Some(reason) = reason {
             let file = SegmentFile { file, base_offset: segment.base_offset, size: segment.size() };
@@ -151,7 +156,7 @@ impl Opening<'_> {
         }
         indexed.set_size(size);
         indexed.set_max_timestamp(active.max_timestamp);
-        Ok(Recovered { active, end: next_offset, is_cut, jump })
+        Ok(Walked { active, end: next_offset, is_cut, jump })
     }
 
     /// Whether the log's last batch may begin after `previous_end`. No later batch would reveal a base offset that is too high.

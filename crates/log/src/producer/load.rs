@@ -78,6 +78,18 @@ impl Snapshots<'_> {
         Ok(replay)
     }
 
+    /// The state at `offset`, from the snapshot in a segment checkpoint; `None` where [`Snapshots::load`] would pass over it.
+    pub(crate) fn resume(&self, snapshot: &[u8], offset: Offset, now: WallMillis) -> Option<Replay> {
+        let Snapshot { mut producers, unreplicated, .. } = Snapshot::parse(snapshot, self.dir).ok()?;
+        if offset < self.tombstone_horizon && !producers.open.is_empty() {
+            return None;
+        }
+        producers.expect_promotion(self.promotion_offset, offset);
+        let mut replay = Replay { producers, end: offset, has_snapshot: true, ..Replay::new(now) };
+        unreplicated.into_iter().for_each(|range| replay.transactions.hold_back(range));
+        Some(replay)
+    }
+
     /// The snapshot at `offset` with what [`Producers::adopt`] takes from `replayed`; `None` if that is nothing.
     pub(crate) fn amended(
         &self,

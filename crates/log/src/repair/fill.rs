@@ -262,6 +262,7 @@ impl Log {
         }
         fill.sync()?;
         self.release_journal(offsets.start)?;
+        self.discard_checkpoint()?;
         let segment = SegmentFile { file: Arc::clone(&fill.file), base_offset: offsets.start, size: fill.size };
         write_indexes(&disk, self.dir(), &segment).context("index", &path)?;
         // Everything that derives from the batches is durable before they are in the log. After a crash in between the hole is filled

@@ -57,6 +57,7 @@ impl RepairPlan {
         // The survey of an open log omits the known holes, which would be dropped from the file below.
         assert!(self.active_segment.is_none(), "a closed log is repaired by a survey of its directory");
         let dir = HeldDir::open(&*self.disk, &self.dir)?;
+        crate::segment_checkpoint::remove(&*self.disk, &self.dir)?;
         let has_lost_tail = self.losses.last().is_some_and(|loss| loss.is_tail && !loss.offsets.is_empty());
         // Recovery takes the latest epochs from the batches, but not from runs that now end below the recovery point.
         if self.rebuilds_epochs || has_lost_tail || !self.damaged.is_empty() {
@@ -219,6 +220,7 @@ impl Log {
         if self.is_compacting || plan.dir != *self.dir() || plan.surveyed.iter().any(|segment| segment.is_retired()) {
             return Ok(Isolation::Outdated);
         }
+        self.discard_checkpoint()?;
         let last = plan.damaged.iter().copied().chain(plan.unreadable.iter().map(|offsets| offsets.start)).max();
         if last == Some(self.active.segment.base_offset) {
             self.close_damaged_segment(now).map_err(|error| self.storage_failed(error))?;

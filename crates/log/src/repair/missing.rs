@@ -31,6 +31,7 @@ impl Log {
             return Ok(false);
         }
         self.sync_now()?;
+        self.discard_checkpoint()?;
         let (mut file, mut epochs) = {
             let view = self.reader.view.read();
             (view.holes_file(), view.epochs.clone())
@@ -97,6 +98,7 @@ impl Log {
             return Ok(false);
         }
         check_room(&*disk, self.dir(), self.config.disk_reserve_bytes, 0, bytes)?;
+        self.discard_checkpoint()?;
         let (dir, mut file) = (Arc::clone(self.dir()), self.reader.view.read().holes_file());
         file.insert(Hole::at(start..end));
         let mut writer =

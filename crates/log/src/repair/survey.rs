@@ -400,8 +400,7 @@ impl LogReader {
             let found = (plan.losses.len(), plan.wrong_epochs.len());
             plan.log_end = base;
             // The scrub reads by name and past the page cache, where the damage may not show yet.
-            let is_scrubbed = suspects.is_some() && next_base.is_some();
-            let file = if is_scrubbed { self.disk.open_uncached(&segment.log_path()) } else { segment.file() };
+            let file = if suspects.is_some() { self.disk.open_uncached(&segment.log_path()) } else { segment.file() };
             let surveyed = file.and_then(|file| {
                 let len = file.len()?;
                 // The active segment may be longer by now.

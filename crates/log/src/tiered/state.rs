@@ -160,6 +160,7 @@ impl Log {
             return Ok(());
         }
         let dir = HeldDir::open(&**self.disk(), self.dir())?;
+        self.discard_checkpoint()?;
         self.remove_snapshots()?;
         dir.replace(&name::file(state.offset, name::SNAPSHOT), &state.producers)?;
         for base in segments.iter().map(|segment| segment.base_offset).filter(|base| *base > state.offset) {

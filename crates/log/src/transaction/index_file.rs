@@ -4,7 +4,7 @@
 //! offset i64. A segment without aborts has no file.
 //!
 //! The file is written when its segment or the log is closed, and synced with the other indexes. So an abort costs no write and no sync
-//! of its own. After a crash, recovery walks every segment whose file may be incomplete.
+//! of its own. After a crash, recovery takes the entries of an incomplete file from the segment checkpoint and the batches.
 
 use std::io;
 use std::path::Path;
@@ -36,7 +36,7 @@ pub(crate) fn read_index(disk: &dyn Disk, path: &Path) -> Result<Vec<IndexEntry>
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         result => result.context("read", path)?,
     };
-    Ok(bytes.chunks_exact(ENTRY_BYTES).filter_map(parse).collect())
+    Ok(decode(&bytes).collect())
 }
 
 /// Writes a segment's file, or removes it if there are no entries. The file that is returned and the directory have to be synced.
@@ -65,6 +65,10 @@ pub(crate) fn encode(entries: &[IndexEntry]) -> Vec<u8> {
         }
     }
     bytes
+}
+
+pub(crate) fn decode(bytes: &[u8]) -> impl Iterator<Item = IndexEntry> {
+    bytes.chunks_exact(ENTRY_BYTES).filter_map(parse)
 }
 
 fn parse(entry: &[u8]) -> Option<IndexEntry> {

@@ -22,7 +22,7 @@ use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis, planted};
 
 pub use aborted::AbortedTransaction;
 pub(crate) use aborted::{AbortedIndex, IndexEntry};
-pub(crate) use index_file::{encode, load_indexes, read_index, save_index};
+pub(crate) use index_file::{decode, encode, load_indexes, read_index, save_index};
 pub(crate) use rebuild::rebuild_indexes;
 
 /// A transaction without a marker.

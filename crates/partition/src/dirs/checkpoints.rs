@@ -57,6 +57,11 @@ impl LogDirs {
         self.noted(Noted::LogStart, partition)
     }
 
+    /// The partition's recovery point, as the files have it.
+    pub fn recovery_point<T>(&self, partition: &Replica<T>) -> Offset {
+        self.noted(Noted::RecoveryPoint, partition)
+    }
+
     /// Up to where the partition was compacted.
     pub fn first_dirty<T>(&self, partition: &Replica<T>) -> Offset {
         self.noted(Noted::FirstDirty, partition)

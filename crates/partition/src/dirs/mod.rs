@@ -316,7 +316,11 @@ impl LogDirs {
         if known.is_none() {
             self.remove_old_marker(dir);
         }
-        let recovery = Recovery { clean: dir.clean, ..self.notes_at_start[found.dir].recovery(id, topic_id) };
+        let recovery = Recovery {
+            clean: dir.clean,
+            may_resume: dir.replayed.damage.is_none(),
+            ..self.notes_at_start[found.dir].recovery(id, topic_id)
+        };
         Ok(Place {
             dir: self.partition_dir(found.dir, id),
             exists: known.is_some(),

@@ -44,6 +44,7 @@ const LOGGED: &[(&str, &str)] = &[
     ("torn tail", "recovery after a crash truncated"),
     ("move between log directories", "has moved to log directory"),
     ("leader that steps aside", "lags or has a storage"),
+    ("resumed recovery", "before segment checkpoints"),
     ("journal replay", "replayed the journal"),
     ("refill from the backup", "restored from its backup"),
     ("rebuilt file", "and was rebuilt"),

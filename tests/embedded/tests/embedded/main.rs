@@ -19,6 +19,7 @@ mod recovery;
 mod repair;
 mod replication;
 mod restored;
+mod short_recovery;
 mod sole_replica;
 mod standby;
 mod standby_losses;

@@ -46,7 +46,7 @@ async fn restart(cluster: &Cluster, nodes: &[i32]) {
 }
 
 /// Elects each replica in turn, and compares its records.
-async fn assert_nothing_is_lost(cluster: &Cluster, values: &Values) {
+pub(crate) async fn assert_nothing_is_lost(cluster: &Cluster, values: &Values) {
     for node in ALL {
         cluster.elect("orders", 0, node).await;
         assert_eq!(&cluster.read("orders", 0).await, values, "records are lost on {node}");
@@ -133,7 +133,7 @@ fn aborted_records_stay_hidden_beside_a_hole_without_any_index() {
 }
 
 /// Raises the leader epoch of a batch by 65,536.
-fn damage_epoch(cluster: &Cluster, node: i32, offset: i64) {
+pub(crate) fn damage_epoch(cluster: &Cluster, node: i32, offset: i64) {
     let damage = |content: &mut Vec<u8>| {
         let before =
             BatchIter::new(content.clone().into()).flatten().take_while(|it| it.header().base_offset.0 < offset);

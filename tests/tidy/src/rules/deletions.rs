@@ -38,7 +38,7 @@ const EXEMPT: [(&str, &str); 11] = [
 const WRITES: [&str; 5] = [".write_at(", ".write_vectored_at(", "disk.create(", "disk().create(", "dir.create("];
 
 /// Where these may stand too.
-const WRITERS: [(&str, &str); 14] = [
+const WRITERS: [(&str, &str); 15] = [
     ("crates/broker/src/storage/data_dir/boot_id.rs", "that file"),
     ("crates/log/src/write.rs", "appends at the end of the active segment"),
     ("crates/log/src/segment.rs", "begins a segment"),
@@ -46,6 +46,7 @@ const WRITERS: [(&str, &str); 14] = [
     ("crates/log/src/compact/swap.rs", "its indexes"),
     ("crates/log/src/repair/", "temporary files"),
     ("crates/log/src/held_dir.rs", "a temporary file"),
+    ("crates/log/src/segment_checkpoint/write.rs", "a temporary file"),
     ("crates/log/src/set_aside/write.rs", "the copy"),
     ("crates/log/src/dedup/sample_file.rs", "that file"),
     ("crates/log/src/index/", "indexes"),

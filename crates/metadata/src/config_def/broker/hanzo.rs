@@ -255,7 +255,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("hanzo.scrub.bytes.per.second", "8388608")
         .from(0)
         .honoured()
-        .doc("How fast a broker verifies its closed segments in the background; 0 turns the scrub off.")
+        .doc("How fast a broker verifies its segments in the background; 0 turns the scrub off.")
         .note("The object store is scrubbed at a sixteenth of this rate (docs/storage.md)."),
     long("hanzo.set.aside.max.bytes", "10737418240")
         .from(0)

@@ -144,7 +144,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .high()
         .honoured()
         .doc("How often the broker checkpoints the recovery point of each log.")
-        .note("Ten times a second at most."),
+        .note("Ten times a second at most. A broker that syncs also does it after every 64 MiB of appends."),
     long("log.flush.scheduler.interval.ms", FOREVER)
         .high()
         .honoured()

@@ -17,7 +17,8 @@ use crate::{eventually, retry};
 const DAMAGE_DISTANCE: i64 = 4;
 /// At the ledger's rate of the scrub.
 const STORE_SCRUB_PERIOD_MS_MAX: u64 = 20_000;
-const DERIVED_FILES: [&str; 5] = [".index", ".timeindex", ".txnindex", ".snapshot", EPOCHS];
+const DERIVED_FILES: [&str; 6] =
+    [".index", ".timeindex", ".txnindex", ".snapshot", ".hanzo-checkpoint.deleted", EPOCHS];
 const EPOCHS: &str = "leader-epoch-checkpoint";
 /// Older ones may be about to be deleted.
 const RECENT_SEGMENTS: usize = 8;
@@ -123,7 +124,6 @@ impl Run {
             self.forget_ids_in_segment(*node, partition, newest - count * DAMAGE_DISTANCE);
             cluster.flip_bit(*node, &log, newest - count * DAMAGE_DISTANCE);
         }
-        // The scrub reads only closed segments.
         self.is_idle.take();
         let full = random.chance(500).then(|| *random.pick(cluster.brokers()));
         let millis = random.between(500, 2_000);

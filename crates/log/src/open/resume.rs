@@ -1,0 +1,90 @@
+//! Resumes recovery at the segment checkpoint, if all that can be compared with it agrees. The batches before it are left to the scrub and
+//! to reads, like those of closed segments.
+
+use std::sync::Arc;
+
+use stream_types::{Offset, planted};
+
+use super::Opening;
+use crate::error::LogError;
+use crate::journal::DAMAGED_FILE;
+use crate::log::Active;
+use crate::producer::Replay;
+use crate::reader::Place;
+use crate::scan::{Scanner, Step};
+use crate::segment::Segment;
+use crate::segment_checkpoint::{self, SegmentCheckpoint};
+use crate::transaction::decode;
+
+/// Where the walk over a segment begins.
+pub(super) struct WalkStart {
+    pub(super) active: Active,
+    pub(super) position: u64,
+    pub(super) offset: Offset,
+}
+
+impl Opening<'_> {
+    /// Loads the state at the checkpoint, if that is in `segment`. Otherwise removes the checkpoint: the walk rebuilds the indexes that it names.
+    pub(super) fn resume(&mut self, segment: &Segment) -> Result<Option<WalkStart>, LogError> {
+        let checkpoint = self.checkpoint.take().filter(|checkpoint| self.may_resume(checkpoint, segment));
+        let Some(((replay, active), checkpoint)) = checkpoint.and_then(|it| Some((self.load(&it, segment)?, it)))
+        else {
+            segment_checkpoint::remove(&**self.disk, self.dir)?;
+            return Ok(None);
+        };
+        self.replay = replay;
+        self.load_aborted(segment.base_offset)?;
+        if !planted::is("a-resumed-recovery-forgets-aborts") {
+            decode(&checkpoint.aborted).for_each(|entry| self.replay.transactions.aborted.push(entry));
+        }
+        for entry in &checkpoint.epochs {
+            self.epochs.assign(entry.epoch, entry.start_offset);
+        }
+        let place = Place { offset: checkpoint.offset(), segment: segment.base_offset, position: checkpoint.position };
+        self.recovered.resumed_at = Some(place);
+        self.checkpoint = Some(checkpoint);
+        Ok(Some(WalkStart { active, position: place.position, offset: place.offset }))
+    }
+
+    pub(super) fn start_of(&self, segment: &Segment) -> WalkStart {
+        let indexed = Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0);
+        WalkStart { active: Active::new(Arc::new(indexed), self.now), position: 0, offset: segment.base_offset }
+    }
+
+    fn may_resume(&self, checkpoint: &SegmentCheckpoint, segment: &Segment) -> bool {
+        let recovery = &self.recovery;
+        // After a clean shutdown, only damage leads to a recovery. A damaged journal may have held batches below the recovery point.
+        let has_damage = recovery.clean
+            || !self.listed.holes.is_empty()
+            || self.disk.file_len(&self.dir.with_file_name(DAMAGED_FILE)).is_ok();
+        let is_synced = recovery.extent.is_some_and(|it| checkpoint.offset() <= it.end.min(recovery.recovery_point));
+        // Compaction gives a closed segment's name to other content.
+        let is_its_segment = checkpoint.segment == segment.base_offset && segment.base_offset >= self.compacted_end;
+        recovery.may_resume && !has_damage && is_synced && is_its_segment && has_last_batch(segment, checkpoint)
+    }
+
+    /// An error needs no report here: if it matters, the whole walk meets it too.
+    fn load(&self, checkpoint: &SegmentCheckpoint, segment: &Segment) -> Option<(Replay, Active)> {
+        let replay = self.snapshots().resume(&checkpoint.producers, checkpoint.offset(), self.now)?;
+        let active = Active {
+            unindexed: checkpoint.unindexed,
+            max_timestamp: checkpoint.max_timestamp,
+            indexed_timestamp: checkpoint.indexed_timestamp,
+            first_timestamp: Some(checkpoint.first_timestamp),
+            ..self.start_of(segment).active
+        };
+        // The previous process may have had the largest timestamp only from the time index.
+        active.segment.distrust_timestamp();
+        let has_indexes = active.segment.offset_index.resume(&checkpoint.offset_index).ok()?
+            && active.segment.time_index.resume(&checkpoint.time_index).ok()?;
+        has_indexes.then_some((replay, active))
+    }
+}
+
+/// Compares the whole header, because the checksum covers neither the offset nor the leader epoch.
+fn has_last_batch(segment: &Segment, checkpoint: &SegmentCheckpoint) -> bool {
+    let start = checkpoint.position.checked_sub(checkpoint.last_batch.size() as u64);
+    let (Some(start), Ok(file)) = (start, segment.file()) else { return false };
+    let found = Scanner::new(file, start, checkpoint.position.min(segment.size()), 0).step_checked();
+    matches!(found, Ok(Step::Batch(header)) if header == checkpoint.last_batch)
+}
