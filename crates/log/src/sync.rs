@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use stream_types::{Offset, PartitionIndex};
 
+use crate::disk::throttle::DiskThrottle;
 use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_no_space};
 use crate::held_dir::HeldDir;
@@ -113,6 +114,8 @@ pub struct SyncWork {
     epochs_waiting: Arc<AtomicBool>,
     sync_parent: bool,
     needs_volume: bool,
+    /// Of the active segment, if only appends have changed it.
+    unsynced_bytes: u64,
     pub(crate) journal: Option<JournalWork>,
 }
 
@@ -120,6 +123,16 @@ impl SyncWork {
     /// The journal whose [`Journal::commit`] can do this work instead of [`SyncWork::run`].
     pub fn journal(&self) -> Option<&Arc<Journal>> {
         self.journal.as_ref().map(|work| &work.journal)
+    }
+
+    /// That of the log directory.
+    pub fn throttle(&self) -> Option<&Arc<DiskThrottle>> {
+        self.disk.throttle(&self.dir)
+    }
+
+    /// The size of the appends, if they are too large for a journal.
+    pub fn large_bytes(&self) -> Option<u64> {
+        Some(self.unsynced_bytes).filter(|bytes| *bytes > ENTRY_BYTES_MAX as u64)
     }
 
     /// Syncs. May take as long as the disk wants; does not hold up the log.
@@ -234,6 +247,10 @@ impl Log {
             journal: self.journal_work(),
             files: std::mem::take(&mut self.dirty.files),
             active: self.dirty.active.then(|| Arc::clone(&self.active.segment)),
+            unsynced_bytes: self
+                .dirty
+                .first_unsynced
+                .map_or(0, |first| view.end.position.saturating_sub(first.position)),
             epochs: self.dirty.epochs.then(|| view.epochs.to_text()),
             ..self.sync_of_names(view.end.offset, held_dir)
         };
@@ -306,6 +323,7 @@ impl Log {
             epochs_waiting: Arc::clone(&self.dirty.epochs_waiting),
             sync_parent: self.dirty.parent_dir,
             needs_volume: false,
+            unsynced_bytes: 0,
             journal: None,
         }
     }

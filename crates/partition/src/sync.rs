@@ -16,6 +16,11 @@ impl<Token> Replica<Token> {
         }
     }
 
+    /// Whether acknowledgements wait for this replica's syncs.
+    pub fn awaits_syncs(&self) -> bool {
+        self.state.lock().sync_need() == SyncNeed::Now
+    }
+
     /// The sync of `work` has ended. What was written meanwhile is synced next, if a request waits for it.
     pub fn sync_ended(&self, work: &SyncWork, result: io::Result<()>) -> Effects<Token> {
         match result {

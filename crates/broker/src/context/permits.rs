@@ -13,6 +13,8 @@ pub(crate) struct Permits {
     pub(crate) batch_validations: PermitPool,
     /// Fetch requests that wait for a disk.
     pub(crate) cold_reads: PermitPool,
+    /// Those of followers, which must not queue behind throttled consumers.
+    pub(crate) replica_reads: PermitPool,
     /// Threads that read or decompress records for share groups.
     pub(crate) queue_reads: PermitPool,
     /// ListOffsets requests that search segments.
@@ -51,6 +53,7 @@ impl Permits {
         Permits {
             batch_validations: pool(cpus),
             cold_reads: pool(limits::COLD_FETCHES_MAX),
+            replica_reads: pool(limits::COLD_FETCHES_MAX),
             queue_reads: pool(limits::COLD_FETCHES_MAX),
             time_lookups: pool(limits::TIME_LOOKUPS_MAX),
             assignments: pool(2),

@@ -13,6 +13,7 @@ use std::thread;
 use std::time::Duration;
 
 use stream_host::spawn_thread;
+use stream_log::disk::throttle::in_background;
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
 use stream_metadata::config_def::{self, TopicConfig};
 use stream_remote::backup::PartitionId;
@@ -190,7 +191,8 @@ impl Work {
 
     fn run(&self, partition: &Arc<Partition>, plan: &CompactionPlan) -> Result<Outcome, CleanError> {
         let mut room = self.broker.memory.reserve_for_keys();
-        let done = plan.run(self.broker.clock.wall(), self.key_bytes_max(), &mut |bytes| room.resize(bytes));
+        let done =
+            in_background(|| plan.run(self.broker.clock.wall(), self.key_bytes_max(), &mut |bytes| room.resize(bytes)));
         drop(room);
         let replacement = match done {
             Ok(replacement) => replacement,

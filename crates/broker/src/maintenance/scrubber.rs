@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread;
 
 use stream_host::spawn_thread;
+use stream_log::disk::throttle::in_background;
 use stream_log::{Log, ScrubRange};
 use stream_store::scrub::Pace;
 
@@ -73,7 +74,7 @@ impl Scrubber {
                 goes_on = self.signal.goes_on_after(self.pace.time_of(bytes));
                 goes_on
             };
-            if let Some(damage) = segment.scrub(&reader, pace) {
+            if let Some(damage) = in_background(|| segment.scrub(&reader, pace)) {
                 let replica = Arc::clone(partition);
                 on_log(partition, move |log| {
                     if log.is_current(&damage) {

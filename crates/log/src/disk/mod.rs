@@ -12,6 +12,7 @@
 pub mod conformance;
 pub mod file;
 pub mod memory;
+pub mod throttle;
 mod trusted;
 mod uncached;
 pub mod watched;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 
 use stream_types::WallMillis;
 
+use self::throttle::DiskThrottle;
 pub use self::trusted::TrustedRanges;
 
 const COPY_CHUNK_BYTES: usize = 1024 * 1024;
@@ -106,6 +108,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// How much may still be written to the file system of a directory, if that is known.
     fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
+
+    /// The throttle of the log directory that has this path.
+    fn throttle(&self, _path: &Path) -> Option<&Arc<DiskThrottle>> {
         None
     }
 

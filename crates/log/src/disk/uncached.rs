@@ -61,6 +61,11 @@ impl<F: DiskFile> DiskFile for UncachedFile<F> {
         Ok(copied)
     }
 
+    fn is_resident(&self, position: u64, len: usize) -> bool {
+        let window = self.window.lock().position;
+        window.is_some_and(|start| start <= position && position + len as u64 <= start + WINDOW_BYTES as u64)
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }

@@ -1,4 +1,4 @@
-//! A disk that notices operations which do not return.
+//! A disk that notices operations which do not return, and applies each log directory's [`DiskThrottle`].
 //!
 //! An operation counts itself in one of two generations, which costs two atomic additions and no clock. [`InFlight::tick`] starts a
 //! new generation only when the older one is empty, so the ticks that it has to wait measure the age of the oldest operation.
@@ -12,7 +12,11 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
 use stream_types::WallMillis;
 
+use super::throttle::DiskThrottle;
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
+
+/// Read-ahead makes a small read about this large. A smaller write is not worth a sync.
+const BULK_BYTES_MIN: usize = 256 * 1024;
 
 /// The operations in progress in one log directory.
 #[derive(Debug, Default)]
@@ -21,6 +25,7 @@ pub struct InFlight {
     /// The index of the generation that new operations join.
     current: AtomicUsize,
     waited_ticks: AtomicU32,
+    throttle: Arc<DiskThrottle>,
 }
 
 impl InFlight {
@@ -126,6 +131,10 @@ impl Disk for WatchedDisk {
         self.at(dir).run(|| self.inner.free_bytes(dir))
     }
 
+    fn throttle(&self, path: &Path) -> Option<&Arc<DiskThrottle>> {
+        Some(&self.at(path).throttle)
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
         self.inner.lock(path)
     }
@@ -168,11 +177,20 @@ impl DiskDir for Watched<dyn DiskDir> {
 
 impl DiskFile for Watched<dyn DiskFile> {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let is_uncached = || !self.inner.is_resident(position, buffer.len());
+        // Before the operation is counted: waiting for a permit is no sign of a hung disk.
+        let _permit = self.in_flight.throttle.acquire_for_thread(buffer.len().max(BULK_BYTES_MIN), is_uncached);
         self.in_flight.run(|| self.inner.read_at(buffer, position))
     }
 
     fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.in_flight.run(|| self.inner.write_vectored_at(buffers, position))
+        self.in_flight.run(|| self.inner.write_vectored_at(buffers, position))?;
+        let bytes = buffers.iter().map(|buffer| buffer.len()).sum();
+        match self.in_flight.throttle.acquire_for_thread(bytes, || bytes >= BULK_BYTES_MIN) {
+            // The file's last sync would otherwise put all of it into the disk's queue at once.
+            Some(_permit) => self.sync_data(),
+            None => Ok(()),
+        }
     }
 
     fn sync_data(&self) -> io::Result<()> {

@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use super::{Journal, Journaled};
+use crate::disk::throttle::Bulk;
 use crate::error::{DiskError, LogError};
 
 /// Less than this is not worth a sync of its own.
@@ -22,6 +23,9 @@ impl Journal {
     /// # Errors
     /// When the sync fails, which has taken the directory offline.
     pub fn write_back(&self) -> Result<(), LogError> {
+        let bytes = self.segments.lock().values().map(|segment| segment.unsynced_bytes).max().unwrap_or(0);
+        // Before the lock below, which a log that forces a checkpoint needs.
+        let _permit = self.disk.throttle(&self.dir).and_then(|throttle| throttle.acquire(Bulk::Background, bytes));
         // A write error is reported only once. No checkpoint may run between its report and the directory going offline.
         let _volume = self.volume.lock();
         self.check_online()?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_log::disk::throttle::in_background;
 use stream_remote::backup::{
     Action, Backup, BackupId, Blob, Cut, Key, KeySet, Limits, Manifest, Request, Response, Tail, Writer,
 };
@@ -202,7 +203,7 @@ impl<H: Host> Rounds<'_, H> {
         let (mut outcome, mut failures) = (Outcome::Complete, 0);
         loop {
             let action;
-            (action, backup) = spawn_blocking(move || (backup.poll(), backup)).await.ok()?;
+            (action, backup) = spawn_blocking(move || (in_background(|| backup.poll()), backup)).await.ok()?;
             match action {
                 Action::Request(request) => {
                     let response = self.send(request).await;

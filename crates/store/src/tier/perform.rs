@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_log::LogReader;
+use stream_log::disk::throttle::in_background;
 use stream_remote::tier::{Action, CopyError, Outcome, PartitionKey, SegmentCopy, SegmentId};
 use tokio::sync::Semaphore;
 
@@ -94,7 +95,8 @@ impl<H: TierHost> Context<H> {
         let mut upload = self.store.upload(&key.log(&id));
         let mut copy = SegmentCopy::new(log, id);
         loop {
-            let read = blocking(move || Ok::<_, CopyError>((copy.next_chunk(CHUNK_BYTES)?, copy))).await;
+            let read =
+                blocking(move || Ok::<_, CopyError>((in_background(|| copy.next_chunk(CHUNK_BYTES))?, copy))).await;
             let chunk;
             (chunk, copy) = match read {
                 Ok(read) => read,

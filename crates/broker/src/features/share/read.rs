@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stream_codec::batch::{BatchHeader, BatchIter, RecordView};
 use stream_log::disk::file::without_waiting;
+use stream_log::disk::throttle::in_background;
 use stream_log::{AbortedTransaction, LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_partition::share::LogBatch;
 use stream_types::{ErrorCode, Offset, limits};
@@ -101,7 +102,7 @@ impl Queues {
             Err(STORAGE_ERROR) => queues.read_verified(&partition, ReadPlan { bytes_max: 1, ..plan }),
             result => result,
         };
-        self.on_disk_thread(read).await.map_err(ReadFailure::Error)?
+        self.on_disk_thread(|| in_background(read)).await.map_err(ReadFailure::Error)?
     }
 
     /// Waits until a read that ended with [`ReadFailure::Remote`] is worth repeating; without one, for ever.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_codec::batch::BatchIter;
+use stream_log::disk::throttle::in_background;
 use stream_log::{LogReader, ReadError};
 use stream_metadata::controller::CommitArchive;
 use stream_metadata::image::ArchiveSettings;
@@ -124,7 +125,9 @@ impl ArchiveHost for Host {
                 None => return Ok(None),
             }
         }
-        let read = spawn_blocking(move || read_local(&reader, offset)).await.map_err(|error| error.to_string())?;
+        let read = spawn_blocking(move || in_background(|| read_local(&reader, offset)))
+            .await
+            .map_err(|error| error.to_string())?;
         // A replica that has become a follower may have truncated its log.
         if self.reader(led).is_none() {
             return Ok(None);

@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use stream_codec::{RecordPart, Records, Str};
 use stream_log::disk::file::without_waiting;
+use stream_log::disk::throttle::in_background;
 use stream_log::{LogSlice, ReadBound, ReadError, SlicePart};
 use stream_replica::EpochEnd;
 use stream_security::quota::QuotaType;
@@ -314,9 +315,14 @@ impl FetchPlan {
             return pass;
         }
         let (plan, shared) = (Arc::clone(self), Arc::clone(broker));
-        let read = broker.permits.cold_reads.run(move || {
+        let permits = if self.follower.is_some() { &broker.permits.replica_reads } else { &broker.permits.cold_reads };
+        let read = permits.run(move || {
             let mut pass = plan.pass(&shared);
-            plan.verify_files(&mut pass);
+            // This is what reads the records from the disk. Producers may be waiting for a follower too.
+            match plan.follower {
+                Some(_) => plan.verify_files(&mut pass),
+                None => in_background(|| plan.verify_files(&mut pass)),
+            }
             pass
         });
         // The thread gives no pass only where the runtime ends.

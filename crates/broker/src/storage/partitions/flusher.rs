@@ -13,6 +13,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stream_host::{Host, spawn_thread};
 use stream_log::SyncWork;
+use stream_log::disk::throttle::{Bulk, Permit};
 use stream_log::journal::Journal;
 use stream_types::Monotonic;
 
@@ -155,10 +156,11 @@ impl Flusher {
     }
 
     /// Syncs a log's own files on the caller's thread.
-    pub(crate) fn sync_here(&self, partition: Arc<Partition>, work: SyncWork) {
+    pub(crate) fn sync_here(&self, partition: Arc<Partition>, work: SyncWork, permit: Option<Permit>) {
         let start = self.now();
         let result = work.run();
-        self.observe(self.now().since(start));
+        drop(permit);
+        self.observe(self.now().since(start), partition.awaits_syncs().then_some(&work));
         self.submit(partition.next_sync(&work, result).map(|work| (partition, work)));
     }
 
@@ -179,8 +181,14 @@ impl Flusher {
         self.shared.clock.monotonic()
     }
 
-    pub(super) fn observe(&self, sync_time: Duration) {
+    /// `awaited` is work of that sync for which a producer has waited.
+    pub(super) fn observe(&self, sync_time: Duration, awaited: Option<&SyncWork>) {
         self.shared.latency.observe(sync_time);
+        if let Some(work) = awaited
+            && let Some(throttle) = work.throttle()
+        {
+            throttle.record_sync(sync_time, work.large_bytes());
+        }
     }
 
     /// Finishes the rounds. From here on every log syncs its own files.
@@ -218,7 +226,12 @@ impl Flusher {
     fn run(&self) {
         while let Some(job) = self.next_job() {
             match job {
-                Job::Sync(partition, work) => self.sync_here(partition, *work),
+                Job::Sync(partition, work) => {
+                    // A follower's sync is part of replication, which is not throttled.
+                    let bytes = work.large_bytes().filter(|_| partition.is_leading());
+                    let permit = bytes.and_then(|bytes| work.throttle()?.acquire(Bulk::LargeSync, bytes));
+                    self.sync_here(partition, *work, permit);
+                }
                 Job::Maintain { writer, kind } => writer.maintain(self, kind),
             }
         }

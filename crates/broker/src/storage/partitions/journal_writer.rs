@@ -175,7 +175,8 @@ impl JournalWriter {
         let end = (flusher.now(), self.received(&self.state.lock()));
         self.state.lock().pacing.record(start, end);
         if taken.as_ref().is_ok_and(|taken| taken.contains(&true)) {
-            flusher.observe(end.0.since(start.0));
+            let awaited = round.iter().find(|(partition, _)| partition.awaits_syncs());
+            flusher.observe(end.0.since(start.0), awaited.map(|(_, work)| work));
         }
         let (mut declined, mut next) = (Vec::new(), Vec::new());
         // Responses leave in request order, so a connection is woken by its oldest request. It then sends all in one write.

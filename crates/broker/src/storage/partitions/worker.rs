@@ -353,7 +353,7 @@ fn run(mailbox: &Mailbox, context: &WorkerContext) {
         if is_one_direct_sync && start >= busy_until && mailbox.state.lock().events.is_empty() {
             // Nothing else to do: a hop to the flusher would cost more than it brings.
             drop(arriving);
-            works.drain(..).for_each(|(partition, work)| context.flusher.sync_here(partition, work));
+            works.drain(..).for_each(|(partition, work)| context.flusher.sync_here(partition, work, None));
             if context.clock.monotonic().since(start) > SLOW_SYNC {
                 busy_until = start.plus(PAUSE_AFTER_SLOW_SYNC);
             }
