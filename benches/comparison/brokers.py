@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from . import security
-from .clients import EVENT_BYTES, KAFKA, ROOT, Figures, Programs, compiled, output
+from .clients import EVENT_BYTES, KAFKA, ROOT, Figures, Programs, output
 
 sys.path.insert(0, str(ROOT / "tests"))
 from lib.hosts import Hosts  # type: ignore[import-not-found]  # noqa: E402
@@ -26,8 +26,6 @@ CPUS = frozenset(os.sched_getaffinity(0))
 JAVA = ["java", "-cp", f"{KAFKA}/lib/*"]
 # As kafka-server-start.sh sets them.
 JVM_FLAGS = ["-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
-# The fields of slow_sync.c's control file.
-DELAY_US, SYNCS = 0, 1
 NEVER = ("hanzo.flush.policy=never",)
 
 
@@ -59,7 +57,7 @@ def touch_memory(size: int = 640 << 20) -> None:
 class Setup:
     """`settings` and `has_registry` apply to hanzo-stream only. `has_tls` adds a listener, which requires SASL if there are `users`.
 
-    `has_hosts` gives each node a network namespace, which needs root.
+    `has_hosts` gives each node a network namespace, which needs root. `volume` holds the log directories, and nothing else.
     """
 
     nodes: int = 1
@@ -70,6 +68,7 @@ class Setup:
     has_registry: bool = False
     has_hosts: bool = False
     parent: Path = ROOT / "benches"
+    volume: Path | None = None
 
 
 class Brokers:
@@ -90,9 +89,6 @@ class Brokers:
         self.commands: list[list[str]] = []
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.topics: set[str] = set()
-        with open(self.directory / "sync-control", "w+b") as file:
-            file.truncate(16)
-            self.sync_control = memoryview(mmap.mmap(file.fileno(), 16)).cast("q")
 
     def launch(self, cpus: frozenset[int] = CPUS) -> float:
         """Executes the nodes that are not running, and returns the time at which it did."""
@@ -101,13 +97,12 @@ class Brokers:
                 security.make_certificates(self.directory)
             self.commands = [self._command(node) for node in range(self.setup.nodes)]
         prefix = [] if cpus == CPUS else ["taskset", "-c", ",".join(map(str, cpus))]
-        shim = {"LD_PRELOAD": str(compiled("slow_sync", "-shared", "-fPIC")), "SYNC_CONTROL": str(self.directory / "sync-control")}
-        env, started = os.environ | shim, time.monotonic()
+        started = time.monotonic()
         with open(self.directory / "log", "a") as log:
             for node, command in enumerate(self.commands):
                 if node not in self.processes or self.processes[node].poll() is not None:
                     words = [*(["ip", "netns", "exec", self.hosts.host(node + 1)] if self.hosts else []), *prefix, *command]
-                    self.processes[node] = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
+                    self.processes[node] = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         return started
 
     def start(self, cpus: frozenset[int] = CPUS) -> float:
@@ -195,27 +190,21 @@ class Brokers:
 
     def measure(self, run: Callable[[], Figures]) -> Figures:
         """The figures of one run. Dirty pages are written out afterwards, so that they do not slow the next broker's run."""
-        before, (writes_before, bytes_before) = self._counters(), self._disk_writes()
+        before, (writes_before, bytes_before) = self.cpu(), self._disk_writes()
         figures = run()
-        cpu, syncs = (after - earlier for after, earlier in zip(self._counters(), before, strict=True))
+        cpu = self.cpu() - before
         writes_after, _ = self._disk_writes()
         os.sync()
         events = figures.pop("events", figures["bytes"] / EVENT_BYTES)
-        if self.binary and self.sync_control[DELAY_US] and not syncs:
-            raise RuntimeError(f"no sync of {self.binary} was delayed: it must be linked dynamically and call fdatasync")
         figures["mb_per_second"] = figures["bytes"] / 1e6 / figures["seconds"]
         figures["cpu_us"] = cpu * 1e6 / events
         figures["cpu_s_per_gb"] = cpu * 1e9 / figures["bytes"]
-        figures["syncs_per_second"] = syncs / figures["seconds"]
         if writes_before:
             figures["writes_per_second"] = (writes_after - writes_before) / figures["seconds"]
             writes_synced, bytes_synced = self._disk_writes()
             figures["deferred_writes"] = writes_synced - writes_after
             figures["disk_kb"] = (bytes_synced - bytes_before) / 1e3 / events
         return figures
-
-    def _counters(self) -> tuple[float, float]:
-        return self.cpu(), self.sync_control[SYNCS]
 
     def _disk_writes(self) -> tuple[int, int]:
         """Write requests that the data directory's block device has completed, and their bytes; 0 if it has no such device."""
@@ -235,7 +224,7 @@ class Brokers:
             listeners += f",{protocol}://{self.tls[node]}"
             lines += [f"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,{protocol}:{protocol}"]
             lines += security.broker_settings(self.directory, setup.users)
-        lines += [f"listeners={listeners}", f"log.dirs={self.directory}/data-{node}"]
+        lines += [f"listeners={listeners}", f"log.dirs={setup.volume or self.directory}/data-{node}"]
         if is_cluster or not self.binary:
             voters = ",".join(f"{index + 1}@{voter}" for index, voter in enumerate(self.controllers))
             lines += [f"node.id={node + 1}", f"controller.quorum.voters={voters}", "process.roles=broker,controller"]

@@ -38,7 +38,7 @@ def is_stale(product: Path, source: Path) -> bool:
 
 
 def compiled(name: str, *flags: object, suffix: str = "") -> Path:
-    product, source = BUILD / f"{name}{suffix}", SOURCES / f"{name}.c"
+    product, source = BUILD / f"{Path(name).name}{suffix}", SOURCES / f"{name}.c"
     if is_stale(product, source):
         output("cc", "-O2", "-Wall", "-o", product, source, *flags)
     return product
@@ -55,6 +55,10 @@ def rdkafka_program(is_old: bool) -> Path:
 def rdkafka_versions() -> str:
     old, new = (output(rdkafka_program(is_old), "--version").strip() for is_old in (True, False))
     return f"librdkafka {old} (new: {new})"
+
+
+def kafka_version() -> str:
+    return next((KAFKA / "lib").glob("kafka-clients-*.jar")).stem.removeprefix("kafka-clients-")
 
 
 def events_file() -> Path:
@@ -112,8 +116,14 @@ class Generator:
             self.is_ready = self._line() == "ready\n"
 
     def run(self, *words: object) -> Figures:
+        self.begin(*words)
+        return self.result()
+
+    def begin(self, *words: object) -> None:
         self.await_ready()
         print(*words, file=self.process.stdin, flush=True)
+
+    def result(self) -> Figures:
         return dict(json.loads(self._line()))
 
     def close(self) -> None:

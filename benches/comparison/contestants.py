@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from . import dist
 from .brokers import CPUS, NEVER, Brokers, Setup
-from .clients import KAFKA, ROOT, TARGET, Programs, output
+from .clients import ROOT, TARGET, Programs, kafka_version, output
 
 RELEASE = TARGET / "release"
 
@@ -33,19 +33,16 @@ class Contestants:
     def rivals(self) -> list[str]:
         return [name for name in self.names if name != "hanzo"]
 
-    def brokers(self, name: str, setup: Setup, has_slow_syncs: bool = False) -> Brokers:
+    def brokers(self, name: str, setup: Setup) -> Brokers:
         settings = (*setup.settings, *(NEVER if name == "never" else ()), *(() if name == "baseline" else self.options.set))
-        binary = self.binaries[name]
-        if has_slow_syncs and binary == dist.STATIC.resolve():
-            binary = dist.DYNAMIC
-        return Brokers(self.programs, binary, replace(setup, settings=settings))
+        return Brokers(self.programs, self.binaries[name], replace(setup, settings=settings))
 
     def conditions(self, names: list[str], *clients: str) -> str:
         options = self.options
         commit = options.commit or ("unknown" if options.binary else output("git", "-C", ROOT, "describe", "--always", "--dirty").strip())
         parts = [time.strftime("%Y-%m-%d"), f"{len(CPUS)} cores", f"commit {commit}", *options.set]
         if "kafka" in names:
-            parts.append(f"Apache Kafka {next((KAFKA / 'lib').glob('kafka-clients-*.jar')).stem.removeprefix('kafka-clients-')}")
+            parts.append(f"Apache Kafka {kafka_version()}")
         if "baseline" in names and not options.write:
             path = options.baseline.absolute()
             parts.append(f"baseline `{(path.parent if path.name == 'hanzo-stream' else path).name.removeprefix('released-')}`")

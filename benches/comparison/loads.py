@@ -36,7 +36,6 @@ class Load:
     connect: Callable[[Target], Run] | None
     setup: Setup = SINGLE
     client: Client = Client()
-    sync_delay_us: int = 0
     cpus: frozenset[int] = CPUS
     has_kafka: bool = True
     length: int = 1
@@ -180,7 +179,6 @@ LOADS = {
     "failover-frozen": unpublished(fault("Frozen broker, short client timeouts", failover.freeze, failover.SHORT_TIMEOUTS)),
     "frozen-defaults": unpublished(fault("Frozen broker, default client timeouts", failover.freeze)),
     "paced-16": Load("latency", "Produce, 5,000 events/s", PACED, length=5),
-    "paced-slow": Load("latency", "The same on the slow disk", PACED, sync_delay_us=2000),
     "flat-16": Load("produce", "One producer", FLAT),
     "flat-eight": Load("produce", "Eight producers", partial(produce, 16, 0, producers=8)),
     "flat-new": unpublished(Load("produce", "One producer, new librdkafka", FLAT, client=NEW)),
@@ -192,8 +190,6 @@ LOADS = {
     "tls-1": Load("produce", "TLS, one producer", FLAT, client=TLS),
     "tls-4": Load("produce", "TLS, four producers", FOUR, client=TLS),
     "tls-nagle": unpublished(Load("produce", "TLS, one producer, Nagle on", FLAT, client=TLS_NAGLE)),
-    "slow-1": Load("produce", "Slow disk, one producer", FLAT, sync_delay_us=2000),
-    "slow-4": Load("produce", "Slow disk, four producers", FOUR, sync_delay_us=2000),
     "never": Load("produce", "One producer, `hanzo.flush.policy=never`", FLAT, replace(SINGLE, settings=NEVER)),
     "paced-tls": unpublished(Load("latency", "Produce over TLS, 5,000 events/s", PACED, client=TLS)),
     "paced-tls-nagle": unpublished(Load("latency", "The same, Nagle on", PACED, client=TLS_NAGLE)),

@@ -15,9 +15,13 @@ def write(measured: list[Result]) -> None:
     present = {result.name for result in results if latest and result.published_run == latest}
     if missing := [name for name in PUBLISHED if name not in present]:
         raise SystemExit(f"compare: {PATH.name} is unchanged, because the last run of --write did not measure {', '.join(missing)}")
-    before, rest = PATH.read_text().split(BEGIN)
     image = PATH.with_suffix(".svg")
     image.write_text(chart.svg(results))
     parts = [f"![Throughput and broker CPU relative to Apache Kafka]({image.name})", report.tables(results, ["kafka"])]
     content = "\n\n".join([*parts, f"Measured on {results[0].conditions}."])
-    PATH.write_text(f"{before}{BEGIN}{content}\n{END}{rest.split(END, 1)[1]}")
+    replace_block(BEGIN, content)
+
+
+def replace_block(begin: str, content: str) -> None:
+    before, rest = PATH.read_text().split(begin)
+    PATH.write_text(f"{before}{begin}{content}\n{END}{rest.split(END, 1)[1]}")

@@ -7,17 +7,19 @@
 //     connect,-,0,0                                 new clients in turn; latency is from connect() to a Metadata response
 //     KEY=VALUE                                     a librdkafka setting for the clients after it
 //     @FILE                                         JSON envelopes (standard.py) for the clients after it, instead of EVENTS_FILE
+//     --abandon                                     for a single run: events that are unacknowledged a second after it do not count
 //   rdkafka_load --version
 //
 // EVENTS_FILE holds 4,096 events of one size.
 // Prints "ready". Each input line "SECONDS EVENTS" starts a run that ends at either limit and prints one JSON object.
-// A failed delivery ends the process with status 1.
+// SIGUSR1 ends the producers' run early. A failed delivery ends the process with status 1.
 
 #include <errno.h>
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,9 +52,9 @@ static const char *events, *bootstrap;
 static char **arguments;
 static int event_bytes;
 static sem_t consumed;
-static bool is_end_to_end;
-static int64_t start_us, end_us, events_max;
-static _Atomic int64_t run_events, sample_count;
+static bool is_end_to_end, abandons;
+static int64_t start_us, events_max;
+static _Atomic int64_t end_us, run_events, abandoned_events, sample_count;
 static int32_t samples_us[SAMPLES_MAX];
 
 static void require(bool condition, const char *problem) {
@@ -164,8 +166,11 @@ static void *produce(void *argument) {
         if (!rate) usleep(1000);
         rd_kafka_poll(client->handle, rate ? 1 + 1000 / (rate + 1) : 0);
     }
-    while (client->completed < client->sent) rd_kafka_poll(client->handle, 1);
-    run_events += sent;
+    int64_t deadline_us = abandons ? now_us() + 1000000 : INT64_MAX;
+    while (client->completed < client->sent && now_us() < deadline_us) rd_kafka_poll(client->handle, 1);
+    int64_t unacknowledged = client->sent - client->completed;
+    abandoned_events += unacknowledged;
+    run_events += sent - unacknowledged;
     return NULL;
 }
 
@@ -295,9 +300,12 @@ static void run(double seconds) {
     size_t count = sample_count < SAMPLES_MAX ? sample_count : SAMPLES_MAX;
     qsort(samples_us, count, sizeof *samples_us, ascending);
     printf("{\"events\": %" PRId64 ", \"bytes\": %" PRId64 ", \"seconds\": %f, ", run_events, run_events * event_bytes, elapsed);
+    if (abandons) printf("\"abandoned\": %" PRId64 ", ", abandoned_events);
     printf("\"p50_ms\": %f, \"p99_ms\": %f, \"p999_ms\": %f, \"max_ms\": %f}\n", samples_us[count / 2] / 1e3,
            samples_us[count * 99 / 100] / 1e3, samples_us[count * 999 / 1000] / 1e3, samples_us[count ? count - 1 : 0] / 1e3);
 }
+
+static void end_run(int signal) { end_us = 0; }
 
 int main(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "--version") == 0) return puts(rd_kafka_version_str()) < 0;
@@ -307,8 +315,13 @@ int main(int argc, char **argv) {
     arguments = argv + 3;
     sem_init(&consumed, 0, 0);
     setlinebuf(stdout);
+    signal(SIGUSR1, end_run);
     const char *envelopes = NULL;
     for (char **text = arguments; *text; text++) {
+        if (strcmp(*text, "--abandon") == 0) {
+            abandons = true;
+            continue;
+        }
         if (**text == '@') envelopes = read_events(*text + 1);
         if (**text == '@' || strchr(*text, '=')) continue;
         require(clients_end < clients + CLIENTS_MAX, "too many clients");

@@ -16,7 +16,6 @@ HEADINGS = {
     "disk_kb": "KB/event",
     "writes_per_second": "Disk requests/s",
     "deferred_writes": "Deferred writes",
-    "syncs_per_second": "Syncs/s",
     "completed_fetches": "Fetches that stopped waiting",
     "median_delay_s": "Median broker, s",
     "longest_delay_s": "Worst broker, s",

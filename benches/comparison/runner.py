@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from . import baseline, page, report, security
-from .brokers import CPUS, DELAY_US, Brokers
+from .brokers import CPUS, Brokers
 from .clients import Generator, rdkafka_versions
 from .contestants import Contestants, turns
 from .loads import LOADS, Load, produce
@@ -93,7 +93,6 @@ class Runner:
                 warm_seconds = max(0.2, self.options.warm_seconds / (10 if name == "kafka" else 40))
                 until_compiled(brokers[name], partial(run, warm_seconds), 1 if self.options.quick else 5)
                 # Only now: the JIT compiler and the creation of topics are not what is measured.
-                brokers[name].sync_control[DELAY_US] = load.sync_delay_us
                 brokers[name].pin(load.cpus)
             for name in turns(names, self.options.rounds):
                 runs[name].append(undisturbed(partial(clients[name], seconds)))
@@ -101,14 +100,13 @@ class Runner:
 
     def _running(self, name: str, load: Load, cleanup: ExitStack) -> Brokers:
         if name != "kafka":
-            brokers = cleanup.enter_context(closing(self.contestants.brokers(name, load.setup, load.sync_delay_us > 0)))
+            brokers = cleanup.enter_context(closing(self.contestants.brokers(name, load.setup)))
             self._start(brokers, load.cpus)
             return brokers
         if not self.kafka or (self.kafka.setup.nodes, self.kafka.setup.has_hosts) != (load.setup.nodes, load.setup.has_hosts):
             self.close()
             self.kafka = self.contestants.brokers(name, load.setup)
             self._start(self.kafka, CPUS)
-        self.kafka.sync_control[DELAY_US] = 0
         self.kafka.pin(CPUS)
         if (client := Client(is_secure=load.client.is_secure)) not in self.warm_clients:
             # The second listener shares most of its code with the first.

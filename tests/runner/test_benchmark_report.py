@@ -63,11 +63,11 @@ def test_only_a_difference_that_exceeds_the_noise_is_marked(checkout):
 @pytest.mark.parametrize("published_run", [None, "", "2026-01-01"], ids=["missing", "without --write", "of an earlier run"])
 def test_a_partial_run_does_not_write_the_page(checkout, published_run):
     if published_run is None:
-        (checkout.path / "slow-1.json").unlink()
+        (checkout.path / "tls-1.json").unlink()
     else:
-        checkout.save("slow-1", published_run)
+        checkout.save("tls-1", published_run)
     done = checkout.write()
-    assert done.returncode == 1 and "did not measure slow-1" in done.stderr
+    assert done.returncode == 1 and "did not measure tls-1" in done.stderr
     assert checkout.page.read_text() == PAGE
 
 

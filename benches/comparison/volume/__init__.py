@@ -1,0 +1,1 @@
+"""`benches/compare --volume`: one broker on a model of network block storage."""
