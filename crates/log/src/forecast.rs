@@ -55,7 +55,7 @@ pub fn forecast_retention(disk: &dyn Disk, dir: &Path, limits: RetentionLimits) 
 
 /// The last entry of a time index. Apache Kafka fills the index of an active segment with zeros until it stops.
 fn indexed_timestamp(disk: &dyn Disk, path: &Path) -> Option<i64> {
-    let file = disk.open(path).ok()?;
+    let file = disk.open_readable(path).ok()?;
     let mut entry = [0; TimeEntry::BYTES];
     read_exact(&*file, &mut entry, file.len().ok()?.checked_sub(TimeEntry::BYTES as u64)?).ok()?;
     Some(TimeEntry::decode(&entry).timestamp).filter(|timestamp| *timestamp > 0)
@@ -63,7 +63,7 @@ fn indexed_timestamp(disk: &dyn Disk, path: &Path) -> Option<i64> {
 
 /// The largest timestamp and the end of a segment's whole batches.
 fn walk(disk: &dyn Disk, path: &Path, size: u64, base: Offset) -> io::Result<(i64, Offset)> {
-    let mut scanner = Scanner::new(disk.open(path)?, 0, size, LOOKUP_CHUNK_BYTES);
+    let mut scanner = Scanner::new(disk.open_readable(path)?, 0, size, LOOKUP_CHUNK_BYTES);
     let (mut timestamp, mut end) = (-1, base);
     while let Step::Batch(header) = scanner.step()? {
         (timestamp, end) = (timestamp.max(header.max_timestamp), header.next_offset());

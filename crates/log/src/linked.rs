@@ -108,7 +108,7 @@ impl LinkedLog {
     fn read_segment(&self, path: &Path, base: Offset, offset: Offset, max_bytes: usize) -> io::Result<Vec<Batch>> {
         let mut cursor = self.cursor.lock();
         let known = cursor.filter(|(next, segment, _)| *next <= offset && *segment == base);
-        let file = self.disk.open(path)?;
+        let file = self.disk.open_readable(path)?;
         let size = file.len()?;
         let mut scanner = Scanner::new(Arc::clone(&file), known.map_or(0, |(.., at)| at), size, SKIP_CHUNK_BYTES);
         while let Step::Batch(header) = scanner.step()?

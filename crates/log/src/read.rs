@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use bytes::{Bytes, BytesMut};
@@ -177,6 +178,20 @@ impl LogReader {
             })?;
         }
         Ok(batches)
+    }
+
+    /// Checks whether the segment with this file can be read now. One that is gone passes.
+    ///
+    /// # Errors
+    /// With the file that fails, which may be an index.
+    pub fn probe_segment(&self, path: &Path) -> Result<(), DiskError> {
+        let path = path.with_extension("log");
+        let segment = self.view.read().segments.iter().find(|segment| segment.log_path() == path).cloned();
+        let Some(segment) = segment else { return Ok(()) };
+        segment.file().and_then(|file| file.read_at(&mut [0], 0)).context("read", &path)?;
+        segment.offset_index.last().context("read", segment.offset_index.path())?;
+        segment.time_index.last().context("read", segment.time_index.path())?;
+        Ok(())
     }
 
     pub(crate) fn corrupt(&self, offset: Offset, source: stream_codec::batch::BatchError) -> ReadError {

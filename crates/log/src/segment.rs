@@ -150,17 +150,27 @@ impl Segment {
         self.size.store(size, Ordering::Release);
     }
 
-    /// The file, opened if it is not; `NotFound` if the segment is retired.
+    /// The file, opened if it is not; `NotFound` if the segment is retired. It is read-only if it belongs to another user.
     pub(crate) fn file(&self) -> io::Result<Arc<dyn DiskFile>> {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
-        let file = self.file.open(|| self.disk.open(&self.log_path()))?;
+        let file = self.file.open(|| self.disk.open_readable(&self.log_path()))?;
         // The name may have become another segment's while it was opened.
         if self.is_retired() {
             return Err(io::Error::new(io::ErrorKind::NotFound, "segment was removed"));
         }
         Ok(file)
+    }
+
+    /// The file, to write to. A missing permission fails here, and not as a write, which would count against the whole disk.
+    pub(crate) fn writable_file(&self) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.file()?;
+        if file.is_read_only() && !self.is_retired() {
+            self.file.open(|| self.disk.open(&self.log_path()))
+        } else {
+            Ok(file)
+        }
     }
 
     /// Syncs the file. That it cannot be opened for lack of descriptors is no failure, and one that was removed needs no sync.

@@ -117,7 +117,7 @@ impl Log {
                 self.set_torn_aside(boundary.end, writer)?;
             }
             // First: after a crash, a lowered checkpoint would no longer say that these records were committed.
-            let file = boundary.segment.file().context("open", &boundary.segment.log_path())?;
+            let file = boundary.segment.writable_file().context("open", &boundary.segment.log_path())?;
             let copied = writer.copy_tail(&*file, boundary.position, self.config.disk_reserve_bytes);
             copied.map_err(|error| self.storage_failed(error))?;
         }
@@ -313,7 +313,7 @@ impl Log {
         let (segment, position) = (&boundary.segment, boundary.position);
         let path = segment.log_path();
         self.remove_segments(deletion, boundary.index + 1, writer)?;
-        let file = segment.file().context("open", &path)?;
+        let file = segment.writable_file().context("open", &path)?;
         deletion.truncate(&*file, position).context("cut", &path)?;
         file.sync_data().context("sync", &path)?;
         segment.set_size(position);
@@ -357,7 +357,7 @@ impl Log {
     fn walk_again(&self, segment: &Segment, now: WallMillis) -> Result<Active, LogError> {
         let path = segment.log_path();
         let anew = Segment::without_indexes(self.disk(), self.dir(), segment.base_offset, segment.size());
-        let file = anew.file().context("open", &path)?;
+        let file = anew.writable_file().context("open", &path)?;
         let mut active = Active::new(Arc::new(anew), now);
         let mut scanner = Scanner::new(Arc::clone(&file), 0, segment.size(), WALK_CHUNK_BYTES);
         while let Step::Batch(header) = scanner.step().context("read", &path)? {

@@ -96,7 +96,7 @@ impl Log {
         }
         let segment = Arc::clone(&self.active.segment);
         let path = segment.log_path();
-        let file = segment.file().context("open", &path)?;
+        let file = segment.writable_file().context("open", &path)?;
         if self.active.file.is_some() {
             // It was closed because too many were open: the rest is known.
             self.active.file = Some(Arc::downgrade(&file));

@@ -42,7 +42,7 @@ pub(super) fn is_made_from_what_is_here(
     let mut new = Scanner::new(Arc::clone(new), 0, len, WALK_CHUNK_BYTES);
     for base_offset in old {
         let path = name::path(dir, base_offset, name::LOG);
-        let file = disk.open(&path).context("open", &path)?;
+        let file = disk.open_readable(&path).context("open", &path)?;
         let len = file.len().context("measure", &path)?;
         let mut old = Scanner::new(file, 0, len, WALK_CHUNK_BYTES);
         while let Step::Batch(old_header) = old.step().context("read", &path)? {

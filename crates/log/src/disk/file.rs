@@ -55,6 +55,7 @@ pub struct FileDisk;
 struct OsFile {
     file: File,
     trusted: TrustedRanges,
+    is_read_only: bool,
 }
 
 /// What this process has locked, by device and inode: the lock that a JVM takes excludes other processes only, and closing any
@@ -183,6 +184,16 @@ impl Disk for FileDisk {
         Ok(Arc::new(OsFile::new(open_quietly(OpenOptions::new().read(true).write(true), path)?)))
     }
 
+    fn open_readable(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        match self.open(path) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                let file = open_quietly(OpenOptions::new().read(true), path)?;
+                Ok(Arc::new(OsFile { is_read_only: true, ..OsFile::new(file) }))
+            }
+            opened => opened,
+        }
+    }
+
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = open_quietly(OpenOptions::new().read(true), path)?;
         if fcntl_setfl(&file, OFlags::DIRECT | fcntl_getfl(&file)?).is_err() {
@@ -280,7 +291,7 @@ impl Disk for FileDisk {
 
 impl OsFile {
     fn new(file: File) -> OsFile {
-        OsFile { file, trusted: TrustedRanges::default() }
+        OsFile { file, trusted: TrustedRanges::default(), is_read_only: false }
     }
 
     /// Reads what is in memory; `WouldBlock` where nothing is.
@@ -388,6 +399,10 @@ impl DiskFile for OsFile {
     fn set_modified(&self, time: WallMillis) {
         // A failure leaves a later time, which only delays retention.
         let _ = self.file.set_modified(UNIX_EPOCH + Duration::from_millis(time.0.unsigned_abs()));
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.is_read_only
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

@@ -96,6 +96,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Locks a file against other processes, creating it; `WouldBlock` if another holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
 
+    /// As [`Disk::open`], but read-only if this process may not write to the file.
+    fn open_readable(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path)
+    }
+
     /// Opens an existing file for one sequential read that leaves the page cache as it is, where the file system can.
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.open(path)
@@ -123,7 +128,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Reads a whole small file, at most `limit` bytes; `InvalidData` if there are more.
     fn read(&self, path: &Path, limit: usize) -> io::Result<Vec<u8>> {
-        let file = self.open(path)?;
+        let file = self.open_readable(path)?;
         let len = usize::try_from(file.len()?).unwrap_or(usize::MAX);
         if len > limit {
             return Err(io::Error::new(
@@ -199,6 +204,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// A hint for a file that is about to be synced, and will not be read soon.
     fn start_write_back(&self) {}
+
+    /// Whether [`Disk::open_readable`] got no permission to write.
+    fn is_read_only(&self) -> bool {
+        false
+    }
 
     /// Sets what [`Disk::modified`] says, where the file system allows it.
     fn set_modified(&self, _time: WallMillis) {}

@@ -75,6 +75,10 @@ impl Disk for WatchedDisk {
         Ok(Arc::new(Watched::opened(self.at(path), || self.inner.open(path))?))
     }
 
+    fn open_readable(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched::opened(self.at(path), || self.inner.open_readable(path))?))
+    }
+
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Ok(Arc::new(Watched::opened(self.at(path), || self.inner.open_uncached(path))?))
     }
@@ -219,6 +223,10 @@ impl DiskFile for Watched<dyn DiskFile> {
 
     fn set_modified(&self, time: WallMillis) {
         self.in_flight.run(|| self.inner.set_modified(time));
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.inner.is_read_only()
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {

@@ -149,6 +149,7 @@ impl<E: Entry> Index<E> {
             (bytes, state.pending.len())
         };
         let file = match file {
+            Some(file) if count > 0 && file.is_read_only() => self.disk.open(&self.path)?,
             Some(file) if count > 0 => file,
             None if count > 0 => self.disk.create(&self.path)?,
             _ => return Ok(()),
@@ -211,7 +212,7 @@ impl<E: Entry> Index<E> {
             (Some(flushed), Some(_)) => return Ok((flushed, known)),
             _ => {}
         }
-        let file = match known.map_or_else(|| self.file.open(|| self.disk.open(&self.path)), Ok) {
+        let file = match known.map_or_else(|| self.file.open(|| self.disk.open_readable(&self.path)), Ok) {
             Ok(file) => Some(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),

@@ -114,7 +114,7 @@ impl Opening<'_> {
         if let Some(place) = self.segments.get_mut(index) {
             *place = Arc::clone(&indexed);
         }
-        let file = indexed.file().context("open", &path)?;
+        let file = indexed.writable_file().context("open", &path)?;
         active.file = Some(Arc::downgrade(&file));
         let mut scanner = Scanner::new(Arc::clone(&file), first_position, segment.size(), WALK_CHUNK_BYTES);
         let (mut rewrite, mut jump) = (Rewrite::default(), None);
