@@ -54,7 +54,8 @@ class Broker:
         self.process: subprocess.Popen | None = None
         # Whether `start` has seen the current process serve.
         self.has_served = False
-        self._expected_complaints: list[re.Pattern] = []
+        # The disk of a busy test machine does stall.
+        self._expected_complaints: list[re.Pattern] = [re.compile(r"WARN .*log directory .* is slow: ")]
 
     @property
     def bootstrap(self) -> str:

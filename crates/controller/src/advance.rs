@@ -53,7 +53,7 @@ impl<Token> QuorumController<Token> {
             Leadership::Leading { epoch } => Some(epoch),
             Leadership::Following { .. } => None,
         };
-        self.sessions.leading_since = now.monotonic;
+        self.sessions.restart(now.monotonic);
         self.speculative = Arc::clone(&self.committed);
         self.last_proposed = self.committed_index;
         let lost = self.parked.drain(..).map(|parked| Refused { token: parked.token, reason: None });

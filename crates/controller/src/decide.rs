@@ -30,7 +30,9 @@ impl<Token> QuorumController<Token> {
             self.refused.push(Refused { token, reason: None });
             return None;
         }
+        self.record_obstacle(now.monotonic, &command);
         let controller = Controller::new(Arc::clone(&self.speculative), Arc::clone(&self.static_config));
+        let controller = controller.with_candidates(self.candidates_for(now.monotonic, &command));
         let decision = self.gate_features(&command, controller.handle(now, random, &command));
         drop(controller);
         if !decision.records.is_empty()

@@ -11,6 +11,7 @@
 
 mod addresses;
 mod advance;
+mod candidates;
 mod decide;
 mod error;
 mod feature_gate;
@@ -29,6 +30,7 @@ use stream_quorum::{
 };
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Now};
 
+use candidates::Reports;
 use sessions::Sessions;
 use snapshot::Snapshots;
 
@@ -58,6 +60,7 @@ pub struct QuorumController<Token> {
     parked: VecDeque<Parked<Token>>,
     refused: Vec<Refused<Token>>,
     sessions: Sessions,
+    reports: Reports,
     /// The controller listeners that this node knows.
     endpoints: BTreeMap<NodeId, Endpoint>,
 }
@@ -136,6 +139,7 @@ impl<Token> QuorumController<Token> {
             parked: VecDeque::new(),
             refused: Vec::new(),
             sessions: Sessions::default(),
+            reports: Reports::new(),
             endpoints: BTreeMap::new(),
         }
     }
@@ -183,6 +187,7 @@ impl<Token> QuorumController<Token> {
     /// Tells the node the time.
     pub fn tick(&mut self, now: Now) {
         self.node.tick(now);
+        self.track_contacts(now.monotonic);
         self.fence_silent(now.monotonic);
         self.record_endpoints();
     }
@@ -192,7 +197,16 @@ impl<Token> QuorumController<Token> {
     /// # Errors
     /// When it is no message of this quorum; nothing has changed then.
     pub fn step(&mut self, from: NodeId, message: Bytes) -> Result<(), StepError> {
-        self.node.step(from, message)
+        self.node.step(from, message)?;
+        if self.node.leader() == Some(from) {
+            self.sessions.heard_leader(from);
+        }
+        Ok(())
+    }
+
+    /// What another thread may send, repeatedly, while [`QuorumController::advance`] waits for the disk.
+    pub fn keep_alives(&self) -> Vec<(NodeId, Bytes)> {
+        self.node.keep_alives()
     }
 
     /// Begins a change of who decides; [`QuorumController::status`] shows when it is done.

@@ -31,7 +31,7 @@ pub enum PartitionEvent {
 pub enum ElectionCause {
     /// The previous leader cannot lead any more.
     Failover { previous: NodeId, cause: RemovalCause },
-    /// The previous leader is still in sync.
+    /// The first replica leads, and the previous leader is still in sync.
     Preferred { previous: NodeId },
     /// There was no leader.
     Recovery,
@@ -71,7 +71,7 @@ pub fn between(
         let cause = match old.leader {
             _ if new.recovery.loss.is_some_and(|loss| loss.leader_epoch > old.leader_epoch) => ElectionCause::Unclean,
             None => ElectionCause::Recovery,
-            Some(previous) if new.leader.is_some() && new.isr.contains(&previous) => {
+            Some(previous) if new.leader == new.replicas.first().copied() && new.isr.contains(&previous) => {
                 ElectionCause::Preferred { previous }
             }
             Some(previous) => ElectionCause::Failover { previous, cause: removal(previous) },
@@ -119,7 +119,7 @@ impl fmt::Display for RemovalCause {
             RemovalCause::Fenced => "is fenced",
             RemovalCause::Restarted => "has restarted",
             RemovalCause::Reassigned => "was removed by a reassignment",
-            RemovalCause::Requested => "lags or has a storage problem",
+            RemovalCause::Requested => "lags or has a storage or network problem",
         })
     }
 }

@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a test fails by panicking"))]
 
 mod epoch;
+mod fetch_watch;
 mod follower;
 mod incomplete;
 mod isr;
@@ -19,6 +20,7 @@ mod repair;
 mod voter_clocks;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
+pub use fetch_watch::{FetchWatch, Unfetched};
 pub use follower::{FetchPosition, FetchResult, Follower, FollowerAction};
 pub use incomplete::FetchOrigin;
 pub use isr::{FollowerStatus, IsrDecision, IsrProposal, NotAReplica};

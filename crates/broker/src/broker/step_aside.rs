@@ -11,7 +11,7 @@ impl Broker {
     /// is retried.
     pub(crate) async fn step_aside(&self, has_records: bool, partitions: Vec<(Uuid, PartitionIndex)>) {
         let (broker_id, broker_epoch) = (self.node_id(), self.broker_epoch());
-        let command = StepAside { broker_id, broker_epoch, has_records, partitions };
+        let command = StepAside { broker_id, broker_epoch, has_records, partitions, unserved: None };
         let _ = self.controller.submit(Command::StepAside(command)).await;
     }
 }

@@ -23,6 +23,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::complaints::PeerWarnings;
 use super::fatal;
+use super::keep_alive::KeepAlive;
 use super::members::refusal;
 use super::publisher::Published;
 use crate::clock::{self, Clock};
@@ -102,6 +103,7 @@ pub(crate) struct ControllerHandle {
     leaderless_since: Arc<Mutex<Option<Monotonic>>>,
     pub(super) clock: Clock,
     pub(super) peers: Arc<Peers>,
+    pub(super) keep_alive: Arc<KeepAlive>,
     /// The newest entry of the metadata log that this broker works with.
     pub(super) applied: Arc<watch::Sender<i64>>,
     /// The newest entry that was handed to the publisher; `applied` follows it.
@@ -295,6 +297,7 @@ struct Driver {
     /// Set while there is a leader, so that its loss is logged once.
     warns_without_leader: bool,
     peers: Arc<Peers>,
+    keep_alive: Arc<KeepAlive>,
     complaints: PeerWarnings,
     /// Images were not published, because the metadata log was being copied again.
     has_withheld_image: bool,
@@ -335,9 +338,11 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         leaderless_since: Arc::clone(&leaderless_since),
         warns_without_leader: false,
         peers: Arc::clone(&peers),
+        keep_alive: Arc::default(),
         complaints: PeerWarnings::default(),
         has_withheld_image: false,
     };
+    let keep_alive = Arc::clone(&driver.keep_alive);
     let in_thread = Arc::clone(&mailbox);
     let thread =
         spawn_thread(&start.host, thread::Builder::new().name("controller".into()), move || driver.run(&in_thread))
@@ -348,6 +353,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         leaderless_since,
         clock: start.clock,
         peers,
+        keep_alive,
         applied: Arc::new(watch::Sender::new(-1)),
         published_index,
         is_stopped: Arc::default(),
@@ -427,6 +433,7 @@ impl Driver {
     }
 
     fn advance(&mut self) {
+        self.keep_alive.begin(self.clock.monotonic(), self.controller.keep_alives());
         loop {
             match self.controller.advance(self.clock.now(), &mut SystemRandom) {
                 Ok(turn) if turn.is_idle => {
@@ -437,6 +444,7 @@ impl Driver {
                 Err(error) => fatal::end(&*self.host, &error),
             }
         }
+        self.keep_alive.end();
         let status = self.controller.status();
         self.warn_without_leader(&status);
         self.status.store(Arc::new(status));

@@ -9,6 +9,7 @@ mod discovery;
 mod driver;
 mod every_voter;
 mod fatal;
+mod keep_alive;
 mod members;
 mod publisher;
 mod submit;

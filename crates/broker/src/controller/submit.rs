@@ -73,6 +73,24 @@ impl ControllerHandle {
         }
     }
 
+    /// Has `command` committed, for a stopping broker, which applies no more metadata. The caller limits the time.
+    pub(crate) async fn submit_while_stopping(&self, command: Command) {
+        loop {
+            let is_done = match self.status().leader {
+                // The publisher has ended, so this node's reply is dropped at the commit, which looks like NOT_CONTROLLER.
+                Some(leader) if leader == self.peers.node_id() => {
+                    self.decide(command.clone()).await.is_ok() || self.is_active()
+                }
+                Some(leader) => self.forward(leader, &command).await.is_ok(),
+                None => false,
+            };
+            if is_done {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
     /// The quorum as its leader sees it, which alone knows how far the others are.
     ///
     /// # Errors

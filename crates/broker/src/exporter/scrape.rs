@@ -148,6 +148,8 @@ pub(crate) struct LogDirState {
     /// Whether producers are refused.
     pub(crate) is_full: bool,
     pub(crate) is_hung: bool,
+    /// Whether it has stalled within the last minute.
+    pub(crate) is_slow: bool,
 }
 
 /// The metadata quorum as this node sees it.
@@ -273,6 +275,8 @@ fn write_log_dirs(families: &mut Families, state: &ClusterState) {
     family("hanzo_log_directory_full", help, |dir| dir.is_full.into());
     let help = "1 while a disk operation in the log directory exceeds hanzo.disk.timeout.ms, else 0.";
     family("hanzo_log_directory_hung", help, |dir| dir.is_hung.into());
+    let help = "1 for a minute after a disk operation in the log directory took 3 seconds or more, else 0.";
+    family("hanzo_log_directory_slow", help, |dir| dir.is_slow.into());
     let help = "The log directory counts as full below this many free bytes.";
     families.gauge("hanzo_disk_reserve_bytes", help, state.disk_reserve_bytes as f64);
     let help = "Size of the records that truncation, recovery or repair have set aside in the log directory.";
@@ -427,6 +431,7 @@ mod tests {
                 free_bytes: 40,
                 is_full: false,
                 is_hung: false,
+                is_slow: true,
             }],
             quorum: QuorumState { leader_id: 1, voters: 1, replica_lags: vec![(1, 0)], ..QuorumState::default() },
             certificate_ends: vec![("SSL".into(), 1_800_000_000)],
@@ -466,6 +471,7 @@ mod tests {
             "kafka_consumer_group_lag_seconds{group=\"billing\",topic=\"llm_usage\",partition=\"1\"} 10.5",
             "kafka_consumer_group_lost_records{group=\"billing\",topic=\"llm_usage\",partition=\"1\"} 1",
             "kafka_purgatory_requests{operation=\"Fetch\"} 3",
+            "hanzo_log_directory_slow{directory=\"/data\"} 1",
             "hanzo_log_directory_free_bytes{directory=\"/data\"} 40",
             "schema_registry_schemas_total 5",
             "hanzo_flush_policy{policy=\"auto\"} 1",

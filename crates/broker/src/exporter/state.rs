@@ -111,6 +111,7 @@ fn log_dirs(broker: &Broker) -> Vec<LogDirState> {
         free_bytes: space.free_bytes,
         is_full,
         is_hung: broker.disk_watch.dirs().any(|(dir, is_hung)| is_hung && dir == path),
+        is_slow: broker.disk_watch.slow_dirs().any(|(dir, _)| dir == path),
     });
     state.collect()
 }

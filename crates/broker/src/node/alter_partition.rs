@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_metadata::controller::{AlterPartition, InSyncReplicas};
 use stream_metadata::{Command, Reply};
@@ -43,6 +44,8 @@ fn poll(broker: &Broker, proposer: &mut IsrProposer) -> IsrEffects {
     let all = || broker.partitions.all().iter().map(|partition| key(partition)).collect();
     proposer.poll(now, all, |(topic_id, index)| {
         let partition = broker.partitions.get(topic_id, index);
+        let keeps_isr = broker.replication.fetch_watch.lock().keeps_isr((topic_id, index));
+        let lag_max = if keeps_isr { Duration::MAX } else { lag_max };
         partition.map_or(IsrDecision::Keep, |partition| partition.review_isr(now, lag_max, registered))
     })
 }

@@ -62,13 +62,14 @@ pub(super) fn replication(
         throttle: Arc::default(),
         remote_starts: config.store.is_some().then(Arc::default),
     };
-    Replication::new(clock, settings, Arc::clone(log_dirs))
+    Replication::new(clock, settings, Arc::clone(log_dirs), config.cluster.session_timeout)
 }
 
 /// Lets the other voters in, without whom there is no controller; the listeners that are left are for clients.
 pub(super) fn join_quorum(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<BoundListener> {
     // Before the registration: a node may be waiting for its renewed certificate.
     net::watch_certificates(&broker.certificates, &broker.config.cluster.outgoing_tls, broker.clock, &broker.stopping);
+    broker.spawn("quorum keep-alives", broker.controller.clone().send_keep_alives());
     if broker.controller.started_alone() {
         return listeners;
     }
@@ -90,6 +91,8 @@ pub(super) async fn join(
     if let Some(registration) = registration {
         broker.spawn("registration", membership::stay_registered(Arc::clone(broker), registration));
         broker.spawn("isolation check", super::isolation::watch(Arc::clone(broker)));
+        broker.spawn("unserved partitions", super::unserved::watch(Arc::clone(broker)));
+        broker.spawn("unreadable logs", super::unserved::retry_reads(Arc::clone(broker)));
         broker.spawn("reassigned logs", super::reassigned::watch(Arc::clone(broker)));
         broker.spawn("voter clocks", super::voter_clocks::watch(Arc::clone(broker)));
         broker.spawn("log reports", super::report_logs::run(Arc::clone(broker)));

@@ -18,7 +18,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     if broker.config.disk_timeout.is_zero() {
         return;
     }
-    if let Err(error) = broker.disk_watch.start(&broker.host, broker.config.disk_timeout) {
+    if let Err(error) = broker.disk_watch.start(&broker.host, broker.node_id(), broker.config.disk_timeout) {
         tracing::error!("cannot start the thread that detects hung disks: {error}");
         return;
     }

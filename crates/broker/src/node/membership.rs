@@ -138,7 +138,9 @@ async fn wait_for_successor(broker: &Broker) {
 /// happens when its session expires.
 pub(super) async fn unlist(broker: &Broker) {
     let command = FenceBroker { broker_id: broker.node_id(), broker_epoch: broker.broker_epoch() };
-    let _ = tokio::time::timeout(UNLIST_TIMEOUT, broker.controller.submit(Command::FenceBroker(command))).await;
+    let _ =
+        tokio::time::timeout(UNLIST_TIMEOUT, broker.controller.submit_while_stopping(Command::FenceBroker(command)))
+            .await;
 }
 
 /// Waits until there has been no active controller for a while: all nodes of the cluster stop.

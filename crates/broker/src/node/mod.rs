@@ -28,6 +28,7 @@ mod serve;
 mod start;
 mod startup_retry;
 mod stop;
+mod unserved;
 mod voter_clocks;
 
 use std::fmt;

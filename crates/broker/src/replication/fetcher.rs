@@ -1,4 +1,6 @@
 //! Fetching from one leader everything that this broker follows there.
+//!
+//! A leader that gets no Fetch steps aside (`node/unserved`). So a follower that cannot replicate for reasons of its own sends empty ones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use stream_partition::{FetchedPartition, FollowError, NextFetch};
 use stream_replica::{EpochEnd, FetchPosition, FetchResult};
 use stream_rpc::{ClientId, NodeIdentity};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, planted};
-use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
+use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState};
 use tokio::sync::{Notify, oneshot};
 
 use super::fetch_session::FetchSession;
@@ -32,6 +34,11 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// The backoff of a partition whose response could not be applied.
 const PARTITION_BACKOFF: Duration = Duration::from_millis(100);
+/// The time between two empty Fetch requests.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
+/// Their `max_wait_ms`. The leader responds at once, and expects the next within this time.
+const KEEP_ALIVE_WAIT_MS: i32 = 1_000;
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Partitions = Arc<BTreeMap<Key, Arc<Partition>>>;
 
@@ -43,6 +50,8 @@ struct FetcherState {
     /// Partitions were added since the last check.
     has_new: bool,
     address: Option<String>,
+    /// The broker is to get a Fetch even if it leads none of this broker's partitions.
+    is_probing: bool,
     is_stopped: bool,
 }
 
@@ -85,9 +94,14 @@ impl Fetcher {
         }
     }
 
+    pub(super) fn set_probing(&self, is_probing: bool) {
+        self.state.lock().is_probing = is_probing;
+    }
+
     /// Wakes the fetcher for changes that cannot wait for the leader's next response.
     pub(super) fn wake(&self) {
-        if self.state.lock().has_new {
+        let state = self.state.lock();
+        if state.has_new || (state.is_probing && state.partitions.is_empty()) {
             self.changed.notify_one();
         }
     }
@@ -113,12 +127,16 @@ impl Fetcher {
                 }
                 state.has_new = false;
                 let is_registered = self.settings.broker_epoch.load(Ordering::Acquire) >= 0;
-                state.address.clone().filter(|_| is_registered && !state.partitions.is_empty())
+                state.address.clone().filter(|_| is_registered && (state.is_probing || !state.partitions.is_empty()))
             };
             let Some(address) = address else {
                 self.changed.notified().await;
                 continue;
             };
+            if self.state.lock().partitions.is_empty() {
+                self.probe(&address).await;
+                continue;
+            }
             match self.fetch_from(&address).await {
                 Ok(()) => {
                     if std::mem::take(&mut failures) >= FAILURES_BEFORE_WARNING {
@@ -136,11 +154,59 @@ impl Fetcher {
         }
     }
 
+    /// One attempt to show the broker that it can be reached. New partitions end it.
+    async fn probe(&self, address: &str) {
+        let mut attempt = std::pin::pin!(async {
+            tokio::time::sleep(KEEP_ALIVE_INTERVAL).await;
+            if self.state.lock().is_probing
+                && let Ok(connection) = self.connect(address).await
+                && self.keep_alive(&connection).await.is_ok()
+            {
+                self.set_probing(false);
+            }
+        });
+        while !self.must_reconnect() {
+            tokio::select! {
+                () = &mut attempt => return,
+                () = self.changed.notified() => {}
+            }
+        }
+    }
+
+    async fn connect(&self, address: &str) -> Result<Connection, ClientError> {
+        let leader = NodeIdentity { cluster_id: Arc::clone(&self.settings.cluster_id), node_id: self.leader };
+        stream_rpc::connect(address, &leader, ClientId::Follower, &self.settings.security, CONNECT_TIMEOUT).await
+    }
+
+    /// Sends a Fetch without partitions, outside the fetch session.
+    async fn keep_alive(&self, connection: &Connection) -> Result<(), ClientError> {
+        if planted::is("a-follower-sends-no-empty-fetch") {
+            return Ok(());
+        }
+        let replica_epoch = self.settings.broker_epoch.load(Ordering::Acquire);
+        let request = FetchRequest {
+            max_wait_ms: KEEP_ALIVE_WAIT_MS,
+            min_bytes: 0,
+            replica_state: ReplicaState { replica_id: self.settings.node_id.get(), replica_epoch },
+            ..FetchRequest::default()
+        };
+        let response = connection.call(&request, VERSION, KEEP_ALIVE_TIMEOUT).await?;
+        ClientError::check("following", response.error_code, None)
+    }
+
+    /// Completes work that may wait for this broker's disk.
+    async fn with_keep_alives(&self, connection: &Connection, work: impl Future<Output = ()>) {
+        let mut work = std::pin::pin!(work);
+        while tokio::time::timeout(KEEP_ALIVE_INTERVAL, &mut work).await.is_err() {
+            // The appends must end before the next real Fetch, which also finds a broken connection.
+            let _ = self.keep_alive(connection).await;
+        }
+    }
+
     /// Fetches on one connection, until it closes or some partitions cannot wait for its next response.
     async fn fetch_from(&self, address: &str) -> Result<(), ClientError> {
-        let leader = NodeIdentity { cluster_id: Arc::clone(&self.settings.cluster_id), node_id: self.leader };
-        let connection =
-            stream_rpc::connect(address, &leader, ClientId::Follower, &self.settings.security, CONNECT_TIMEOUT).await?;
+        let connection = self.connect(address).await?;
+        let mut last_keep_alive = self.clock.monotonic();
         let (mut partitions, mut version) = self.partitions();
         let mut session = FetchSession::begin(&partitions);
         let mut was_full = false;
@@ -162,6 +228,10 @@ impl Fetcher {
             if session.is_empty() {
                 // Every partition is in a backoff, or not ready to follow.
                 session.not_sent(&request, &partitions);
+                if self.clock.monotonic().since(last_keep_alive) >= KEEP_ALIVE_INTERVAL {
+                    self.keep_alive(&connection).await?;
+                    last_keep_alive = self.clock.monotonic();
+                }
                 tokio::time::sleep(Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).clamp(1, 50)))
                     .await;
                 if self.must_reconnect() {
@@ -197,7 +267,7 @@ impl Fetcher {
             }
             planted::panic_at("panic-in-a-fetcher");
             let session_id = response.session_id;
-            self.process_response(&mut session, &partitions, response).await;
+            self.with_keep_alives(&connection, self.process_response(&mut session, &partitions, response)).await;
             session.record_response(session_id, &partitions);
         }
     }

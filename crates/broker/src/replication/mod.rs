@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use stream_client::Security;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, TopicChanges};
+use stream_replica::FetchWatch;
 use stream_rpc::address_of;
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 use tokio::sync::{Notify, mpsc};
@@ -95,6 +96,8 @@ pub(crate) struct Replication {
     log_dirs: Arc<LogDirs>,
     state: Mutex<State>,
     reviews: mpsc::Sender<Arc<Partition>>,
+    /// Which brokers fetch from this one.
+    pub(crate) fetch_watch: Mutex<FetchWatch>,
     /// A broker serves again: what it holds counts in every partition from now on.
     pub(crate) has_joined: Notify,
     /// `leader.replication.throttled.rate`
@@ -116,6 +119,7 @@ impl Replication {
         clock: Clock,
         settings: FetchSettings,
         log_dirs: Arc<LogDirs>,
+        session_timeout: Duration,
     ) -> (Replication, mpsc::Receiver<Arc<Partition>>) {
         let (reviews, to_review) = mpsc::channel(REVIEWS_MAX);
         let replication = Replication {
@@ -124,6 +128,7 @@ impl Replication {
             log_dirs,
             state: Mutex::default(),
             reviews,
+            fetch_watch: Mutex::new(FetchWatch::new(session_timeout)),
             has_joined: Notify::new(),
             leader_throttle: Throttle::default(),
             relocation_throttle: Throttle::default(),
@@ -155,6 +160,14 @@ impl Replication {
                 let leader = assigned.leader.filter(|leader| *leader != self.settings.node_id);
                 let follows = leader.and_then(|leader| Some((leader, partitions.get(topic.id, *index)?)));
                 moves.push(((topic.id, *index), follows));
+                if let Some((preferred, others)) = assigned.replicas.split_first()
+                    && assigned.leader != Some(*preferred)
+                    && assigned.isr.contains(preferred)
+                    && others.contains(&self.settings.node_id)
+                {
+                    // It may have stepped aside, and then waits for a Fetch before it leads again.
+                    state.fetchers.entry(*preferred).or_insert_with(|| self.start(*preferred)).set_probing(true);
+                }
             }
         }
         for (key, follows) in moves {
@@ -173,6 +186,9 @@ impl Replication {
         }
         for (leader, fetcher) in &state.fetchers {
             fetcher.set_address(address_of(image, *leader, &self.settings.listener).ok());
+            if !image.broker(*leader).is_some_and(|broker| broker.is_active()) {
+                fetcher.set_probing(false);
+            }
             fetcher.wake();
         }
     }

@@ -1,4 +1,5 @@
 //! Detects hung log directories: a disk operation has not returned within `hanzo.disk.timeout.ms`. `node/hung_disk` reacts.
+//! Shorter stalls are only reported.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,15 +7,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use stream_host::{Host, spawn_thread};
 use stream_log::disk::Disk;
 use stream_log::disk::watched::{InFlight, WatchedDisk};
+use stream_types::NodeId;
 use tokio::sync::Notify;
 
 /// Ticks are counted instead of time, so that a paused process does not blame its disk.
 const TICK: Duration = Duration::from_secs(1);
+/// An operation that takes this long is a stall.
+const STALL_MIN: Duration = Duration::from_secs(3);
+/// A directory counts as slow for this long after a stall, so that a scrape between two stalls sees it.
+const SLOW_FOR: Duration = Duration::from_secs(60);
 
-/// Which log directories hang. Nothing here takes a lock.
+/// Which log directories hang or stall. No lock here is held during a disk operation.
 #[derive(Debug, Default)]
 pub(crate) struct DiskWatch {
     dirs: Vec<WatchedDir>,
@@ -30,12 +37,42 @@ struct WatchedDir {
     path: PathBuf,
     in_flight: Arc<InFlight>,
     is_hung: AtomicBool,
+    stalls: Mutex<Option<Stalls>>,
+}
+
+/// The stalls of a directory since it became slow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stalls {
+    pub(crate) count: u32,
+    pub(crate) longest: Duration,
+    /// Zero during a stall.
+    pub(crate) since_last: Duration,
+}
+
+impl Stalls {
+    /// The state after a tick at which the oldest operation has run for `waited`.
+    fn after_tick(before: Option<Stalls>, waited: Duration) -> Option<Stalls> {
+        if waited < STALL_MIN {
+            let aged = before.map(|stalls| Stalls { since_last: stalls.since_last + TICK, ..stalls });
+            return aged.filter(|stalls| stalls.since_last < SLOW_FOR);
+        }
+        Some(Stalls {
+            count: before.map_or(1, |stalls| stalls.count + u32::from(!stalls.since_last.is_zero())),
+            longest: before.map_or(waited, |stalls| stalls.longest.max(waited)),
+            since_last: Duration::ZERO,
+        })
+    }
 }
 
 impl DiskWatch {
     /// Returns the watch, and the disk through which these log directories are to be used.
     pub(crate) fn new(disk: Arc<dyn Disk>, paths: Vec<PathBuf>) -> (Arc<DiskWatch>, Arc<dyn Disk>) {
-        let watched = |path| WatchedDir { path, in_flight: Arc::default(), is_hung: AtomicBool::new(false) };
+        let watched = |path| WatchedDir {
+            path,
+            in_flight: Arc::default(),
+            is_hung: AtomicBool::new(false),
+            stalls: Mutex::new(None),
+        };
         let dirs: Vec<WatchedDir> = paths.into_iter().map(watched).collect();
         let counted = dirs.iter().map(|dir| (dir.path.clone(), Arc::clone(&dir.in_flight))).collect();
         (Arc::new(DiskWatch { dirs, ..DiskWatch::default() }), Arc::new(WatchedDisk::new(disk, counted)))
@@ -45,11 +82,11 @@ impl DiskWatch {
     ///
     /// # Errors
     /// When the operating system gives no thread.
-    pub(crate) fn start(self: &Arc<Self>, host: &Arc<dyn Host>, timeout: Duration) -> io::Result<()> {
+    pub(crate) fn start(self: &Arc<Self>, host: &Arc<dyn Host>, node: NodeId, timeout: Duration) -> io::Result<()> {
         let weak = Arc::downgrade(self);
         let run = move || {
             while let Some(watch) = weak.upgrade() {
-                watch.tick(timeout);
+                watch.tick(node, timeout);
                 std::thread::sleep(TICK);
             }
         };
@@ -59,6 +96,11 @@ impl DiskWatch {
     /// Each log directory, and whether it hangs.
     pub(crate) fn dirs(&self) -> impl Iterator<Item = (&Path, bool)> {
         self.dirs.iter().map(|dir| (&*dir.path, dir.is_hung.load(Ordering::Relaxed)))
+    }
+
+    /// The log directories that have stalled lately, and do not hang.
+    pub(crate) fn slow_dirs(&self) -> impl Iterator<Item = (&Path, Stalls)> {
+        self.dirs.iter().filter_map(|dir| Some((&*dir.path, (*dir.stalls.lock())?)))
     }
 
     /// Whether any log directory hangs.
@@ -75,9 +117,20 @@ impl DiskWatch {
         self.is_withdrawn.store(is_withdrawn, Ordering::Relaxed);
     }
 
-    fn tick(&self, timeout: Duration) {
+    fn tick(&self, node: NodeId, timeout: Duration) {
         for dir in &self.dirs {
-            let (path, is_hung) = (dir.path.display(), TICK * dir.in_flight.tick() >= timeout);
+            let path = dir.path.display();
+            let waited = TICK * dir.in_flight.tick();
+            let is_hung = waited >= timeout;
+            let before = *dir.stalls.lock();
+            // A hang has its own report, which ends with it.
+            *dir.stalls.lock() = Stalls::after_tick(before, waited).filter(|_| !is_hung);
+            if waited == STALL_MIN && !is_hung {
+                tracing::warn!(
+                    "log directory {path} of broker {node} is slow: a disk operation has not returned for {} ms; check the disk",
+                    waited.as_millis()
+                );
+            }
             match (dir.is_hung.swap(is_hung, Ordering::Relaxed), is_hung) {
                 (false, true) => tracing::error!(
                     "log directory {path} hangs: a disk operation has not returned for {} ms (hanzo.disk.timeout.ms); check the disk",

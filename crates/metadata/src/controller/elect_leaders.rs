@@ -110,6 +110,11 @@ impl Controller {
             let message = format!("the preferred replica of {}-{index} is not in sync or not available", topic.name);
             return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
         };
+        if self.candidates.obstructed.contains(&(preferred, topic.id, index)) {
+            let message =
+                format!("the preferred replica of {}-{index} is unreachable, or cannot read its log", topic.name);
+            return Err(ApiError::new(ErrorCode::PreferredLeaderNotAvailable, message));
+        }
         let mut record = change_of(topic.id, index);
         record.leader = preferred.get();
         Ok(record.into())

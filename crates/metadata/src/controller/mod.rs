@@ -85,7 +85,7 @@ pub use report_logs::{LogReport, ReportLogs};
 pub use report_replica::{ReplicaReport, ReportReplica};
 pub use restore_topic::RestoreTopic;
 pub use staged_users::are_users_staged;
-pub use step_aside::StepAside;
+pub use step_aside::{Candidates, Obstacle, StepAside, Unserved};
 pub use tiered::{CommitManifest, CompleteTieredRemoval};
 pub use topic_name::check_topic_name;
 pub use unregister_controller::UnregisterController;
@@ -240,12 +240,13 @@ impl<R> Decision<R> {
 pub struct Controller {
     image: Arc<MetadataImage>,
     config: Arc<StaticConfig>,
+    candidates: Candidates,
 }
 
 impl Controller {
     /// A controller that decides on this image, with defaults from this node's configuration.
     pub fn new(image: Arc<MetadataImage>, config: Arc<StaticConfig>) -> Self {
-        Controller { image, config }
+        Controller { image, config, candidates: Candidates::default() }
     }
 
     /// The image that decisions are made on.

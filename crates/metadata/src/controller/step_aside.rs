@@ -1,12 +1,15 @@
-//! A broker has no room for some partitions, or their records are damaged: others take over, as long as there are any.
+//! A broker has no room for some partitions, their records are damaged, or it cannot serve them: others take over, as long as there are any.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::{NodeId, PartitionIndex, Uuid, planted};
+use stream_types::{LeaderEpoch, NodeId, PartitionIndex, Uuid, planted};
 
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::{Controller, Decision};
 use crate::features::is_recovery_enabled;
+use crate::record::MetadataRecord;
 
 /// A broker can do nothing more for these partitions.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -19,9 +22,48 @@ pub struct StepAside {
     pub has_records: bool,
     /// Those that it leads, or is in sync with.
     pub partitions: Vec<(Uuid, PartitionIndex)>,
+    /// Set if its replicas are intact, and it only cannot lead them. `partitions` then replaces its last such report. Needs
+    /// `hanzo.version` 4: an older controller would ignore it, and elect a dead follower.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unserved: Option<Unserved>,
+}
+
+/// Why a broker should not lead some partitions.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Unserved {
+    /// What is wrong.
+    pub obstacle: Obstacle,
+    /// Those that it gives up now, each with the epoch in which it leads.
+    pub yielded: Vec<(Uuid, PartitionIndex, LeaderEpoch)>,
+}
+
+/// What keeps a leader from serving.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Obstacle {
+    /// No other replica of these partitions fetches from the broker.
+    NoFetches,
+    /// No broker at all does.
+    Unreachable,
+    /// Reads of these logs keep failing.
+    FailingReads,
+}
+
+/// What only the active controller knows about possible leaders. It is not in the metadata log.
+#[derive(Clone, Debug, Default)]
+pub struct Candidates {
+    /// The brokers that may take over from a leader that is alive.
+    pub responsive: BTreeSet<NodeId>,
+    /// The replicas that report an [`Obstacle`].
+    pub obstructed: BTreeSet<(NodeId, Uuid, PartitionIndex)>,
 }
 
 impl Controller {
+    /// For StepAside and preferred elections.
+    #[must_use]
+    pub fn with_candidates(self, candidates: Candidates) -> Controller {
+        Controller { candidates, ..self }
+    }
+
     /// Takes the broker out of leadership and in-sync replicas where another one can lead. Where none can it stays: what is there can
     /// still be read.
     pub fn step_aside(&self, command: &StepAside) -> Decision<BrokerReply> {
@@ -29,6 +71,10 @@ impl Controller {
             Ok(before) => before,
             Err(error) => return Decision::nothing(Err(error)),
         };
+        if let Some(Unserved { obstacle, yielded }) = &command.unserved {
+            let records = yielded.iter().filter_map(|led| self.elect_successor(before.id, *obstacle, *led)).collect();
+            return Decision { records, reply: Ok(before.epoch) };
+        }
         let mut records = Vec::new();
         for (topic_id, index) in &command.partitions {
             let topic = self.image.topics().by_id(*topic_id);
@@ -60,5 +106,32 @@ impl Controller {
             }
         }
         Decision { records, reply: Ok(before.epoch) }
+    }
+
+    /// Elects an in-sync replica that is known to be better off. Without one the leader stays, and shrinks the ISR.
+    fn elect_successor(
+        &self,
+        leader: NodeId,
+        obstacle: Obstacle,
+        (topic_id, index, epoch): (Uuid, PartitionIndex, LeaderEpoch),
+    ) -> Option<MetadataRecord> {
+        let topic = self.image.topics().by_id(topic_id)?;
+        let partition = topic.partition(index).filter(|led| led.leader == Some(leader) && led.leader_epoch == epoch)?;
+        let mut successors = partition.replicas.iter().copied().filter(|replica| {
+            *replica != leader
+                && partition.isr.contains(replica)
+                && self.may_lead(*replica, partition)
+                && self.candidates.responsive.contains(replica)
+                && !self.candidates.obstructed.contains(&(*replica, topic_id, index))
+        });
+        let mut record = change_of(topic_id, index);
+        record.leader = successors.next()?.get();
+        // A leader that two followers cannot reach may not reach them either, and would hold up their commits. With one follower the
+        // fault may be on either side, so both stay electable.
+        if obstacle != Obstacle::FailingReads && successors.next().is_some() {
+            record.isr = Some(partition.isr.iter().filter(|node| **node != leader).map(|node| node.get()).collect());
+            self.note_eligible(topic, partition, &mut record, None);
+        }
+        Some(record.into())
     }
 }

@@ -11,6 +11,7 @@
 
 mod advance;
 mod cold_start;
+mod keep_alive;
 mod members;
 mod offline;
 mod open;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stream_metadata::MetadataImage;
 use stream_replica::{EpochEnd, FetchOrigin, FetchPosition};
-use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
 use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 
 use super::{FetchPlan, PartitionFetch, ReadPass, failed_data};
@@ -113,6 +113,13 @@ impl PartitionFetch {
             }
             Err(error) => self.partition = Err(error),
         }
+    }
+}
+
+/// Any Fetch of an authorized replica shows that it reaches this broker, whatever becomes of its partitions.
+pub(super) fn record_contact(broker: &Broker, replica: Option<NodeId>, waits_until: Monotonic) {
+    if let Some(replica) = replica {
+        broker.replication.fetch_watch.lock().record_fetch(replica, waits_until);
     }
 }
 

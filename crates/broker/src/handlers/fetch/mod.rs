@@ -227,6 +227,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchP
     let allows_follower = follower.is_none() && (is_spread || !rack.is_empty());
     let now = broker.clock.monotonic();
     let replica = follower.filter(|node| readable.may_replicate() && image.broker(*node).is_some());
+    following::record_contact(broker, replica, now.plus(wait));
     let random = || clock::random_u64() as i32;
     let (session, mut requested) = broker.fetch_sessions.open(now, request.version(), replica, random, body)?;
     let broker_epoch = fetching_replica.filter(|_| by_id && replica.is_some()).and_then(Follower::known_epoch);

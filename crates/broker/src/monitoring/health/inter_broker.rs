@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use crate::broker::Broker;
 
 const LACKS_ACL: &str = "the inter-broker user lacks ClusterAction";
+const IS_SILENT: &str = "it does not respond";
 
 /// The longest wait for another broker.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -42,7 +43,7 @@ pub(crate) async fn findings(broker: &Arc<Broker>, wait: Duration) -> Vec<Findin
             let reason = match broker.router.probe(other, wait, &Check).await {
                 Ok(reason) => reason?.to_owned(),
                 Err(_) if address(&broker, &image, other).is_none() => "it advertises no such listener".to_owned(),
-                Err(CallError::TimedOut) => "it does not respond".to_owned(),
+                Err(CallError::TimedOut) => IS_SILENT.to_owned(),
                 Err(CallError::Unreachable(ClientError::WrongNode { .. })) => "another node responds there".to_owned(),
                 Err(error) => error.to_string(),
             };
@@ -93,6 +94,10 @@ fn finding(broker: &Broker, image: &MetadataImage, other: NodeId, reason: &str) 
         LACKS_ACL => {
             "grant it with: hanzo-stream acls add --principal User:NAME --cluster --operation ClusterAction".to_owned()
         }
+        IS_SILENT => format!(
+            "check the network between them, and advertised.listeners of broker {other}; acks=all waits until the follower \
+             leaves the ISR (replica.lag.time.max.ms)"
+        ),
         _ => {
             format!("check advertised.listeners of broker {other}, and the listener's TLS, SASL and connection limits")
         }

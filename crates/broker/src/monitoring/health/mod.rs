@@ -27,10 +27,12 @@ mod restored_empty;
 mod retention;
 mod retention_groups;
 mod set_aside;
+mod slow_disk;
 mod store;
 mod strays;
 mod suspended_deletion;
 mod tiering;
+mod unreadable;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
@@ -44,8 +46,10 @@ const SOURCES: &[Source] = &[
     // In the order in which they are shown.
     recovery::findings,
     hung_disk::findings,
+    slow_disk::findings,
     min_isr::findings,
     damage::findings,
+    unreadable::findings,
     suspended_deletion::findings,
     set_aside::findings,
     reassigned::findings,

@@ -70,8 +70,9 @@ impl Partition {
         }
     }
 
-    /// Reports a read that has failed for damage. Missing offsets were reported when the log was opened.
+    /// Reports a read that has failed. Missing offsets were reported when the log was opened.
     pub(crate) fn read_failed(&self, error: &ReadError) {
+        self.note_unreadable(error);
         if error.is_damage() && !matches!(error, ReadError::Missing { .. }) {
             self.found_damaged(&error.to_string());
         }

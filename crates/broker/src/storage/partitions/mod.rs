@@ -28,6 +28,7 @@ mod sync_round;
 mod table;
 mod topic_settings;
 mod unopened;
+mod unreadable;
 mod worker;
 
 pub(crate) use catch_up::SYNC_WAIT_MAX;

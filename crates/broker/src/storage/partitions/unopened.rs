@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 
 use super::log_dirs::LogDirs;
 use super::partition::Partition;
+use super::unreadable::UnreadableLogs;
 use super::worker::WorkerEvent;
 
 /// Before the second attempt; each pause after it is twice as long as the one before.
@@ -57,6 +58,8 @@ pub(crate) struct UnopenedLogs {
     has_damaged: AtomicBool,
     /// The shortages that were logged since every log was last open.
     logged: Mutex<Vec<Lack>>,
+    /// The logs, open or not, with a file that cannot be read.
+    pub(crate) unreadable: UnreadableLogs,
 }
 
 /// What many logs lack together.
@@ -147,6 +150,11 @@ impl Partition {
         self.recovery(|state| state.lacks_tail |= is_short && state.phase().delays_leadership());
         if (is_short && pause > LOST_AFTER) || error.is_damage() {
             self.note_damaged(&error.to_string());
+        }
+        if let LogError::Disk(cause) = error
+            && cause.source.kind() == std::io::ErrorKind::PermissionDenied
+        {
+            self.worker.unopened.unreadable.add(self, cause);
         }
         let retry = Some(Retry { plan, due: now.plus(pause) });
         self.set_unopened(Unopened { reason: reason.into(), retry, pause, misses_log_dir: false });

@@ -320,7 +320,7 @@ fn aside(words: &[&str], image: &MetadataImage, has_records: bool) -> StepAside 
         (image.topic(&partition.topic).map_or(Uuid::ZERO, |topic| topic.id), partition.partition)
     };
     let partitions = words[2..].iter().map(wanted).collect();
-    StepAside { broker_id: node(words[0]), broker_epoch: number(words[1]), has_records, partitions }
+    StepAside { broker_id: node(words[0]), broker_epoch: number(words[1]), has_records, partitions, unserved: None }
 }
 
 fn partition(word: &str) -> TopicPartition {

@@ -1,0 +1,61 @@
+//! Which replicas may take over from a leader that is alive.
+//!
+//! A broker repeats its StepAside for as long as it could not serve. The reports are soft state: a new controller has them again within
+//! a second or two. No partition is handed to a replica that reports, so leadership cannot circle.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use stream_metadata::Command;
+use stream_metadata::controller::{Candidates, Obstacle, StepAside};
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid, planted};
+
+use crate::QuorumController;
+
+/// A report that is neither repeated nor withdrawn ends after this time.
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+
+/// By broker, and by whether the report is about reads.
+pub(crate) type Reports = BTreeMap<(NodeId, bool), Report>;
+
+#[derive(Debug)]
+pub(crate) struct Report {
+    received: Monotonic,
+    obstacle: Obstacle,
+    partitions: Vec<(Uuid, PartitionIndex)>,
+}
+
+impl<Token> QuorumController<Token> {
+    pub(crate) fn record_obstacle(&mut self, now: Monotonic, command: &Command) {
+        self.reports.retain(|_, report| now.since(report.received) < REPORT_LIFETIME);
+        if let Command::StepAside(StepAside { broker_id, broker_epoch, partitions, unserved: Some(unserved), .. }) =
+            command
+            && self.speculative.broker(*broker_id).is_some_and(|broker| broker.epoch == *broker_epoch)
+            && !planted::is("the-controller-forgets-obstacles")
+        {
+            let report = Report { received: now, obstacle: unserved.obstacle, partitions: partitions.clone() };
+            self.reports.insert((*broker_id, report.obstacle == Obstacle::FailingReads), report);
+        }
+    }
+
+    /// Empty for the commands that do not need it.
+    pub(crate) fn candidates_for(&self, now: Monotonic, command: &Command) -> Candidates {
+        let mut candidates = Candidates::default();
+        if !matches!(command, Command::StepAside(_) | Command::ElectLeaders(_)) {
+            return candidates;
+        }
+        let brokers = self.speculative.unfenced_brokers().map(|broker| broker.id);
+        let is_responsive =
+            |id: &NodeId| self.is_responsive(now, *id) || planted::is("a-leader-yields-to-any-follower");
+        candidates.responsive.extend(brokers.filter(is_responsive));
+        for ((broker, _), report) in &self.reports {
+            candidates
+                .obstructed
+                .extend(report.partitions.iter().map(|(topic_id, index)| (*broker, *topic_id, *index)));
+            if report.obstacle == Obstacle::Unreachable && !report.partitions.is_empty() {
+                candidates.responsive.remove(broker);
+            }
+        }
+        candidates
+    }
+}
