@@ -22,6 +22,7 @@ ALLOWED_SKIPS = (
     # Too slow for every run.
     (r"capture/test_production\.py::test_capture_leaves_a_leader_that_hangs", "runs with --long"),
     (r"(adopt/test_undo|faults/test_hostile|planted/test_planted|tools/test_matrix|wire/test_delayed_requests)\.py::", r".* --long"),
+    (r"cluster/test_half_alive\.py::", "runs with --long"),
     (r"store/test_archive\.py::", "runs with --long"),
     (r"containers/test_containers\.py::test_a_stock_module\w+\[(java|go|node)", "runs with --long"),
     # It needs Kafka 2.8, which only --long installs.

@@ -316,6 +316,12 @@ impl Cluster {
         self.machine(node, |machine| machine.host.gate.set_full(is_full));
     }
 
+    /// The node's running or next process may not open this file. It keeps a file that is open already.
+    pub fn deny_file(&self, node: i32, file: Option<&Path>) {
+        self.note(format_args!("{node} may not open {file:?}"));
+        self.machine(node, |machine| machine.host.gate.set_denied(file));
+    }
+
     /// Panics if a node has panicked or exited by itself.
     pub(crate) fn assert_no_failure(&self) {
         assert_eq!(self.trace.failure(), None);

@@ -43,6 +43,8 @@ pub(crate) struct Gate {
 struct State {
     is_closed: bool,
     is_full: bool,
+    /// The process has no permission to open this file.
+    denied: Option<PathBuf>,
     script: Option<Script>,
     /// How many operations the script holds.
     held: usize,
@@ -133,6 +135,10 @@ impl Gate {
         self.state.lock().is_full = is_full;
     }
 
+    pub(crate) fn set_denied(&self, file: Option<&Path>) {
+        self.state.lock().denied = file.map(Path::to_owned);
+    }
+
     /// For an operation that needs space. The metadata log has reserved its own, which the disk in memory does not model.
     fn check_space(&self, path: &Path) -> io::Result<()> {
         let is_refused = self.state.lock().is_full && !path.to_string_lossy().contains("hanzo-metadata");
@@ -157,6 +163,9 @@ impl Gate {
 
     fn run<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.wait(operation, path, false);
+        if operation == Operation::Open && self.state.lock().denied.as_deref() == Some(path) {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
         if operation == Operation::Sync {
             let longest = self.state.lock().sync_max;
             stream_scheduler::take_time(longest.unwrap_or(VIRTUAL_SYNC_MAX));

@@ -24,4 +24,4 @@ pub use mirrors::PROMOTE;
 pub use requests::{fetch_request, produce_request, record, values_of};
 pub use store::Scratch;
 pub use virtual_host::{Report, VirtualHost, on_both_hosts, on_threaded_host, on_virtual_host, script_finds, seeds_in};
-pub use wait::{eventually, never, retry};
+pub use wait::{eventually, never, retry, within};

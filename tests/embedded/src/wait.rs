@@ -40,3 +40,9 @@ pub async fn never(what: &str, event: impl Future) {
     assert!(is_virtual(), "only the virtual host can show that something does not happen");
     assert!(tokio::time::timeout(NEVER, Box::pin(event)).await.is_err(), "must not happen: {what}");
 }
+
+/// Panics unless `event` happens within `limit` of virtual time.
+pub async fn within<T>(limit: Duration, what: &str, event: impl Future<Output = T>) -> T {
+    assert!(is_virtual(), "real time depends on the machine");
+    tokio::time::timeout(limit, Box::pin(event)).await.unwrap_or_else(|_| panic!("not within {limit:?}: {what}"))
+}

@@ -45,6 +45,8 @@ const LOGGED: &[(&str, &str)] = &[
     ("move between log directories", "has moved to log directory"),
     ("leader that steps aside", "lags or has a storage"),
     ("resumed recovery", "before segment checkpoints"),
+    ("leader without fetches", "no follower has fetched"),
+    ("leader with failing reads", "reads keep failing"),
     ("journal replay", "replayed the journal"),
     ("refill from the backup", "restored from its backup"),
     ("rebuilt file", "and was rebuilt"),

@@ -53,3 +53,8 @@ fn the_ledger_finds_aborted_records_from_the_tier() {
         plan.has(Feature::Tiering) && plan.has(Feature::Transactions)
     });
 }
+
+#[test]
+fn the_ledger_finds_a_silent_leader_that_stays() {
+    hunt("a-leader-never-yields", "resume while the fault lasts", |plan| plan.meets(Fault::SilentLeader));
+}

@@ -2,6 +2,7 @@
 
 mod crashes;
 mod damage;
+mod half_alive;
 mod maintenance;
 mod missed;
 mod outages;
@@ -86,6 +87,15 @@ pub enum Fault {
     /// A replica loses a segment, the second has damage in the middle of it, and the intact third is down for a while.
     PartialRepair,
 
+    /// A leader's data port is silent, and its controller port works. This and the next three last until clients are served again.
+    SilentLeader,
+    /// Between a leader and a follower, in both directions.
+    CutLink,
+    /// A follower's writes hang.
+    StalledFollower,
+    /// A leader may not open a closed segment.
+    UnreadableSegment,
+
     /// This and the next are the operator's, but must not overlap with a fault.
     VoterChange,
     /// One of the plan's features is turned off, and on again.
@@ -135,7 +145,16 @@ impl Fault {
         Toggle,
     ];
     /// Few plans can have these, so they are not drawn: each such plan ends with them.
-    pub const SPECIFIC: [Fault; 4] = [LaggingMetadata, MissedDeletion, MissedIsrChange, PartialRepair];
+    pub const SPECIFIC: [Fault; 8] = [
+        LaggingMetadata,
+        MissedDeletion,
+        MissedIsrChange,
+        PartialRepair,
+        SilentLeader,
+        CutLink,
+        StalledFollower,
+        UnreadableSegment,
+    ];
     /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
     pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
     pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
@@ -172,6 +191,9 @@ impl Fault {
         let is_replicated = brokers > 1 && !plan.has(Feature::Unreplicated);
         let has_other_copy = is_replicated || plan.has(Feature::Continuous);
         let has_closed_segments = plan.settings.segment_ms.is_some();
+        // An election or a reassignment would end a stall, or begin it again.
+        let keeps_leaders =
+            is_replicated && !plan.actions.iter().any(|action| matches!(action, Action::Elect | Action::Reassign));
         match self {
             Restart | Kill | PowerLoss | FailedSync | StalledDisk | SlowDisk | FullDisk | FullDiskCrash | Freeze
             | WrongClock | DamagedDerivedFiles => true,
@@ -192,6 +214,14 @@ impl Fault {
             // A store would have the rest of the segment, and a compacted log is copied whole.
             PartialRepair => {
                 is_replicated && has_closed_segments && !plan.has_store() && !plan.has(Feature::Compaction)
+            }
+            // These two delay requests, which the old transaction protocol does not survive.
+            SilentLeader | CutLink => keeps_leaders && !plan.settings.has_old_transactions,
+            StalledFollower => keeps_leaders && plan.settings.has_old_transactions,
+            // The segment has to stay where it is.
+            UnreadableSegment => {
+                let removing = [Feature::Compaction, Feature::Retention, Feature::Holds, Feature::Tiering];
+                is_replicated && has_closed_segments && !removing.iter().any(|feature| plan.has(*feature))
             }
             VoterChange => brokers > 1 && plan.voters.len() > 1,
             Toggle => maintenance::TOGGLED.iter().any(|feature| plan.has(*feature)),
@@ -228,6 +258,10 @@ impl Fault {
                 | FailingStore
                 | HangingStore
                 | MissedIsrChange
+                | SilentLeader
+                | CutLink
+                | StalledFollower
+                | UnreadableSegment
         )
     }
 }
@@ -310,6 +344,8 @@ impl Run {
             LaggingMetadata => Box::pin(self.outrun_metadata(random)).await,
             MissedDeletion => Box::pin(self.miss_deletion(random)).await,
             MissedIsrChange => Box::pin(self.miss_isr_change(random)).await,
+            SilentLeader | CutLink | StalledFollower => Box::pin(self.stall_replication(fault, random)).await,
+            UnreadableSegment => Box::pin(self.deny_segment()).await,
             RemovedSegments => Box::pin(self.remove_segments(random)).await,
             DamagedReplicas => Box::pin(self.damage_replicas(random)).await,
             PartialRepair => Box::pin(self.repair_partially(random)).await,
