@@ -3,6 +3,8 @@
 use std::cell::Cell;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, IoSlice, IoSliceMut};
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
@@ -27,6 +29,9 @@ const IO_SLICES_MAX: usize = 1024;
 
 /// A range is probed this often (bytes): the kernel reads ahead in pieces of at least half of it.
 const PROBE_EVERY_BYTES: usize = 256 * 1024;
+
+/// Linux shortens a larger hint to the device's read-ahead.
+const PREFETCH_BYTES: u64 = 128 * 1024;
 
 thread_local! {
     /// Whether reads of this thread may wait for the disk.
@@ -388,6 +393,13 @@ impl DiskFile for OsFile {
         match uninterrupted(|| fallocate(&self.file, flags, position, len)) {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
             Err(errno) => Err(errno.into()),
+        }
+    }
+
+    fn prefetch(&self, range: Range<u64>) {
+        for start in range.clone().step_by(PREFETCH_BYTES as usize) {
+            let _ =
+                fadvise(&self.file, start, NonZeroU64::new(PREFETCH_BYTES.min(range.end - start)), Advice::WillNeed);
         }
     }
 

@@ -202,7 +202,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         None
     }
 
-    /// A hint for a file that is about to be synced, and will not be read soon.
+    /// A hint to begin reading a range into the cache, and nothing beyond it.
+    fn prefetch(&self, _range: Range<u64>) {}
+
+    /// A hint to begin writing a file that is about to be synced, and will not be read soon.
     fn start_write_back(&self) {}
 
     /// Whether [`Disk::open_readable`] got no permission to write.

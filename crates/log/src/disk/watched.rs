@@ -5,6 +5,7 @@
 //! Operations whose duration grows with a whole volume or directory tree are not counted.
 
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -215,6 +216,10 @@ impl DiskFile for Watched<dyn DiskFile> {
 
     fn deallocate(&self, position: u64, len: u64) -> io::Result<()> {
         self.in_flight.run(|| self.inner.deallocate(position, len))
+    }
+
+    fn prefetch(&self, range: Range<u64>) {
+        self.in_flight.run(|| self.inner.prefetch(range));
     }
 
     fn start_write_back(&self) {

@@ -24,6 +24,7 @@ use crate::name;
 use crate::partition_metadata::read_topic_id;
 
 const MISSING: &str = "the file is missing";
+const PREFETCH_BYTES: u64 = 128 * 1024;
 
 /// The result of a replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -248,6 +249,8 @@ impl<'a> Replay<'a> {
                 });
                 continue;
             }
+            // A write that ends within an uncached page waits for that page, which would be one read for each entry.
+            file.prefetch(first.position..(first.position + batches.len() as u64).next_multiple_of(PREFETCH_BYTES));
             let deletion = Cause::Copied.permit(first.offset..name::OFFSET_MAX, &path)?;
             deletion.overwrite(&*file, batches, first.position).context("write", &path)?;
             self.result.bytes += batches.len() as u64;
