@@ -396,6 +396,10 @@ impl DiskFile for OsFile {
         }
     }
 
+    fn set_read_ahead(&self, is_on: bool) {
+        let _ = fadvise(&self.file, 0, None, if is_on { Advice::Normal } else { Advice::Random });
+    }
+
     fn prefetch(&self, range: Range<u64>) {
         for start in range.clone().step_by(PREFETCH_BYTES as usize) {
             let _ =

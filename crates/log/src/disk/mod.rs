@@ -202,6 +202,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         None
     }
 
+    /// Whether a read that misses the cache may load more than it needs. That is so at first.
+    fn set_read_ahead(&self, _is_on: bool) {}
+
     /// A hint to begin reading a range into the cache, and nothing beyond it.
     fn prefetch(&self, _range: Range<u64>) {}
 

@@ -1,7 +1,7 @@
 //! Bounds the bulk I/O of one log directory while it delays the syncs that producers wait for.
 //!
 //! A disk serves its queue in order, so an fsync waits for every byte ahead of it. A slow sync halves the bytes that bulk I/O may have in
-//! flight, and a fast one raises them. There is no bound before the first slow sync, or once producers have stopped.
+//! flight, and a fast one raises them. There is no bound on a fast disk, before the first slow sync, or once producers have stopped.
 //!
 //! - Nothing starves: permits are granted in order, and one of any size if nothing else is in flight.
 //! - A permit covers one disk operation. It is never requested under a log's lock, or while another is held.
@@ -15,15 +15,19 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// Less would leave a network volume idle between two requests.
-const LIMIT_BYTES_MIN: u64 = 1 << 20;
+/// One operation at a time.
+const LIMIT_BYTES_MIN: u64 = 256 << 10;
 /// Above this there is no limit.
 const LIMIT_BYTES_MAX: u64 = 16 << 20;
-const LIMIT_STEP_BYTES: u64 = 64 << 10;
-/// A sync is slow if it takes this much longer than twice the fastest one.
-const TOLERATED_DELAY: Duration = Duration::from_millis(2);
+const LIMIT_STEP_BYTES: u64 = 16 << 10;
+/// A sync is slow if it takes this much longer than twice the disk's own latency.
+const TOLERATED_DELAY: Duration = Duration::from_millis(1);
 /// And this for each MiB of its own.
 const TIME_PER_MIB: Duration = Duration::from_millis(4);
+/// What a disk's latency is taken for at first.
+const FIRST_LATENCY: Duration = Duration::from_millis(1);
+/// A disk with less latency is local. Its slow syncs mostly wait for a CPU, and a limit would only cost throughput.
+const FAST_LATENCY: Duration = Duration::from_micros(300);
 /// After this much bulk I/O without a sync, producers have stopped.
 const QUIET_BYTES: u64 = 256 << 20;
 
@@ -63,7 +67,8 @@ pub struct DiskThrottle {
 struct State {
     of_small_syncs: Limit,
     of_large_syncs: Limit,
-    fastest_sync: Option<Duration>,
+    /// Of the disk itself: about a fifth of the syncs are faster. The minimum would be a sync that had nothing to write.
+    latency: Option<Duration>,
     in_flight_bytes: u64,
     next_ticket: u64,
     /// The first ticket that still waits.
@@ -88,12 +93,12 @@ impl DiskThrottle {
     /// Records a sync that producers have waited for. `large_bytes` is its size, if it was a [`Bulk::LargeSync`].
     pub fn record_sync(&self, duration: Duration, large_bytes: Option<u64>) {
         let mut state = self.state.lock();
-        let fastest = state.fastest_sync.map_or(duration, |fastest| fastest.min(duration));
-        state.fastest_sync = Some(fastest);
+        let latency = state.estimate_latency(duration, large_bytes.is_some());
         let transfer = TIME_PER_MIB * large_bytes.map_or(0, |bytes| bytes.div_ceil(1 << 20) as u32);
         let limit = if large_bytes.is_some() { &mut state.of_large_syncs } else { &mut state.of_small_syncs };
         limit.quiet_bytes = 0;
-        limit.bytes = match duration > 2 * fastest + TOLERATED_DELAY + transfer {
+        limit.bytes = match duration > 2 * latency + TOLERATED_DELAY + transfer {
+            _ if latency < FAST_LATENCY => None,
             true => Some((limit.bytes.unwrap_or(LIMIT_BYTES_MAX) / 2).max(LIMIT_BYTES_MIN)),
             false => limit.bytes.map(|bytes| bytes + LIMIT_STEP_BYTES).filter(|bytes| *bytes <= LIMIT_BYTES_MAX),
         };
@@ -121,12 +126,28 @@ impl DiskThrottle {
         bytes: usize,
         uses_disk: impl FnOnce() -> bool,
     ) -> Option<Permit> {
-        let is_limited = IS_BACKGROUND.get() && self.state.lock().limit(Bulk::Background).is_some();
-        (is_limited && uses_disk()).then(|| self.acquire(Bulk::Background, bytes as u64))?
+        (IS_BACKGROUND.get() && self.is_limited() && uses_disk())
+            .then(|| self.acquire(Bulk::Background, bytes as u64))?
+    }
+
+    pub(super) fn is_limited(&self) -> bool {
+        self.state.lock().limit(Bulk::Background).is_some()
     }
 }
 
 impl State {
+    fn estimate_latency(&mut self, duration: Duration, is_large: bool) -> Duration {
+        let latency = self.latency.get_or_insert(FIRST_LATENCY);
+        // The time behind bulk I/O must not become the norm, or the limit would rise without end.
+        let was_alone = !is_large && self.in_flight_bytes == 0 && self.of_small_syncs.quiet_bytes == 0;
+        if duration < *latency {
+            *latency = (*latency - *latency / 16).max(FAST_LATENCY / 10);
+        } else if was_alone {
+            *latency += *latency / 64;
+        }
+        *latency
+    }
+
     fn limit(&self, kind: Bulk) -> Option<u64> {
         let of_large_syncs = self.of_large_syncs.bytes.filter(|_| kind == Bulk::Background);
         self.of_small_syncs.bytes.into_iter().chain(of_large_syncs).min()
@@ -187,8 +208,35 @@ mod tests {
     fn syncs_that_are_not_delayed_limit_nothing() {
         for duration in [FAST, SLOW] {
             let throttle = DiskThrottle::default();
-            (0..8).for_each(|_| throttle.record_sync(duration, None));
+            (0..5_000).for_each(|_| throttle.record_sync(duration, None));
             assert_eq!(limits(&throttle), [None, None]);
+        }
+    }
+
+    #[test]
+    fn a_fast_disk_has_no_limit_but_one_empty_sync_does_not_make_one() {
+        for (fast_syncs, limit) in [(100, None), (1, Some(LIMIT_BYTES_MIN))] {
+            let throttle = DiskThrottle::default();
+            (0..fast_syncs).for_each(|_| throttle.record_sync(FAST_LATENCY / 10, None));
+            congest(&throttle, None);
+            assert_eq!(limits(&throttle), [limit; 2]);
+        }
+    }
+
+    #[test]
+    fn a_disk_that_has_become_slow_gets_a_limit() {
+        let throttle = DiskThrottle::default();
+        (0..1_000).for_each(|_| throttle.record_sync(FAST_LATENCY / 3, None));
+        (0..100).for_each(|_| throttle.record_sync(SLOW, None));
+        assert_eq!(limits(&throttle), [Some(LIMIT_BYTES_MIN); 2]);
+    }
+
+    #[test]
+    fn a_long_replay_does_not_make_slow_syncs_the_norm() {
+        let throttle = Arc::new(DiskThrottle::default());
+        for _ in 0..10_000 {
+            throttle.record_sync(SLOW, None);
+            assert!(throttle.acquire(Bulk::Background, 1).is_some());
         }
     }
 

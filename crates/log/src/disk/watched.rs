@@ -9,14 +9,14 @@ use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 
 use stream_types::WallMillis;
 
 use super::throttle::DiskThrottle;
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 
-/// Read-ahead makes a small read about this large. A smaller write is not worth a sync.
+/// A smaller read counts as this much, because volumes limit operations too. A smaller write is not worth a sync.
 const BULK_BYTES_MIN: usize = 256 * 1024;
 
 /// The operations in progress in one log directory.
@@ -150,11 +150,16 @@ impl Disk for WatchedDisk {
 struct Watched<T: ?Sized> {
     inner: Arc<T>,
     in_flight: Arc<InFlight>,
+    reads_ahead: AtomicBool,
 }
 
 impl<T: ?Sized> Watched<T> {
     fn opened(in_flight: &Arc<InFlight>, open: impl FnOnce() -> io::Result<Arc<T>>) -> io::Result<Watched<T>> {
-        Ok(Watched { inner: in_flight.run(open)?, in_flight: Arc::clone(in_flight) })
+        Ok(Watched {
+            inner: in_flight.run(open)?,
+            in_flight: Arc::clone(in_flight),
+            reads_ahead: AtomicBool::new(true),
+        })
     }
 }
 
@@ -180,11 +185,26 @@ impl DiskDir for Watched<dyn DiskDir> {
     }
 }
 
+impl Watched<dyn DiskFile> {
+    /// The kernel's read-ahead needs no permit, so it is off from a file's first throttled read until the limit ends.
+    fn adjust_read_ahead(&self, is_throttled: bool, range: Range<u64>) {
+        let reads_ahead = self.reads_ahead.load(Ordering::Relaxed);
+        if reads_ahead && is_throttled {
+            self.set_read_ahead(false);
+            // Read-ahead that is under way goes on regardless, until it meets pages that it has not loaded itself.
+            self.prefetch(range);
+        } else if !reads_ahead && !self.in_flight.throttle.is_limited() {
+            self.set_read_ahead(true);
+        }
+    }
+}
+
 impl DiskFile for Watched<dyn DiskFile> {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let is_uncached = || !self.inner.is_resident(position, buffer.len());
         // Before the operation is counted: waiting for a permit is no sign of a hung disk.
-        let _permit = self.in_flight.throttle.acquire_for_thread(buffer.len().max(BULK_BYTES_MIN), is_uncached);
+        let permit = self.in_flight.throttle.acquire_for_thread(buffer.len().max(BULK_BYTES_MIN), is_uncached);
+        self.adjust_read_ahead(permit.is_some(), position..position + buffer.len() as u64);
         self.in_flight.run(|| self.inner.read_at(buffer, position))
     }
 
@@ -216,6 +236,11 @@ impl DiskFile for Watched<dyn DiskFile> {
 
     fn deallocate(&self, position: u64, len: u64) -> io::Result<()> {
         self.in_flight.run(|| self.inner.deallocate(position, len))
+    }
+
+    fn set_read_ahead(&self, is_on: bool) {
+        self.reads_ahead.store(is_on, Ordering::Relaxed);
+        self.inner.set_read_ahead(is_on);
     }
 
     fn prefetch(&self, range: Range<u64>) {
