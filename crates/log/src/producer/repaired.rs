@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use stream_types::{Offset, ProducerId};
 
-use super::{Entry, Producers};
+use super::{BatchRecord, Entry, Producers};
 
 impl Producers {
     /// The first offset and the producer of each open transaction, oldest first.
@@ -29,7 +29,7 @@ impl Producers {
             let is_open = is_at_end && entry.transaction.is_some();
             let mut adopted = match self.get(*id) {
                 // If a loss was accepted, the producer still continues after the batches that it has sent.
-                Some(own) if progress(own) >= progress(entry) => *own,
+                Some(own) if progress(own) >= progress(entry) => own.with_batches_of(entry, &filled),
                 Some(own) => Entry { transaction: own.transaction, last_marker: own.last_marker, ..*entry },
                 None if is_open || entry.last_batch().is_some_and(|batch| filled.contains(&batch.last_offset)) => {
                     Entry { transaction: None, ..*entry }
@@ -44,5 +44,49 @@ impl Producers {
             self.restore(*id, Some(adopted));
         }
         has_changed
+    }
+}
+
+impl Entry {
+    /// Adds the batches that were in a hole while later ones were replicated. The producer may still retry them.
+    fn with_batches_of(mut self, replayed: &Entry, filled: &Range<Offset>) -> Entry {
+        let mut batches = self.batches().to_vec();
+        let is_filled = |batch: &&BatchRecord| replayed.epoch == self.epoch && filled.contains(&batch.last_offset);
+        batches.extend(replayed.batches().iter().filter(is_filled));
+        batches.sort_by_key(|batch| batch.last_offset);
+        batches.dedup_by_key(|batch| batch.last_offset);
+        self.batch_count = 0;
+        batches.into_iter().for_each(|batch| self.push(batch));
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stream_codec::batch::{BatchBuilder, BatchHeader};
+    use stream_types::{ProducerEpoch, Sequence, WallMillis};
+
+    use super::*;
+    use crate::producer::Verdict;
+
+    fn header(number: i32) -> BatchHeader {
+        let mut batch = BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), Sequence(number));
+        batch.push(0, None, None, &[]);
+        BatchHeader { base_offset: Offset(number.into()), ..BatchHeader::parse(&batch.build().unwrap()).unwrap() }
+    }
+
+    #[test]
+    fn the_retry_of_a_batch_that_filled_a_hole_is_a_duplicate() {
+        let [mut own, replayed] = [[0, 2], [0, 1]].map(|numbers| {
+            let mut producers = Producers::default();
+            for number in numbers {
+                producers.apply(&header(number), None, WallMillis(0));
+            }
+            producers
+        });
+        assert!(own.check(&header(1), None).is_err());
+        assert!(own.adopt(&replayed, Offset(1)..Offset(2), false));
+        assert!((0..3).all(|number| matches!(own.check(&header(number), None), Ok(Verdict::Duplicate(_)))));
+        assert!(!own.adopt(&replayed, Offset(1)..Offset(2), false));
     }
 }
