@@ -74,3 +74,16 @@ fn a_clean_stop_does_not_wait_for_news_of_its_own_fencing() {
         }
     });
 }
+
+#[test]
+fn a_cluster_that_stops_at_once_waits_for_no_new_controller() {
+    script_finds(&[("a-forwarded-command-delays-the-stop", "the cluster stops")], async |bugs| {
+        let cluster = Cluster::of_three(NO_TIMEOUTS, bugs).await;
+        // Only some orders of events leave a command with the last node.
+        for millis in 1..=8 {
+            cluster.nodes().into_iter().for_each(|node| cluster.set_sync_latency(node, SECOND * millis / 1_000));
+            within(SECOND * 8, "the cluster stops", cluster.stop(&cluster.nodes())).await;
+            cluster.start_all().await;
+        }
+    });
+}

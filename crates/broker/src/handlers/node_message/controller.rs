@@ -5,14 +5,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use stream_rpc::to_json;
-use stream_types::{ErrorCode, NodeId};
+use stream_types::{ErrorCode, NodeId, planted};
 
 use crate::context::Context;
 
 /// The response names the metadata entry with the change; the sender waits until it has applied that too.
 pub(super) async fn command(context: Arc<Context>, sender: NodeId, content: Bytes) -> Result<Bytes, ErrorCode> {
     let command = decode(sender, "metadata change", &content)?;
-    Ok(to_json(&context.controller.decide(command).await?))
+    tokio::select! {
+        biased;
+        decided = context.controller.decide(command) => Ok(to_json(&decided?)),
+        // A stopping node publishes no more replies. When the whole cluster stops, the command would wait for a leader, and delay the stop.
+        () = context.stopping.requested(), if !planted::is("a-forwarded-command-delays-the-stop") => Err(ErrorCode::NotController),
+    }
 }
 
 pub(super) async fn change_voters(context: Arc<Context>, sender: NodeId, content: Bytes) -> Result<Bytes, ErrorCode> {
