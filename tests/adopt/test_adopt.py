@@ -84,6 +84,7 @@ def test_a_dry_run_says_what_is_there_and_changes_nothing(kafka_data, version):
     committed = sum(len(offsets) for offsets in want["offsets"].values())
     assert (report["adopted"], report["refused"], report["not_carried"]) == (False, [], [])
     assert (report["cluster_id"], report["node_id"]) == (record.CLUSTER_ID, record.NODE_ID)
+    assert "eligible.leader.replicas" not in done.stdout, "the feature stays on"
     # Two topics of Kafka's own are there too; and the broker's one key is no topic's.
     assert report["found"] == {
         "topics": len(want["topics"]) + 2, "partitions": sum(want["partitions"].values()) + 4 + 2,

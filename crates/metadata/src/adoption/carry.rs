@@ -153,6 +153,8 @@ impl Adoption {
             match levels.iter().find(|ours| ours.name.as_str() == name) {
                 Some(ours) if ours.feature_level == *level => {}
                 Some(ours) => self.changed.push(format!("feature {name} {level} becomes {}", ours.feature_level)),
+                // Always on here, so no record stores its level.
+                None if name == features::ELIGIBLE_REPLICAS_VERSION => {}
                 None => self.changed.push(format!("feature {name} {level} is off: this broker does not have it")),
             }
         }
