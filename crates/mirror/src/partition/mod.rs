@@ -67,6 +67,8 @@ pub struct PartitionMirror {
     last_copied: Option<LastCopied>,
     /// When the copy began with an empty log, until it is complete.
     copy_began: Option<WallMillis>,
+    /// The epoch of the source's leader that served the first records of that copy.
+    copy_epoch: LeaderEpoch,
     /// Since when the source ends below this log.
     short_since: Option<Monotonic>,
     /// Since when the source returns nothing below this high watermark.
@@ -104,7 +106,8 @@ impl PartitionMirror {
         let is_newer = |it: &&PartitionMirror| {
             it.stored.truncation == stored.truncation && it.observed.seen_at >= stored.observed.seen_at
         };
-        let mut observed = previous.filter(is_newer).map_or(stored.observed, |previous| previous.observed);
+        let previous = previous.filter(is_newer);
+        let mut observed = previous.map_or(stored.observed, |previous| previous.observed);
         // An election may have lost records.
         observed.complete.take_if(|(_, end)| *end > log.log_end());
         let has_own_records = log.epoch_of(log.log_start()).is_some_and(|epoch| epoch < stored.first_epoch);
@@ -130,6 +133,7 @@ impl PartitionMirror {
             pending_ends: VecDeque::new(),
             last_copied: None,
             copy_began: observed.complete.is_none().then_some(stored.copy_began),
+            copy_epoch: previous.map_or(observed.leader_epoch, |previous| previous.copy_epoch),
             short_since: None,
             empty_since: None,
             schema_sample: None,

@@ -55,7 +55,7 @@ impl PartitionMirror {
         let batches =
             self.batches_to_append(now, request, fetched).map_err(|event| self.event = Some(event)).ok()??;
         if !self.overlaps_source() {
-            self.copy_began = Some(request.sent_at);
+            (self.copy_began, self.copy_epoch) = (Some(request.sent_at), request.source_epoch);
         }
         (self.phase, self.error) = (Phase::Copy, None);
         self.source_start = self.source_start.max(fetched.log_start);
@@ -154,6 +154,8 @@ impl PartitionMirror {
     fn may_have_missed_tombstones(&self, now: WallMillis) -> bool {
         let Some(retention_ms) = self.tombstone_retention_ms.filter(|_| self.overlaps_source()) else { return false };
         match self.copy_began {
+            // Replicas compact independently: this leader may have removed the tombstone of a value that the last one served.
+            Some(_) if self.source_epoch > self.copy_epoch && !planted::is("a-copy-mixes-compacted-replicas") => true,
             Some(began) => now.0 - began.0 > retention_ms.max(self.stored.copy_window_ms).max(COPY_WINDOW_MILLIS_MIN),
             None => self.observed.complete.is_none_or(|(at, _)| now.0 - at.0 > retention_ms),
         }

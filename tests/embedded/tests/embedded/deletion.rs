@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use stream_client::{OffsetSpec, Target};
-use stream_embedded::{Cluster, Operation, eventually, never, record, retry, script_finds};
+use stream_embedded::{Cluster, Operation, Scratch, eventually, never, record, retry, script_finds};
+use stream_mirror::api::{Change, StartOptions};
 use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use tokio::time::sleep;
 
@@ -70,6 +71,40 @@ fn a_follower_that_has_missed_a_tombstone_does_not_bring_its_key_back() {
         cluster.elect("orders", 0, 2).await;
         let values = cluster.read("orders", 0).await;
         assert_eq!((&*values[&0], values.get(&1)), ("first", None), "the key stays deleted");
+    });
+}
+
+#[test]
+fn a_mirror_starts_over_if_the_sources_next_leader_has_compacted_further() {
+    script_finds(&[("a-copy-mixes-compacted-replicas", "the key stays deleted")], async |bugs| {
+        let scratch = Scratch::create();
+        let source = Cluster::with_controller("", bugs).await;
+        source.stop(&[1]).await;
+        source.change_settings("log.cleaner.enable=false");
+        source.start(&[1]).await;
+        let config = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
+        source.create_topic("orders", &[&[1, 2]], config).await;
+        source.produce_batch("orders", 0, &record(Some("deleted"), Some("first"))).await;
+        for key in 0..40 {
+            source.produce_batch("orders", 0, &record(Some(&key.to_string()), Some("kept"))).await;
+        }
+        let tombstone = source.produce_batch("orders", 0, &record(Some("deleted"), None)).await;
+        eventually("the follower removes the tombstone", async || {
+            source.produce_batch("orders", 0, &record(Some("other"), Some("filler"))).await;
+            !source.stored(2, "orders-0").contains_key(&tombstone)
+        })
+        .await;
+
+        let settings = format!("{} hanzo.mirror.bytes.per.second=1000", scratch.source_file("target"));
+        let target = Cluster::new(&[1], &[1], &settings, bugs);
+        scratch.set_source("target", &source);
+        target.start_all().await;
+        target.change_mirrors(Change::Start(StartOptions::default())).await;
+        eventually("the value is copied", async || !target.stored_anywhere(1, "orders-0").is_empty()).await;
+        source.elect("orders", 0, 2).await;
+        target.catch_up().await;
+        let values = target.read("orders", 0).await;
+        assert_eq!((values.get(&0), &*values[&1]), (None, "kept"), "the key stays deleted");
     });
 }
 
