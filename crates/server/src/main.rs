@@ -485,6 +485,9 @@ fn server(arguments: ServerArguments) -> ExitCode {
         }
     };
     logging::start(config.log_format, &config.log_level);
+    if !check {
+        logging::begin_with_version();
+    }
     for warning in &warnings {
         tracing::warn!(target: "configuration", "{warning}");
     }

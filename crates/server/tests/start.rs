@@ -182,6 +182,21 @@ fn the_sample_configuration_starts_a_server_without_a_word() {
 }
 
 #[test]
+fn the_first_log_line_gives_the_version() {
+    let scratch = Scratch::new("version");
+    let message = concat!("hanzo-stream ", env!("CARGO_PKG_VERSION"), " is starting");
+    let first_line = |setting| {
+        let (_, log) = Server::start_with(&scratch.data(), &["--set", "no.such.key=1", "--set", setting]).terminate();
+        assert_eq!(log.matches(message).count(), 1, "{log}");
+        log.lines().next().unwrap().to_owned()
+    };
+    let text = first_line("hanzo.log.format=text");
+    assert!(text.ends_with(&format!("Z INFO  {message}")), "{text}");
+    let json: serde_json::Value = serde_json::from_str(&first_line("hanzo.log.format=json")).unwrap();
+    assert_eq!(json["message"], message);
+}
+
+#[test]
 fn an_unoptimised_server_and_perf_say_so_on_standard_error() {
     let scratch = Scratch::new("unoptimised");
     let server = Server::start(&scratch.data());

@@ -5,10 +5,11 @@
 
 use std::fmt::{self, Write};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use stream_config::LogFormat;
 use tracing::field::{Field, Visit};
-use tracing::{Event, Subscriber};
+use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
@@ -22,7 +23,11 @@ use crate::clock::Clock;
 
 pub use super::standard_error::{finish, last_words};
 
+const VERSION_TARGET: &str = "stream_server";
+const VERSION_MESSAGE: &str = concat!("hanzo-stream ", env!("CARGO_PKG_VERSION"), " is starting");
+
 static LIMIT: OnceLock<LineLimit> = OnceLock::new();
+static IS_VERSION_DUE: AtomicBool = AtomicBool::new(false);
 
 /// Sends the events of this process that `level` lets through to standard error. `level` is a level or `target=level`
 /// pairs separated by commas, checked by the configuration; what does not parse counts as `info`.
@@ -33,6 +38,11 @@ pub fn start(format: LogFormat, level: &str) {
     let limit = LIMIT.get_or_init(|| LineLimit::new(Clock::start())).clone();
     let subscriber = tracing_subscriber::registry().with(LevelLayer::new(level)).with(limit).with(layer);
     let _ = tracing::subscriber::set_global_default(subscriber);
+}
+
+/// Puts the version before the next line. It is not written at once, so that a refused start prints only its reason.
+pub fn begin_with_version() {
+    IS_VERSION_DUE.store(tracing::enabled!(target: VERSION_TARGET, Level::INFO), Ordering::Relaxed);
 }
 
 /// Logs how many lines were left out since the last time, if some were.
@@ -61,21 +71,38 @@ where
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, _: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        let mut time = String::with_capacity(32);
-        SystemTime.format_time(&mut Writer::new(&mut time))?;
-        let metadata = event.metadata();
-        match self.format {
+        if IS_VERSION_DUE.swap(false, Ordering::Relaxed) {
+            let fields = match self.format {
+                LogFormat::Text => VERSION_MESSAGE.to_owned(),
+                LogFormat::Json => format!(r#","message":"{VERSION_MESSAGE}""#),
+            };
+            self.write(&mut writer, Level::INFO, VERSION_TARGET, &fields)?;
+        }
+        let fields = match self.format {
             LogFormat::Text => {
                 let mut fields = TextFields::default();
                 event.record(&mut fields);
-                writeln!(writer, "{time} {:5} {}{}", metadata.level(), fields.message, fields.rest)
+                fields.message + &fields.rest
             }
             LogFormat::Json => {
                 let mut fields = JsonFields::default();
                 event.record(&mut fields);
-                let level = metadata.level();
-                let target = released_name(metadata.target());
-                writeln!(writer, r#"{{"timestamp":"{time}","level":"{level}","target":"{target}"{}}}"#, fields.text)
+                fields.text
+            }
+        };
+        self.write(&mut writer, *event.metadata().level(), event.metadata().target(), &fields)
+    }
+}
+
+impl Lines {
+    fn write(&self, writer: &mut Writer<'_>, level: Level, target: &str, fields: &str) -> fmt::Result {
+        let mut time = String::with_capacity(32);
+        SystemTime.format_time(&mut Writer::new(&mut time))?;
+        match self.format {
+            LogFormat::Text => writeln!(writer, "{time} {level:5} {fields}"),
+            LogFormat::Json => {
+                let target = released_name(target);
+                writeln!(writer, r#"{{"timestamp":"{time}","level":"{level}","target":"{target}"{fields}}}"#)
             }
         }
     }

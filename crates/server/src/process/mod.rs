@@ -93,6 +93,7 @@ pub fn run_capture(
         Err(error) => return report(error),
     };
     logging::start(config.log_format, &config.log_level);
+    logging::begin_with_version();
     for warning in config.warnings.iter().map(ToString::to_string).chain(client.security.warnings.iter().cloned()) {
         tracing::warn!(target: "configuration", "{warning}");
     }
