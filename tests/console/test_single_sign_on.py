@@ -199,6 +199,7 @@ def test_another_broker_finishes_the_login_once_and_for_its_browser_only(cluster
     [
         ({"id_token": {"iss": "https://localhost"}}, "unexpected issuer"),
         ({"id_token": {"exp": 1}}, "it has expired"),
+        ({"access_token": {"tokenType": "refresh-token"}}, "it is a refresh token"),
         ({"id_token": {"nonce": None}}, "wrong nonce"),
         ({"id_token": {"azp": "public"}}, "another audience"),
         ({"id_token": {"aud": ["confidential", "public"]}}, "another audience"),
@@ -304,9 +305,16 @@ def test_the_acls_of_a_group_apply_on_every_broker(cluster, provider):
     for acl in ({"preset": "consumer", "name": "sre-", "group": "sre-", "pattern": "prefixed"}, DENIED):
         assert api(cluster, 1).ask("POST", "/access/acls/add", {"principal": "Group:sre", "execute": True} | acl)[0] == 200
     cluster.sync()
+    assert Login(provider, cluster.http_url(3), cluster.tls).finish().status == 200
+    note = "no token since startup had the claim"
+    wait_for(lambda: note in cluster.command("cluster", "status"), SECONDS, "the note in the status")
+    wait_for(lambda: note in str(api(cluster, 4).get("/overview")["notes"]), SECONDS, "the note in the overview")
     provider.inject(access_token={"groups": ["dev", "sre"]})
     member = Login(provider, cluster.http_url(2), cluster.tls)
     assert member.finish().status == 200
+    await_audit(cluster, "LogIn", "User:dana", "dev,sre")
+    # Broker 3 has still seen no token with the claim.
+    assert note not in str(api(cluster, 3).get("/overview")["notes"])
     provider.inject(access_token={"groups": ["dev"]})
     other = Login(provider, cluster.http_url(2), cluster.tls)
     assert other.finish().status == 200
@@ -316,7 +324,9 @@ def test_the_acls_of_a_group_apply_on_every_broker(cluster, provider):
     assert other.visitor.request(f"{topics}/sre-logs/messages").status == 403
     assert "There are no topics that you may see" in other.visitor.request(f"{cluster.http_url(4)}/topics").text
     provider.inject(access_token={"_claim_names": {"groups": "elsewhere"}})
-    assert_fails(Login(provider, cluster.http_url(2), cluster.tls).finish(), "its groups are truncated")
+    overage = Login(provider, cluster.http_url(2), cluster.tls).finish()
+    assert_fails(overage, "(group overage)")
+    assert "audience" not in overage.text and "principal.token" not in overage.text
 
 
 def test_two_logins_at_once_and_a_form_that_outlives_its_session(cluster, provider, browser):

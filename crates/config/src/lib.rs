@@ -408,6 +408,11 @@ impl ServerConfig {
         self.listeners.iter().any(|listener| self.authenticates(listener))
     }
 
+    /// `hanzo.oauth.groups.claim.name`, if clients can log in with a token. It is the same on every listener.
+    pub fn groups_claim(&self) -> Option<&str> {
+        self.sasl.first_bearer(&self.listeners)?.policy.groups_claim.as_deref()
+    }
+
     /// Whether this node is the only voter of its cluster.
     pub fn is_sole_voter(&self) -> bool {
         self.quorum_voters.len() == 1 && self.quorum_voters[0].node_id == self.node_id

@@ -75,7 +75,7 @@ pub(super) fn resolve(
     if listeners.is_empty() {
         return Ok(None);
     }
-    let Some(bearer) = listeners.iter().find_map(|listener| sasl.listeners.get(&listener.name)?.bearer.as_ref()) else {
+    let Some(bearer) = sasl.first_bearer(listeners) else {
         return Err(reader
             .invalid(CLIENT_ID, "single sign-on needs a SASL listener with OAUTHBEARER in sasl.enabled.mechanisms"));
     };

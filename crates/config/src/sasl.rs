@@ -77,6 +77,11 @@ pub struct BearerSettings {
 }
 
 impl SaslSettings {
+    /// Those of the first of these listeners with OAUTHBEARER. Single sign-on and the HTTP listeners validate tokens by them.
+    pub fn first_bearer(&self, listeners: &[Listener]) -> Option<&BearerSettings> {
+        listeners.iter().find_map(|listener| self.listeners.get(&listener.name)?.bearer.as_ref())
+    }
+
     /// Refuses a listener for clients that takes PLAIN alone and knows no user; `listeners` are those for clients.
     pub(super) fn check_somebody_can_log_in(&self, listeners: &[Listener]) -> Result<(), ConfigError> {
         let is_closed = |sasl: &ListenerSasl| {

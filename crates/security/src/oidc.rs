@@ -57,10 +57,17 @@ pub enum OidcError {
     #[error("the ID token has the wrong nonce")]
     Nonce,
     /// OAUTHBEARER would reject the access token.
-    #[error(
-        "the access token is invalid for OAUTHBEARER: {0}; request one for the brokers' audience, or set hanzo.console.oidc.principal.token=id"
-    )]
+    #[error("the access token is invalid for OAUTHBEARER: {0}{advice}", advice = access_token_advice(.0))]
     AccessToken(BearerError),
+}
+
+/// Only where another token could help: the ID token has the same groups and the same clock.
+fn access_token_advice(error: &BearerError) -> &'static str {
+    use BearerError::{Expired, GroupOverage, NotYet, RefreshToken, TooManyGroups};
+    match error {
+        Expired | NotYet | RefreshToken | GroupOverage | TooManyGroups => "",
+        _ => "; request one for the brokers' audience, or set hanzo.console.oidc.principal.token=id",
+    }
 }
 
 impl OidcError {

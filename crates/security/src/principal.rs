@@ -82,6 +82,16 @@ impl Principal {
             || self.groups().is_some_and(|groups| named.kind() == Principal::GROUP && is_member(groups))
     }
 
+    /// Whether an ACL for it can apply to a client. Types are case-sensitive, and only `User:*` is a wildcard.
+    pub fn can_name_clients(&self) -> bool {
+        self.kind() == Principal::USER || (self.kind() == Principal::GROUP && self.name() != "*")
+    }
+
+    /// `sre` of `Group:sre`; none for another type.
+    pub fn group_name(text: &str) -> Option<&str> {
+        text.strip_prefix(Principal::GROUP)?.strip_prefix(':')
+    }
+
     /// The type, such as `User`.
     pub fn kind(&self) -> &str {
         &self.kind

@@ -5,6 +5,7 @@
 
 mod causes;
 mod groups;
+mod groups_claim;
 mod log_dirs;
 mod nodes;
 mod problem;
@@ -17,6 +18,7 @@ use std::collections::BTreeMap;
 use stream_client::{ClientError, Finding, Quorum};
 
 pub use causes::PartitionFacts;
+pub use groups_claim::TokensSeen;
 pub use log_dirs::{LogDirFacts, LogDirs, Sizes, add_sizes, describe_log_dirs};
 pub use nodes::{has_majority, responds, why_leaderless};
 pub use problem::{Problem, kind};

@@ -26,6 +26,7 @@ pub mod kind {
     pub const EXPIRING_CERTIFICATE: &str = "expiring-certificate";
     pub const CONNECTION_REJECTED: &str = "connection-rejected";
     pub const AUTHENTICATION_FAILED: &str = "authentication-failed";
+    pub const MISSING_GROUPS_CLAIM: &str = "missing-groups-claim";
     pub const AUTHORIZATION_DENIED: &str = "authorization-denied";
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::groups;
 use super::problem::{Problem, kind};
 use super::symptoms::{Certificate, InvalidTopic, RefusalKind, Symptoms};
+use super::{groups, groups_claim};
 use crate::figure::{count, duration, minute, size};
 
 /// Warnings of one kind that people are shown. The rest is counted, and JSON has all.
@@ -54,10 +54,11 @@ pub fn rank(mut causes: Vec<Problem>, symptoms: &Symptoms) -> Vec<Problem> {
     problems
 }
 
-/// What is worth knowing, and needs no action.
+/// What is worth knowing, and may need no action.
 pub fn notes(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
     let rare = symptoms.invalid.iter().filter(|topic| topic.recent < INVALID_RECENT_MIN);
-    rare.map(|invalid| invalid_warning(invalid, " since the brokers started"))
+    let rare = rare.map(|invalid| invalid_warning(invalid, " since the brokers started"));
+    groups_claim::notes(&symptoms.tokens).into_iter().chain(rare)
 }
 
 /// When that will be: `2026-12-24 14:05 UTC, in 3 h`.

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use stream_client::{Broker, Client, ClientError};
 use stream_types::ErrorCode;
 
+use super::TokensSeen;
+
 /// The facts from which warnings are made, of the whole cluster and as far as one user may see them.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -26,6 +28,8 @@ pub struct Symptoms {
     pub certificates: Vec<Certificate>,
     /// Clients rejected in the last ten minutes, the newest first.
     pub rejections: Vec<Rejection>,
+    /// One for each broker. Empty unless `Group:` ACLs exist and every broker has reported its tokens.
+    pub tokens: Vec<TokensSeen>,
 }
 
 /// The totals of a group.

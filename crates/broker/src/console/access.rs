@@ -6,13 +6,15 @@ use stream_http::console::{Access, Acl, DEFAULT_ENTITY, Question, Quota, Rights,
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{self, AclBinding, AclFilter};
 use stream_security::Principal;
-use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
+use stream_security::acl::{Operation, PatternType, Permission, ResourceType, java_address};
 use stream_security::sasl::scram::ScramMechanism;
 
 use super::Pages;
+use super::membership::Membership;
 use crate::broker::Broker;
+use crate::net::Session;
 
-const EVERYBODY: &str = "User:*";
+const DEPENDS_ON_GROUPS: &str = "It depends on the groups in the user's token, which the console does not know.";
 
 /// Everybody who is known.
 pub(super) fn describe(pages: &Pages) -> Access {
@@ -83,16 +85,23 @@ pub(super) fn rights(pages: &Pages, name: &str, question: Option<&Question>) -> 
     let principal =
         Principal::parse(name).ok_or_else(|| format!("{name} is not a principal; write it as User:alice."))?;
     let (broker, image) = (&pages.broker, pages.broker.image());
-    let verdict = question.map(|question| verdict(pages, &image, &principal, question)).transpose()?;
-    let own = image.security().acls.values().map(AclBinding::from);
-    let mut acls: Vec<Acl> =
-        own.filter(|acl| acl.principal == name || acl.principal == EVERYBODY).map(written).collect();
-    acls.sort();
-    let has_stored_password = image.security().scram.keys().any(|(user, _)| name.strip_prefix("User:") == Some(user));
-    Ok(Rights { principal: name.to_owned(), has_stored_password, is_super: is_super(broker, name), acls, verdict })
+    let is_own = name == pages.session.principal.to_string();
+    let membership = Membership::of(pages, principal);
+    let principal = &membership.principal;
+    let all = || image.security().acls.values().map(AclBinding::from);
+    let shows_groups = is_own && broker.config.groups_claim().is_some();
+    Ok(Rights {
+        principal: name.to_owned(),
+        has_stored_password: image.security().scram.keys().any(|(user, _)| name.strip_prefix("User:") == Some(user)),
+        is_super: super_users(broker).any(|named| principal.is_named_by(named)),
+        groups: shows_groups.then(|| principal.groups().unwrap_or_default().to_vec()),
+        acls: sorted(all().filter(|acl| membership.is_named_by(acl))),
+        group_acls: sorted(all().filter(|acl| membership.could_be_named_by(acl))),
+        verdict: question.map(|question| verdict(pages, &image, &membership, question)).transpose()?,
+    })
 }
 
-fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &Question) -> Result<Verdict, String> {
+fn parse(asked: &Question) -> Result<(Operation, ResourceType, &str), String> {
     let noun = |text: &str| text.trim().to_uppercase().replace([' ', '-'], "_");
     let (operation, kind) = (noun(&asked.operation), noun(&asked.resource_type));
     let operation = Operation::ALL.iter().copied().find(|known| known.name() == operation);
@@ -105,9 +114,15 @@ fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &
     if name.is_empty() {
         return Err("Enter the name of the topic or group.".to_owned());
     }
+    Ok((operation, kind, name))
+}
+
+fn verdict(pages: &Pages, image: &MetadataImage, membership: &Membership, asked: &Question) -> Result<Verdict, String> {
+    let (operation, kind, name) = parse(asked)?;
     let broker = &pages.broker;
-    let session = crate::net::Session { principal: principal.clone(), ..pages.session.clone() };
-    let may = broker.would_let(&session, operation, kind, name);
+    let principal = &membership.principal;
+    let allows = |principal| broker.would_let(&Session { principal, ..pages.session.clone() }, operation, kind, name);
+    let may = allows(principal.clone());
     let filter = AclFilter {
         resource_type: kind.code(),
         resource_name: Some(name.to_owned()),
@@ -119,18 +134,41 @@ fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &
     };
     let all: Vec<AclBinding<'_>> =
         image.security().acls.values().map(AclBinding::from).filter(|acl| filter.matches(acl)).collect();
-    let who = principal.to_string();
-    let decides = |acl: &&AclBinding<'_>| {
-        let is_allowed = acl.permission_type == Permission::Allow.code();
-        (acl.principal == who || acl.principal == EVERYBODY)
-            && is_allowed == may
-            && covers(acl.operation, operation, is_allowed)
-    };
-    let deciding: Vec<Acl> = all.iter().filter(decides).copied().map(written).collect();
-    let why = if !broker.authorization.is_on() {
+    let host = java_address(pages.session.peer.ip());
+    let matching = || all.iter().copied().filter(|acl| covers(acl, operation) && (acl.host == "*" || acl.host == host));
+    let acls = sorted(matching().filter(|acl| membership.is_named_by(acl) && is_allow(acl) == may));
+    let group_acls = sorted(matching().filter(|acl| membership.could_be_named_by(acl)));
+    let super_groups = membership.possible_super_groups(pages);
+    // One ACL or one entry of super.users decides, so if any set of groups changes the result, a single group does.
+    let candidates = group_acls.iter().map(|acl| &acl.principal).chain(&super_groups);
+    let depends_on_groups = candidates
+        .filter_map(|named| Principal::group_name(named))
+        .any(|group| allows(Principal::member(principal.name(), Some(vec![group.to_owned()]))) != may);
+    let mut why = vec![match (depends_on_groups, may) {
+        (true, true) => format!("{DEPENDS_ON_GROUPS} A login without groups, such as by password, is allowed."),
+        (true, false) => format!("{DEPENDS_ON_GROUPS} A login without groups, such as by password, is denied."),
+        (false, _) => reason(broker, principal, may, &acls, &all).to_owned(),
+    }];
+    if !may {
+        why.extend(super_groups.iter().map(|group| format!("Members of {group} are super users.")));
+    }
+    if principal.kind() == Principal::GROUP {
+        why.push(match broker.config.groups_claim() {
+            Some(_) => "A member's own ACLs and other groups count too.".to_owned(),
+            None => "The group has no members until hanzo.oauth.groups.claim.name is set.".to_owned(),
+        });
+    }
+    Ok(Verdict { may, depends_on_groups, why: why.join(" "), acls, group_acls })
+}
+
+/// `all` are the ACLs of the resource.
+fn reason(broker: &Broker, principal: &Principal, may: bool, deciding: &[Acl], all: &[AclBinding<'_>]) -> &'static str {
+    if !broker.authorization.is_on() {
         "No authorizer is configured, so every operation is allowed."
-    } else if is_super(broker, &who) {
+    } else if is_super(broker, &principal.to_string()) {
         "The principal is in super.users."
+    } else if super_users(broker).any(|named| principal.is_named_by(named)) {
+        "One of your groups is in super.users."
     } else if !deciding.is_empty() {
         if may { "An ACL allows it." } else { "An ACL denies it, and DENY overrides ALLOW." }
     } else if all.is_empty() {
@@ -141,19 +179,28 @@ fn verdict(pages: &Pages, image: &MetadataImage, principal: &Principal, asked: &
         }
     } else {
         "None of the resource's ACLs allows this operation to this principal."
-    };
-    Ok(Verdict { may, why: why.to_owned(), acls: deciding })
+    }
 }
 
 /// Whether an ACL on one operation is about another: who may change something may see it.
-fn covers(acl: i8, asked: Operation, is_allowed: bool) -> bool {
-    let is = |operation: Operation| acl == operation.code();
+pub(super) fn covers(acl: &AclBinding<'_>, asked: Operation) -> bool {
+    let is = |operation: Operation| acl.operation == operation.code();
     let seen_by: &[Operation] = match asked {
         Operation::Describe => &[Operation::Read, Operation::Write, Operation::Delete, Operation::Alter],
         Operation::DescribeConfigs => &[Operation::AlterConfigs],
         _ => &[],
     };
-    is(asked) || is(Operation::All) || (is_allowed && seen_by.iter().any(|operation| is(*operation)))
+    is(asked) || is(Operation::All) || (is_allow(acl) && seen_by.iter().any(|operation| is(*operation)))
+}
+
+fn is_allow(acl: &AclBinding<'_>) -> bool {
+    acl.permission_type == Permission::Allow.code()
+}
+
+fn sorted<'a>(acls: impl Iterator<Item = AclBinding<'a>>) -> Vec<Acl> {
+    let mut acls: Vec<Acl> = acls.map(written).collect();
+    acls.sort();
+    acls
 }
 
 fn written(acl: AclBinding<'_>) -> Acl {
@@ -162,7 +209,7 @@ fn written(acl: AclBinding<'_>) -> Acl {
         name: acl.resource_name.to_owned(),
         is_prefix: acl.pattern_type == PatternType::Prefixed.code(),
         operation: Operation::from_code(acl.operation).map_or_else(String::new, |operation| operation.to_string()),
-        is_allowed: acl.permission_type == Permission::Allow.code(),
+        is_allowed: is_allow(&acl),
         principal: acl.principal.to_owned(),
         host: acl.host.to_owned(),
     }

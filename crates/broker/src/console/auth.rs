@@ -209,6 +209,7 @@ impl ConsoleAuthenticator {
             tokio::time::sleep(self.broker.config.sasl.failure_delay).await;
         }
         let login = result?;
+        self.broker.credentials.count_token(&login);
         self.sessions.catch_up().await;
         let session = self.access.session_of(caller.peer, Principal::member(&login.user, login.groups));
         Ok(self.store_session(&session, Some(login.expires), "console, by single sign-on").await)
@@ -234,7 +235,7 @@ impl ConsoleAuthenticator {
             };
             (cookie, token.id(), stored)
         };
-        self.broker.audit.changed(session, "LogIn", audit_text);
+        self.broker.audit.logged_in(session, audit_text);
         let (cookie, id, stored) = new_session();
         if self.sessions.create_shared(id, stored).await {
             return cookie;

@@ -14,6 +14,7 @@ mod dead_letters;
 mod decoder;
 mod groups;
 mod history;
+mod membership;
 mod messages;
 mod oidc;
 mod overview;

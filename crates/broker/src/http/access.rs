@@ -1,5 +1,5 @@
-//! Who may ask the HTTP listener for what is not open: the users of the first listener that clients log in on, with the same
-//! passwords (Basic) and tokens (Bearer), and the ACLs that Kafka's requests go by.
+//! Authenticates and authorizes HTTP requests as Kafka's are. Passwords (Basic) are those of the first SASL listener, and tokens
+//! (Bearer) those of the first OAUTHBEARER listener, which may be another one.
 //!
 //! - Passwords and tokens are taken over TLS and from this machine alone.
 //! - Who shows something wrong waits `connection.failed.authentication.delay.ms`, and is in the audit trail and in
@@ -9,6 +9,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use stream_config::ListenerSasl;
 use stream_http::{Access, Caller, Credentials, Resource};
 use stream_metadata::SecurityProtocol;
 use stream_security::acl::Operation;
@@ -34,7 +35,7 @@ const NEEDS_TLS: &str = "passwords and tokens from other machines require TLS: h
 /// What requests are decided by.
 #[derive(Debug)]
 pub(crate) struct HttpAccess {
-    /// The HTTP listener in the words of Kafka's: with the users of the first listener that clients log in on.
+    /// The HTTP listener in the words of Kafka's: with the passwords and the tokens that it accepts.
     listener: Arc<ListenerInfo>,
     verified: Arc<VerifiedPasswords>,
     metrics_checks: Semaphore,
@@ -78,6 +79,8 @@ impl HttpAccess {
     pub(crate) fn new(broker: &Broker, name: &str, tls: Option<Arc<ListenerTls>>) -> HttpAccess {
         let config = &broker.config;
         let sasl = config.listeners.iter().find_map(|listener| config.sasl.listeners.get(&listener.name)).cloned();
+        let sasl =
+            sasl.map(|first| ListenerSasl { bearer: config.sasl.first_bearer(&config.listeners).cloned(), ..first });
         let listener = Arc::new(ListenerInfo {
             name: name.to_owned(),
             protocol: if tls.is_some() { SecurityProtocol::Ssl } else { SecurityProtocol::Plaintext },
@@ -139,7 +142,7 @@ impl HttpAccess {
             Some(Secret::new(stored.stored_key.to_vec()))
         });
         // A session from before the groups were read must end: it would escape their DENY.
-        let groups_claim = sasl.bearer.as_ref().and_then(|bearer| bearer.policy.groups_claim.as_deref());
+        let groups_claim = broker.config.groups_claim();
         scram.chain([users.password(user)]).chain(groups_claim.map(|claim| Some(Secret::new(claim)))).collect()
     }
 

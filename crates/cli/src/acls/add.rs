@@ -5,6 +5,7 @@ use serde_json::json;
 use stream_security::acl::{PatternType, Permission};
 
 use super::plan::{additions, looks_like_pattern, probable_prefix};
+use super::warnings::warn_of_unmatched;
 use super::{EntryArguments, ResourceArguments, as_json, as_rows, count};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -53,6 +54,7 @@ pub(crate) async fn run(arguments: AddArguments) -> Result<(), CliError> {
         );
     }
     let client = arguments.connection.client()?;
+    warn_of_unmatched(&client, acls.iter().map(|acl| acl.principal.as_str()).collect()).await;
     if !arguments.dry_run {
         client.create_acls(&acls).await.tried(|| format!("adding {}", count(&acls)))?;
     }

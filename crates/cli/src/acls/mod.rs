@@ -4,6 +4,7 @@ mod add;
 mod list;
 pub(crate) mod plan;
 mod remove;
+pub(crate) mod warnings;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};

@@ -87,8 +87,12 @@ pub struct Rights {
     pub is_super: bool,
     /// Whether it has SCRAM credentials in the cluster's metadata.
     pub has_stored_password: bool,
-    /// Its ACLs, and those of `User:*`.
+    /// The groups of the caller's own login. Null for another principal, and where the brokers read no groups.
+    pub groups: Option<Vec<String>>,
+    /// Its ACLs, those of `User:*`, and those of `groups`.
     pub acls: Vec<Acl>,
+    /// For another user, whose groups are unknown: the `Group:` ACLs, which apply if its token names the group.
+    pub group_acls: Vec<Acl>,
     /// The result of the authorization check, if one was requested.
     pub verdict: Option<Verdict>,
 }
@@ -96,12 +100,16 @@ pub struct Rights {
 /// The result of an authorization check.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct Verdict {
-    /// Whether the operation is allowed.
+    /// Whether the operation is allowed. With `depends_on_groups`, that holds only for a login without groups.
     pub may: bool,
+    /// Whether the result depends on the groups in another user's token, which are unknown.
+    pub depends_on_groups: bool,
     /// The reason.
     pub why: String,
     /// The ACLs that decide it.
     pub acls: Vec<Acl>,
+    /// The `Group:` ACLs for this operation and resource that could apply to another user.
+    pub group_acls: Vec<Acl>,
 }
 
 /// An authorization check.
@@ -317,20 +325,39 @@ fn rights_page(
             button type="submit" { "Check access" }
         }
         @if let Some(why) = why { p.warning role="alert" { (inert(why)) } }
-        @if let Some(verdict) = &rights.verdict {
-            section.verdict-of-acls role="status" {
-                p { strong.state.(if verdict.may { "well" } else { "outage" }) { @if verdict.may { "Allowed. " } @else { "Denied. " } } (verdict.why) }
-                @if !verdict.acls.is_empty() { (plain("Matching ACLs", ACLS, &verdict.acls)) }
-            }
+        @if let Some(verdict) = &rights.verdict { (verdict_section(verdict)) }
+        @if let Some(groups) = &rights.groups {
+            @if groups.is_empty() { p { "This page describes your session, which has no groups." } }
+            @else { p { "This page describes your session, with its groups: " (foreign(&groups.join(", "))) "." } }
         }
         h2 { "ACLs" }
-        @if rights.is_super { p { "Every operation is allowed: the principal is in " code { "super.users" } "." } }
+        @if rights.is_super { p { "Every operation is allowed by " code { "super.users" } "." } }
         @else if rights.acls.is_empty() { p.empty { "This principal has no ACLs." } }
         @if !rights.acls.is_empty() { (editable("ACLs", ACLS, &rights.acls, actions.may(Action::Acls("remove")), acl_links)) }
+        @if !rights.group_acls.is_empty() {
+            h2 { "ACLs of groups" }
+            p { "Each of these applies too if the user logs in with a token that names its group." }
+            (plain("ACLs of groups", ACLS, &rights.group_acls))
+        }
         p { "To allow consuming a topic:" }
         (shown(&format!("{} --consumer --topic orders --group my-service", command(clients, "acls add --principal", Some(&rights.principal)))))
     };
     Page { title: rights.principal.clone(), live: Markup::default(), still }
+}
+
+fn verdict_section(verdict: &Verdict) -> Markup {
+    let (state, result) = match (verdict.depends_on_groups, verdict.may) {
+        (true, _) => ("warning", "Unknown. "),
+        (false, true) => ("well", "Allowed. "),
+        (false, false) => ("outage", "Denied. "),
+    };
+    let acls = [verdict.acls.as_slice(), verdict.group_acls.as_slice()].concat();
+    html! {
+        section.verdict-of-acls role="status" {
+            p { strong.state.(state) { (result) } (verdict.why) }
+            @if !acls.is_empty() { (plain("Matching ACLs", ACLS, &acls)) }
+        }
+    }
 }
 
 #[cfg(test)]

@@ -169,8 +169,11 @@ pub(super) async fn log_in(
         }
         Err(Refusal::Closed(why)) => (closed::answer(&request.address, &why), None),
         Err(Refusal::Login { bearer }) => {
-            let why =
-                if token.is_some() { "The token is invalid or has expired." } else { "Wrong user name or password." };
+            let why = if token.is_some() {
+                "The token was refused. The broker's audit log has the reason."
+            } else {
+                "Wrong user name or password."
+            };
             (html_answer(StatusCode::UNAUTHORIZED, page(authenticator.settings(), bearer, to, typed, Some(why))), None)
         }
     }

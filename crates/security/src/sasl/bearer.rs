@@ -8,14 +8,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 use stream_types::WallMillis;
 
+use super::groups_claim::{self, GROUP_BYTES_MAX, GROUPS_MAX};
 use super::key_set::{Algorithm, KeySet};
 use super::server::BearerLogin;
 
 /// Longest token.
 const TOKEN_BYTES_MAX: usize = 64 * 1024;
-/// Groups of one token, and the bytes of their names. They are stored with a console session.
-const GROUPS_MAX: usize = 500;
-const GROUP_BYTES_MAX: usize = 16 * 1024;
+/// The fields in which providers declare a token's type. Casdoor writes `tokenType` or `TokenType`, and Keycloak `typ`.
+const TYPE_FIELDS: [&str; 5] = ["typ", "tokenType", "TokenType", "token_type", "token_use"];
+/// Their values in a refresh token, in any case. Keycloak's offline token is a refresh token that outlives its session.
+const REFRESH_TYPES: [&str; 7] =
+    ["refresh", "refresh-token", "refresh_token", "refreshtoken", "offline", "rt+jwt", "refresh+jwt"];
 
 /// What a token must say.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -59,8 +62,12 @@ pub enum BearerError {
     Audience,
     /// Anybody could have claimed the user's name.
     UnverifiedEmail,
-    /// The provider has left groups out, or there are too many. One of them could be denied something.
-    IncompleteGroups,
+    /// It is meant for the provider alone, and is valid for much longer than an access token.
+    RefreshToken,
+    /// The provider refers to the groups instead of listing them.
+    GroupOverage,
+    /// It has more groups than a session can store.
+    TooManyGroups,
 }
 
 impl fmt::Display for BearerError {
@@ -77,10 +84,15 @@ impl fmt::Display for BearerError {
             BearerError::Issuer => f.write_str("it is from an unexpected issuer"),
             BearerError::Audience => f.write_str("it is for another audience"),
             BearerError::UnverifiedEmail => f.write_str("the identity provider has not verified the email address"),
-            BearerError::IncompleteGroups => {
+            BearerError::RefreshToken => f.write_str("it is a refresh token; use the access token"),
+            BearerError::GroupOverage => f.write_str(
+                "the identity provider left the user's groups out, as Entra ID does above 200 (group overage); configure it to \
+                 send only the groups that are assigned to the application",
+            ),
+            BearerError::TooManyGroups => {
                 write!(
                     f,
-                    "its groups are truncated, or exceed {GROUPS_MAX} names or {GROUP_BYTES_MAX} bytes; filter them at the provider"
+                    "its groups exceed {GROUPS_MAX} names or {GROUP_BYTES_MAX} bytes; filter them at the provider"
                 )
             }
         }
@@ -105,7 +117,7 @@ impl BearerPolicy {
         self.check_claims(&Self::signed_claims(token, keys)?, now)
     }
 
-    /// The claims of a token that one of the keys has signed.
+    /// The claims of a token that one of the keys has signed, unless it is a refresh token.
     pub(crate) fn signed_claims(token: &str, keys: &KeySet) -> Result<Map<String, Value>, BearerError> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(BearerError::Malformed);
@@ -132,7 +144,12 @@ impl BearerPolicy {
         if !keys.verifies(key_id, algorithm, signed.as_bytes(), &signature) {
             return Err(BearerError::Signature);
         }
-        object(payload)
+        let claims = object(payload)?;
+        // Some providers give a refresh token the key, issuer and audience of the access token, so no other check refuses it.
+        if declares_refresh(&header) || declares_refresh(&claims) {
+            return Err(BearerError::RefreshToken);
+        }
+        Ok(claims)
     }
 
     pub(crate) fn check_claims(
@@ -166,8 +183,13 @@ impl BearerPolicy {
         if user.is_empty() {
             return Err(missing(&self.user_claim));
         }
-        let groups = self.groups_claim.as_deref().map(|claim| groups(claims, claim)).transpose()?;
-        Ok(BearerLogin { user: user.to_owned(), groups, expires: WallMillis(expires.saturating_mul(1000)) })
+        let groups = self.groups_claim.as_deref().map(|claim| groups_claim::read(claims, claim)).transpose()?;
+        Ok(BearerLogin {
+            user: user.to_owned(),
+            has_groups_claim: matches!(groups, Some(Some(_))),
+            groups: groups.map(Option::unwrap_or_default),
+            expires: WallMillis(expires.saturating_mul(1000)),
+        })
     }
 
     pub(crate) fn check_email(&self, claims: &Map<String, Value>) -> Result<(), BearerError> {
@@ -187,31 +209,10 @@ impl BearerPolicy {
     }
 }
 
-/// A user without groups may have no claim. A name with dots that is no claim is a path, such as `realm_access.roles`.
-fn groups(claims: &Map<String, Value>, claim: &str) -> Result<Vec<String>, BearerError> {
-    // How providers say that the groups are elsewhere: OpenID's distributed claims, and Entra's flag.
-    let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(claim).is_some());
-    if is_elsewhere || claims.get("hasgroups").is_some_and(|flag| flag != false) {
-        return Err(BearerError::IncompleteGroups);
-    }
-    if let Some((outer, inner)) = claim.split_once('.').filter(|_| !claims.contains_key(claim)) {
-        return match claims.get(outer) {
-            None => Ok(Vec::new()),
-            Some(Value::Object(nested)) => groups(nested, inner),
-            Some(_) => Err(missing(claim)),
-        };
-    }
-    let names = match claims.get(claim) {
-        Some(Value::Null) => Vec::new(),
-        _ => texts(claims, claim)?.unwrap_or_default(),
-    };
-    if names.iter().any(|name| name.is_empty() || name.contains(char::is_control)) {
-        return Err(missing(claim));
-    }
-    if names.len() > GROUPS_MAX || names.iter().map(String::len).sum::<usize>() > GROUP_BYTES_MAX {
-        return Err(BearerError::IncompleteGroups);
-    }
-    Ok(names)
+/// Every field counts: Casdoor's custom format adds `TokenType` to a copy of the access token's claims.
+fn declares_refresh(fields: &Map<String, Value>) -> bool {
+    let mut declared = TYPE_FIELDS.iter().filter_map(|name| fields.get(*name)?.as_str());
+    declared.any(|kind| REFRESH_TYPES.iter().any(|refresh| kind.eq_ignore_ascii_case(refresh)))
 }
 
 /// Without what Java's `trim` takes away. Other blanks, such as a no-break space, are part of a name: without them it would be another's.
@@ -225,7 +226,7 @@ fn object(part: &str) -> Result<Map<String, Value>, BearerError> {
     serde_json::from_slice(&json).map_err(|_| BearerError::Malformed)
 }
 
-fn missing(claim: &str) -> BearerError {
+pub(super) fn missing(claim: &str) -> BearerError {
     BearerError::Claim(claim.to_owned())
 }
 
@@ -237,7 +238,7 @@ fn seconds(claims: &Map<String, Value>, claim: &str) -> Result<Option<i64>, Bear
 }
 
 /// A text, or a list of them.
-fn texts(claims: &Map<String, Value>, claim: &str) -> Result<Option<Vec<String>>, BearerError> {
+pub(super) fn texts(claims: &Map<String, Value>, claim: &str) -> Result<Option<Vec<String>>, BearerError> {
     match claims.get(claim) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(vec![text.clone()])),
@@ -322,18 +323,24 @@ mod tests {
     const HEADER: &str = r#"{"alg":"ES256","kid":"ec"}"#;
 
     #[test]
-    fn groups_are_complete_or_the_token_is_refused() {
-        let read = |claim, json: &str| groups(&serde_json::from_str(json).unwrap(), claim);
-        assert_eq!(read("groups", r#"{"groups": ["a", "b"]}"#), Ok(vec!["a".to_owned(), "b".to_owned()]));
-        assert_eq!(read("realm.roles", r#"{"realm": {"roles": "a"}}"#), Ok(vec!["a".to_owned()]));
-        assert_eq!(read("https://a.example/g", r#"{"https://a.example/g": ["a"]}"#), Ok(vec!["a".to_owned()]));
-        assert_eq!((read("groups", "{}"), read("groups", r#"{"groups": null}"#)), (Ok(Vec::new()), Ok(Vec::new())));
-        for malformed in [r#"{"groups": ["a", 1]}"#, r#"{"groups": {"a": 1}}"#, r#"{"groups": [""]}"#] {
-            assert_eq!(read("groups", malformed), Err(missing("groups")), "{malformed}");
+    fn a_refresh_token_is_refused() {
+        let provider = Provider::new();
+        let error = |header, claim: &str| {
+            let claims = CLAIMS.replace('}', &format!(",{claim}}}"));
+            policy().check(&provider.token(header, &claims), &provider.keys, NOW).err()
+        };
+        for claim in [
+            r#""tokenType":"refresh-token""#,
+            r#""tokenType":"access-token","TokenType":"refresh-token""#,
+            r#""typ":"Refresh""#,
+            r#""typ":"Offline""#,
+            r#""token_use":"refresh""#,
+        ] {
+            assert_eq!(error(HEADER, claim), Some(BearerError::RefreshToken), "{claim}");
         }
-        let many = serde_json::json!({"groups": vec!["a"; GROUPS_MAX + 1]}).to_string();
-        for truncated in [r#"{"_claim_names": {"groups": "src1"}}"#, r#"{"hasgroups": true}"#, &many] {
-            assert_eq!(read("groups", truncated), Err(BearerError::IncompleteGroups));
+        assert_eq!(error(r#"{"alg":"ES256","typ":"rt+jwt"}"#, r#""a":1"#), Some(BearerError::RefreshToken));
+        for claim in [r#""tokenType":"access-token""#, r#""typ":"Bearer""#, r#""typ":1"#, r#""gty":"refresh_token""#] {
+            assert_eq!(error(HEADER, claim), None, "{claim}");
         }
     }
 
@@ -342,8 +349,12 @@ mod tests {
         let provider = Provider::new();
         for header in [HEADER, r#"{"alg":"EdDSA","kid":"ed","typ":"JWT"}"#, r#"{"alg":"ES256"}"#] {
             let login = policy().check(&provider.token(header, CLAIMS), &provider.keys, NOW);
-            let expected =
-                BearerLogin { user: "alice".to_owned(), groups: None, expires: WallMillis(1_700_000_600_000) };
+            let expected = BearerLogin {
+                user: "alice".to_owned(),
+                groups: None,
+                has_groups_claim: false,
+                expires: WallMillis(1_700_000_600_000),
+            };
             assert_eq!(login, Ok(expected), "{header}");
         }
     }

@@ -6,6 +6,7 @@
 
 mod bearer;
 pub mod client;
+mod groups_claim;
 pub mod jaas;
 mod key_set;
 mod mechanism;

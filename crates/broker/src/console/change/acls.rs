@@ -11,10 +11,12 @@ use stream_security::Principal;
 use stream_security::acl::{Authorizer, Operation, PatternType, Permission, ResourceType, java_address};
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize_on_cluster, run};
+use crate::console::access::covers;
+use crate::console::membership::Membership;
 
 /// Stands for the users that no ACL names.
 const OTHER_USER: &str = "User:*";
-/// Resources on which a change of permissions is named.
+/// Resources on which a change of permissions is named, and ACLs of groups that are listed.
 const NAMED_MAX: usize = 10;
 
 pub(super) fn add(pages: &Pages, fields: &[AclFields], executes: bool) -> Result<Effect, Refused> {
@@ -67,10 +69,8 @@ fn compare_all(pages: &Pages, acls: &[Acl], authorizers: [&Authorizer; 2], effec
     }
     let mut seen = BTreeSet::new();
     effect.warnings.retain(|warning| seen.insert(warning.clone()));
-    let listeners = pages.broker.config.sasl.listeners.values();
-    let reads_groups =
-        listeners.filter_map(|listener| listener.bearer.as_ref()).any(|it| it.policy.groups_claim.is_some());
-    if let Some(acl) = acls.first().filter(|acl| acl.principal.starts_with("Group:")) {
+    let reads_groups = pages.broker.config.groups_claim().is_some();
+    if let Some(acl) = acls.first().filter(|acl| Principal::group_name(&acl.principal).is_some()) {
         let note = match (reads_groups, acl.permission) {
             (false, _) => "It applies to nobody until hanzo.oauth.groups.claim.name is set.",
             (true, Permission::Deny) => {
@@ -136,7 +136,8 @@ fn compare(pages: &Pages, acls: &[Acl], [before, after]: [&Authorizer; 2], effec
     let host = acl.host.parse().unwrap_or(own_host);
     let of = |name: &str, authorizers| only_in(authorizers, &Principal::parse(name)?, host);
     if let Some(lost) = of(OTHER_USER, [before, after]) {
-        effect.warnings.push(format!("Users without an ACL of their own lose {lost}."));
+        let or_groups = if pages.broker.config.groups_claim().is_some() { " or of their groups" } else { "" };
+        effect.warnings.push(format!("Users without an ACL of their own{or_groups} lose {lost}."));
     }
     let mut losses = [acl.principal.as_str(), OTHER_USER].into_iter().filter_map(|name| of(name, [before, after]));
     if losses.any(|lost| lost.contains(Operation::ClusterAction.name())) {
@@ -151,13 +152,54 @@ fn compare(pages: &Pages, acls: &[Acl], [before, after]: [&Authorizer; 2], effec
     if let Some(gained) = of(OTHER_USER, [after, before]) {
         effect.warnings.push(format!("No ACL is left, so allow.everyone.if.no.acl.found gives every user {gained}."));
     }
-    let changes = [("loses", of(&acl.principal, [before, after])), ("gains", of(&acl.principal, [after, before]))];
+    // A group's members have ACLs of their own and of other groups, so nothing is predicted for them.
+    let Some(named) = Principal::parse(&acl.principal).filter(|named| named.kind() != Principal::GROUP) else { return };
+    let membership = Membership::of(pages, named);
+    let through_groups = through_groups(pages, &membership, acls, &resources);
+    let principal = &membership.principal;
+    if !through_groups.is_empty() {
+        effect.says.push(format!(
+            "What {principal} may do on {on} also depends on the groups in its token. These could apply: {}.",
+            through_groups.join("; ")
+        ));
+        return;
+    }
+    let changes =
+        [("loses", only_in([before, after], principal, host)), ("gains", only_in([after, before], principal, host))];
     if changes.iter().all(|(_, operations)| operations.is_none()) {
         effect.says.push(format!("The permissions of {} on {on} stay the same.", acl.principal));
     }
     for (verb, operations) in changes {
         effect.says.extend(operations.map(|operations| format!("{} {verb} {operations}.", acl.principal)));
     }
+}
+
+/// What unknown groups could allow or deny the principal, of the operations that `changed` are about.
+fn through_groups(pages: &Pages, membership: &Membership, changed: &[Acl], resources: &[Acl]) -> Vec<String> {
+    let is_changed = |operation| changed.iter().any(|acl| covers(&binding(acl), operation));
+    let image = pages.broker.image();
+    let stored = image.security().acls.values().map(AclBinding::from);
+    let acls = stored.filter(|acl| membership.could_be_named_by(acl)).filter_map(from_binding).filter(|acl| {
+        acl.resource_type.operations().iter().any(|it| covers(&binding(acl), *it) && is_changed(*it))
+            && resources.iter().any(|resource| applies_to(acl, resource))
+    });
+    let acls: BTreeSet<String> = acls.map(|acl| text(&acl)).collect();
+    let super_groups = membership.possible_super_groups(pages).into_iter().map(|it| format!("{it} in super.users"));
+    // In reverse order, DENY comes before ALLOW and is the last to be left out.
+    let mut parts: Vec<String> = super_groups.chain(acls.into_iter().rev()).collect();
+    if parts.len() > NAMED_MAX {
+        let more = parts.split_off(NAMED_MAX).len();
+        parts.push(format!("{more} more"));
+    }
+    parts
+}
+
+fn applies_to(acl: &Acl, resource: &Acl) -> bool {
+    acl.resource_type == resource.resource_type
+        && match acl.pattern_type {
+            PatternType::Literal => acl.name == "*" || acl.name == resource.name,
+            PatternType::Prefixed => resource.name.starts_with(&acl.name),
+        }
 }
 
 fn parse(grants: &[AclFields]) -> Result<Vec<Acl>, String> {
@@ -193,8 +235,7 @@ fn choice<T: Copy + Display>(what: &str, all: &[T], text: &str) -> Result<T, Str
 
 /// Refuses a new ACL that could never match, and writes its host as the authorizer compares it.
 fn normalize(acl: &mut Acl) -> Result<(), String> {
-    let is_known = |it: Principal| it.kind() == Principal::USER || (it.kind() == Principal::GROUP && it.name() != "*");
-    if !Principal::parse(&acl.principal).is_some_and(is_known) {
+    if !Principal::parse(&acl.principal).is_some_and(|principal| principal.can_name_clients()) {
         return Err(format!(
             "{} is not a principal; write it as User:alice or Group:sre, with a capital.",
             acl.principal
@@ -235,6 +276,18 @@ fn binding(acl: &Acl) -> AclBinding<'_> {
         operation: acl.operation.code(),
         permission_type: acl.permission.code(),
     }
+}
+
+fn from_binding(acl: AclBinding<'_>) -> Option<Acl> {
+    Some(Acl {
+        resource_type: ResourceType::from_code(acl.resource_type)?,
+        name: acl.resource_name.to_owned(),
+        pattern_type: PatternType::from_code(acl.pattern_type)?,
+        principal: acl.principal.to_owned(),
+        host: acl.host.to_owned(),
+        operation: Operation::from_code(acl.operation)?,
+        permission: Permission::from_code(acl.permission_type)?,
+    })
 }
 
 fn exactly(acl: Acl) -> AclFilter {

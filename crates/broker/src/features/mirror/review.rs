@@ -35,8 +35,7 @@ impl Mirrors {
             let acls = image.security().acls.values().map(AclBinding::from).chain(new_acls.iter().map(NewAcl::binding));
             let acls = Vec::from_iter(acls);
             review.acls(topics, &acls, !authorizer.allow_everyone_if_no_acl_found);
-            let mut bearers = self.context.config.sasl.listeners.values().filter_map(|it| it.bearer.as_ref());
-            if bearers.all(|bearer| bearer.policy.groups_claim.is_none()) {
+            if self.context.config.groups_claim().is_none() {
                 review.group_acls(&acls);
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
-use stream_admin::problems::{Certificate, RefusalKind};
+use stream_admin::problems::{Certificate, RefusalKind, TokensSeen};
 use stream_client::Finding;
 use stream_config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
 use stream_http::console::{DirState, LogDir, TurnedAway};
@@ -25,6 +25,8 @@ pub(crate) struct Status {
     pub(crate) filling: Vec<(String, f64)>,
     pub(crate) certificates: Vec<Certificate>,
     pub(crate) refusals: Vec<TurnedAway>,
+    /// None from 0.5.0 and older.
+    pub(crate) tokens: Option<TokensSeen>,
 }
 
 pub(super) fn status(broker: &Broker) -> Status {
@@ -35,6 +37,7 @@ pub(super) fn status(broker: &Broker) -> Status {
         filling: filling(broker),
         certificates: certificates(broker),
         refusals: refusals(broker).into_iter().filter(|refusal| now - refusal.at < REFUSALS_MILLIS).collect(),
+        tokens: Some(broker.credentials.tokens_seen(&broker.config)),
     }
 }
 

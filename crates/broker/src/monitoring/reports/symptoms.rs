@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use stream_admin::dead_letters::REPLAY_GROUP;
-use stream_admin::problems::{Disk, InvalidTopic, LaggingGroup, Rejection, Symptoms};
+use stream_admin::problems::{Disk, InvalidTopic, LaggingGroup, Rejection, Symptoms, TokensSeen};
 use stream_http::console::{DirState, GroupRow};
+use stream_security::Principal;
 
 use super::gather::{Reports, gather};
 use super::group_rows::{reported, rows_of};
@@ -29,6 +30,7 @@ pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) 
         now: viewer.broker.clock.wall().0,
         lagging: groups.into_iter().map(lagging).collect(),
         frequent_rebalances: rebalancing.filter_map(|(id, group)| Some((id.to_owned(), group.rebalances?))).collect(),
+        tokens: tokens(reports).unwrap_or_default(),
         ..Symptoms::default()
     };
     let (mut invalid, mut refusals) = (BTreeMap::<&str, InvalidTopic>::new(), Vec::new());
@@ -61,6 +63,15 @@ pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) 
         reason: it.why,
     });
     Symptoms { rejections: rejections.collect(), ..symptoms }
+}
+
+/// None without `Group:` ACLs, and unless every broker reports its tokens: a silent one may have seen the groups claim.
+fn tokens(reports: &Reports) -> Option<Vec<TokensSeen>> {
+    let mut acls = reports.image.security().acls.values();
+    if !reports.failures.is_empty() || acls.all(|acl| Principal::group_name(&acl.principal).is_none()) {
+        return None;
+    }
+    reports.reports.values().map(|report| report.status.tokens.clone()).collect()
 }
 
 fn lagging(row: GroupRow) -> LaggingGroup {

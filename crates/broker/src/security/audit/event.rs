@@ -13,6 +13,8 @@ use crate::net::Session;
 
 /// Longest text of an event that comes from a client (characters).
 const TEXT_CHARS_MAX: usize = 1024;
+/// The action of a console login.
+pub(super) const LOG_IN: &str = "LogIn";
 
 /// Who did what, from where.
 #[derive(Clone, PartialEq, Debug)]
@@ -88,6 +90,11 @@ impl Event {
         Some(Refused { at, count, from, listener: self.listener.clone(), why })
     }
 
+    /// Only a login lists them. They are not shortened, because a token with too many is refused.
+    fn groups(&self) -> Option<&[String]> {
+        self.principal.as_ref()?.groups().filter(|_| matches!(self.what, What::Changed { action: LOG_IN, .. }))
+    }
+
     /// Writes the event's line.
     pub(super) fn log(&self) {
         let principal = self.principal.as_ref().map(ToString::to_string);
@@ -103,7 +110,8 @@ impl Event {
                 tracing::info!(target: "audit", from, listener, mechanism, reason, repeated, "audit: authentication failed");
             }
             What::Changed { action, what } => {
-                tracing::info!(target: "audit", principal, from, listener, action, what, "audit: changed");
+                let groups = self.groups().map(|groups| groups.join(","));
+                tracing::info!(target: "audit", principal, from, listener, action, what, groups, "audit: changed");
             }
             What::LeftOut { events } => tracing::info!(target: "audit", events, "audit: left out"),
         }
@@ -144,6 +152,9 @@ impl Event {
         fields.insert("time".to_owned(), at.into());
         if let What::LeftOut { events } = self.what {
             fields.insert("events".to_owned(), events.into());
+        }
+        if let Some(groups) = self.groups() {
+            fields.insert("groups".to_owned(), groups.into());
         }
         if self.repeated > 0 {
             fields.insert("repeated".to_owned(), self.repeated.into());

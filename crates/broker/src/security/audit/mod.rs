@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::Clock;
 use crate::net::Session;
-use event::{Event, What};
+use event::{Event, LOG_IN, What};
 use refusals::Refusals;
 use repeats::Repeats;
 
@@ -129,6 +129,11 @@ impl AuditTrail {
     /// `topic orders partitions=3`.
     pub(crate) fn changed(&self, session: &Session, action: &'static str, what: impl fmt::Display) {
         self.change(Event::of(session, What::Changed { action, what: what.to_string() }));
+    }
+
+    /// A user logged in to the console. The event lists the groups that the session keeps until it ends.
+    pub(crate) fn logged_in(&self, session: &Session, how: &str) {
+        self.changed(session, LOG_IN, how);
     }
 
     /// The broker itself changed something, because its configuration says so.

@@ -9,8 +9,10 @@ mod overrides;
 use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use stream_admin::problems::TokensSeen;
 use stream_codec::stored::metadata::UserScramCredentialRecord;
 use stream_config::{ListenerSasl, ServerConfig};
 use stream_metadata::MetadataImage;
@@ -37,6 +39,9 @@ pub(crate) struct Credentials {
     compared: Mutex<HashMap<(ScramMechanism, String), (ScramCredential, bool)>>,
     salt_key: Secret,
     bearer_keys: BearerKeys,
+    /// The numbers of accepted bearer tokens with and without the groups claim.
+    with_groups_claim: AtomicU64,
+    without_groups_claim: AtomicU64,
     tokens: Arc<DelegationTokens>,
     /// Limits the key derivations of PLAIN logins to half of the CPUs.
     pub(crate) derivations: Arc<Semaphore>,
@@ -66,6 +71,8 @@ impl Credentials {
             compared: Mutex::default(),
             salt_key,
             bearer_keys,
+            with_groups_claim: AtomicU64::new(0),
+            without_groups_claim: AtomicU64::new(0),
             tokens: Arc::clone(tokens),
             derivations: Arc::new(Semaphore::new(
                 std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2),
@@ -81,6 +88,22 @@ impl Credentials {
     /// The signing keys of identity providers.
     pub(crate) fn bearer_keys(&self) -> &BearerKeys {
         &self.bearer_keys
+    }
+
+    /// Counts an accepted bearer token.
+    pub(crate) fn count_token(&self, login: &BearerLogin) {
+        let count = if login.has_groups_claim { &self.with_groups_claim } else { &self.without_groups_claim };
+        count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The bearer tokens that all listeners and single sign-on have accepted.
+    pub(crate) fn tokens_seen(&self, config: &ServerConfig) -> TokensSeen {
+        TokensSeen {
+            broker: config.node_id.get(),
+            claim: config.groups_claim().map(str::to_owned),
+            with_claim: self.with_groups_claim.load(Ordering::Relaxed),
+            without_claim: self.without_groups_claim.load(Ordering::Relaxed),
+        }
     }
 
     /// What the salts of users that do not exist are made from.
@@ -168,7 +191,7 @@ impl Users for ListenerUsers<'_> {
     fn bearer(&self, token: &str, now: WallMillis) -> Result<BearerLogin, String> {
         let Some(bearer) = &self.listener.bearer else { return Err("the listener does not accept tokens".to_owned()) };
         let keys = self.credentials.bearer_keys.of(&bearer.keys_url);
-        bearer.policy.check(token, &keys, now).map_err(|error| {
+        bearer.policy.check(token, &keys, now).inspect(|login| self.credentials.count_token(login)).map_err(|error| {
             if error.may_have_old_keys() {
                 self.credentials.bearer_keys.ask_again(&bearer.keys_url);
             }

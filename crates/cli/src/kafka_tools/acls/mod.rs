@@ -12,6 +12,7 @@ use self::entries::{Entry, Pattern};
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
+use crate::acls::warnings::warn_of_unmatched;
 use crate::output::print_raw;
 
 /// Arguments of `kafka-acls`.
@@ -163,6 +164,7 @@ impl Acls {
     }
 
     async fn add(&self, client: &Client) -> Result<(), ToolError> {
+        let mut added = Vec::new();
         for (pattern, entries) in self.additions()? {
             let filter = pattern.filter();
             let existing = client.describe_acls(&filter).await?;
@@ -181,8 +183,10 @@ impl Acls {
                     lines(new.iter().map(Entry::of))
                 ))?;
                 client.create_acls(&new).await?;
+                added.extend(new);
             }
         }
+        warn_of_unmatched(client, added.iter().map(|acl| acl.principal.as_str()).collect()).await;
         Ok(())
     }
 

@@ -87,6 +87,8 @@ pub struct BearerLogin {
     pub user: String,
     /// Its groups, if the listener reads them.
     pub groups: Option<Vec<String>>,
+    /// Whether the token has the groups claim, even an empty one.
+    pub has_groups_claim: bool,
     /// When the token ends.
     pub expires: WallMillis,
 }

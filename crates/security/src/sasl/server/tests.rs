@@ -40,10 +40,18 @@ impl Users for World {
 
     fn bearer(&self, token: &str, now: WallMillis) -> Result<BearerLogin, String> {
         match token {
-            "good" => Ok(BearerLogin { user: "user".to_owned(), groups: None, expires: WallMillis(now.0 + 60_000) }),
-            "nobody" => {
-                Ok(BearerLogin { user: "ANONYMOUS".to_owned(), groups: None, expires: WallMillis(now.0 + 60_000) })
-            }
+            "good" => Ok(BearerLogin {
+                user: "user".to_owned(),
+                groups: None,
+                has_groups_claim: false,
+                expires: WallMillis(now.0 + 60_000),
+            }),
+            "nobody" => Ok(BearerLogin {
+                user: "ANONYMOUS".to_owned(),
+                groups: None,
+                has_groups_claim: false,
+                expires: WallMillis(now.0 + 60_000),
+            }),
             _ => Err("not signed by anybody".to_owned()),
         }
     }
