@@ -91,6 +91,7 @@ def test_the_size_limit_deletes_only_what_the_log_holds(own_cluster, topic_name)
     assert [dumped(entry) for entry in (recovery, last_copy)] == [["record-2", "record-3"]] * 2
     with Connection(broker.bootstrap) as connection:
         assert end_offset(connection, topic) == 1
+    assert cluster.command("cluster", "set-aside", "--delete-all", "--dry-run").count(f"/{topic}-") == 2
     assert "deleted 2 set-aside copies" in cluster.command("cluster", "set-aside", "--delete-all")
     assert entries(broker, topic) == []
 

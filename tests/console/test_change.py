@@ -87,7 +87,10 @@ def test_a_configuration_shows_what_it_deletes(browser):
     create(browser, "short")
     send(browser, "short", "x")
     browser.open("/topics/short/configuration")
-    browser.fill("#configuration", "retention.ms=0")
+    field = "[name='key.retention.ms']"
+    assert "Default: 7\xa0d" in browser.text(f".keys > div:has({field})") and "Whether backups have the topic's records" in browser.text()
+    assert browser.inputValue(field) == "" and browser.audit() == []
+    browser.fill(field, "0")
     browser.click("main button")
     text = browser.text()
     assert "retention.ms: 604800000 (7d) → 0" in text and "The new retention deletes up to 1 record " in text, text
@@ -97,12 +100,20 @@ def test_a_configuration_shows_what_it_deletes(browser):
     browser.click("text=Change the configuration")
     assert browser.url().endswith("/topics/short")
     browser.open("/topics/short/configuration")
-    assert browser.inputValue("#configuration") == "retention.ms=0"
+    assert browser.inputValue(field) == "0"
     browser.click("main button")
     assert "Nothing changes" in browser.text()
-    browser.fill("#configuration", "retention.ms=never")
+    browser.fill(field, "never")
     browser.click("main button")
-    assert "never" in browser.inputValue("#configuration") and "retention.ms" in browser.text()
+    assert browser.inputValue(field) == "never" and "retention.ms" in browser.text("p.warning")
+    browser.fill(field, "")
+    browser.click("main button")
+    assert "retention.ms: 0 → 604800000 (7d), the default" in browser.text()
+    browser.click("text=Back to the form")
+    assert browser.inputValue(field) == ""
+    browser.click("main button")
+    browser.click("text=Change the configuration")
+    assert "7\xa0d" in browser.text(".figure:has-text('Retention')")
 
 
 def test_deleting_asks_for_the_name(browser):

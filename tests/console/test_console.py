@@ -109,8 +109,12 @@ def wait_for_expected_problems(console) -> int:
 
 def test_the_front_page_says_whether_it_is_well(browser, filled):
     def headline() -> str:
-        count = wait_for_expected_problems(filled)
-        return f"The cluster needs attention: {count} problem{'s' * (count > 1)}." if count else "The cluster is healthy."
+        # Only the cluster's broker that is down is a problem for `cluster status`.
+        count = wait_for_expected_problems(filled) - filled.is_cluster
+        warnings = f"{count} warning{'s' * (count > 1)}"
+        if filled.is_cluster:
+            return f"The cluster needs attention: 1 problem and {warnings}."
+        return f"The cluster is healthy, with {warnings}." if count else "The cluster is healthy."
 
     # A rejected connection stops being a problem after a while.
     wait_for(lambda: headline() in browser.open("/"), SECONDS, browser.text, every=0.5)

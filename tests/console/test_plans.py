@@ -3,13 +3,18 @@
 import json
 import random
 import re
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
+from confluent_kafka import Consumer
 
+from lib.batch import Batch
 from lib.broker import wait_for
 from lib.console_cluster import SECONDS, api, append, commit, logged_in, place
-from lib.production import ADMIN
+from lib.production import ADMIN, password
+from lib.terminal import asked_again
 
 DAY = 86_400_000
 
@@ -161,10 +166,90 @@ def test_a_changed_value_or_another_topic_of_the_same_name_is_previewed_again(pr
     assert "up to 1 record" in post(production, path, body | {"plan": plan}, 409)["warnings"][0]
 
 
+def aged(records: int, age_ms: int, step_ms: int = 1) -> Batch:
+    return Batch([b"x"] * records, timestamp_ms=int(time.time() * 1000) - age_ms, timestamp_step_ms=step_ms)
+
+
+@pytest.mark.parametrize("setting", ["retention.ms=1d", "retention.bytes=0", "cleanup.policy=compact"])
+def test_a_backfill_is_previewed_again(production, setting):
+    topic = place(production, "backfilled-" + setting.split("=")[0], [[1, 2]])
+    path, body = f"/topics/{topic}/configuration", {"configuration": [setting], "confirm": topic}
+    append(production, topic, 0, aged(1, 3 * DAY))
+    shown = post(production, path, body)
+    assert "up to 1 record " in shown["warnings"][0]
+    append(production, topic, 0, aged(500, 3 * DAY))
+    again = post(production, path, body | {"plan": shown["plan"]}, 409, broker=2)
+    assert "delete more records" in again["error"] and "up to 501 records" in again["warnings"][0], again
+    assert post(production, path, body | {"plan": again["plan"]})["is_done"]
+
+
+def test_ageing_on_a_busy_topic_still_confirms(production):
+    topic = place(production, "ageing", [[1, 2]])
+    path, body = f"/topics/{topic}/configuration", {"configuration": {"retention.ms": "1d"}, "confirm": topic}
+
+    def lost(preview: dict) -> int:
+        return int(re.search(r"up to ([\d,]+) record", preview["warnings"][0])[1].replace(",", ""))
+
+    append(production, topic, 0, aged(5000, DAY, step_ms=50))
+    shown = post(production, path, body)
+    append(production, topic, 0, aged(500, 0))
+    wait_for(lambda: lost(post(production, path, body, broker=1)) > 2 * lost(shown), SECONDS, "the loss has doubled")
+    assert post(production, path, body | {"plan": shown["plan"]}, broker=2)["is_done"]
+
+
+def test_another_warning_in_the_place_of_one_is_previewed_again(production):
+    topic = place(production, "shared", [[1, 2]])
+    path, body = f"/topics/{topic}/delete", {"confirm": topic}
+    commit(production, "first-reader", topic, {0: 0})
+    shown = post(production, path, body)
+    commit(production, "second-reader", topic, {0: 0})
+    again = post(production, path, body | {"plan": shown["plan"]}, 409, broker=2)
+    assert len(again["warnings"]) == len(shown["warnings"]) and "second-reader" in again["warnings"][-1]
+
+
+def test_a_reassignment_is_planned_again_after_the_prompt(production):
+    topic = "regrown"
+    production.command("topics", "create", topic, "--partitions", "1", "--replication-factor", "3")
+
+    def grow() -> None:
+        production.command("topics", "alter", topic, "--partitions", "2")
+        production.sync()
+
+    production.sync()
+    terminal = asked_again(production, ["cluster", "reassign", "--topic", topic, "--replication-factor", "2"], grow)
+    terminal.type("y\n")
+    assert terminal.finish() == 0 and "2 partitions reassigned" in terminal.shown
+
+
+def test_a_group_is_not_caught_up_in_a_topic_without_commits(production, browser):
+    topics = [place(production, name, [[1, 2]]) for name in ("consumed", "untouched")]
+    append(production, "untouched", 0, [b"x"])
+    commit(production, "partly", "consumed", {0: 0})
+    settings = {"group.id": "partly", "group.protocol": "consumer", "enable.auto.commit": False}
+    with closing(Consumer(production.client() | settings)) as consumer:
+        consumer.subscribe(topics)
+        wait_for(lambda: consumer.poll(0.1) is None and len(consumer.assignment()) == 2, SECONDS, "both topics are assigned")
+        assert "no committed offset in 1 partition" in browser.open("/groups/partly") and "caught up" not in browser.text()
+
+
+def test_a_long_user_name_does_not_wrap_the_header(production, browser):
+    user = "site-reliability.on-call.europe@operations.example.com"
+    post(production, "/access/users/create", {"user": user, "password": password(user), "execute": True})
+    production.allow(user, "--cluster", "--operation", "describe")
+    browser.open("/")
+    height = "document.querySelector('header').offsetHeight"
+    with closing(logged_in(production, 4, user)) as other:
+        for width in (390, 1280):
+            for page in (browser, other):
+                page.setViewportSize({"width": width, "height": 720})
+            assert other.evaluate(height) == browser.evaluate(height) and other.overflow() == 0, width
+        assert user in other.getAttribute(".who span", "title")
+
+
 def test_a_form_changes_only_what_was_edited_and_a_reload_shifts_nothing(production, browser):
     topic = place(production, "edited", [[1, 2]] * 3, {"retention.ms": str(7 * DAY), "hanzo.retention.groups": "waited"})
     browser.open(f"/topics/{topic}/configuration")
-    browser.fill("#configuration", browser.inputValue("#configuration") + "\nmax.message.bytes=2000000")
+    browser.fill("[name='key.max.message.bytes']", "2000000")
     browser.click("main .buttons button")
     post(production, f"/topics/{topic}/configuration", {"configuration": {"retention.ms": "90d"}, "execute": True})
     browser.click("main .buttons button")
@@ -215,5 +300,6 @@ def test_a_summary_counts_what_it_leaves_out(production, browser):
     wait_for(lambda: count(json.loads(production.command("cluster", "status", "--output", "json"))["notes"]) == 9, SECONDS, "JSON has all")
     wait_for(lambda: "and 4 more (group-lost-records)" in production.command("cluster", "status"), SECONDS, "the text counts the rest")
     assert "9 groups have lost records" in browser.open("/") and "And 4 more" in browser.text() and browser.audit() == []
+    assert "Warning: 9 groups" in browser.text() and " warnings." in browser.text("h1")
     assert "view is limited" not in browser.text()
     assert api(production, 4, production.new_user()).get("/overview")["is_limited"]

@@ -182,6 +182,7 @@ def test_a_disk_that_was_taken_off_the_list_is_given_up(two_disks):
     terminal.wait_for(f"abandon log directory {second} of broker 1, with the records of 2 partitions ({topic}-")
     terminal.type("n\n")
     assert terminal.finish() == 1
+    assert "with the records of 2 partitions" in log_dirs(broker, "--forget", second, "--dry-run").stdout
     assert KAFKA_STORAGE_ERROR in write_to_all(broker, topic)
     assert log_dirs(broker, "--forget", second).stdout.startswith(f"log directory {second} of broker 1 is abandoned; ")
     wait_for(lambda: metric(broker, "kafka_offline_partitions") == 0, 30, "the partitions to begin anew")

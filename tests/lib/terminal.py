@@ -9,7 +9,10 @@ import struct
 import subprocess
 import termios
 import time
+from collections.abc import Callable
 from pathlib import Path
+
+from lib.broker import release_binary
 
 _CONTROL = re.compile(r"\x1b(\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[=>()][0-9A-Z]?)")
 
@@ -53,3 +56,15 @@ class Terminal:
             assert time.monotonic() < end, f"it goes on:\n{self.shown}"
         os.close(self.screen)
         return self.process.wait(seconds)
+
+
+def asked_again(deployment, command: list, meanwhile: Callable[[], object]) -> Terminal:
+    """Confirms a preview after `meanwhile` has outdated it. The terminal then shows only the second one."""
+    terminal = Terminal([release_binary(), *command, *deployment.flags()], columns=300)
+    terminal.wait_for("[y/N]")
+    meanwhile()
+    terminal.shown = ""
+    terminal.type("y\n")
+    terminal.wait_for("[y/N]")
+    assert "the preview is out of date" in terminal.shown, terminal.shown
+    return terminal

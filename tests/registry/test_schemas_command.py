@@ -184,6 +184,7 @@ def test_wrong_addresses_are_one_line(broker, tmp_path):
 
 def test_deleting_asks_at_a_terminal(schemas):
     schemas.run("register", "asked", "order.json")
+    assert schemas.json("delete", "asked", "--permanent", "--dry-run")["versions"] == [1]
     for answer, left in (("n", True), ("y", False)):
         terminal = Terminal([release_binary(), "schemas", "delete", "asked"], 120, schemas.environment)
         terminal.wait_for("delete subject 'asked' with every version? [y/N]")

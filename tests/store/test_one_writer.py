@@ -83,6 +83,7 @@ def test_of_identical_copies_one_writes_until_the_other_takes_over(node_on, stor
         refusal(loser, store)
 
         # Both have tiered the same offsets in the same leader epoch afterwards.
+        assert "would take over" in loser.command("backup", "takeover", "--dry-run")
         assert "has taken over" in loser.command("backup", "takeover")
         wait_until_tiered(loser, "events", 2)
         wait_for_backup(loser)

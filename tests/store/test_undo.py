@@ -13,6 +13,7 @@ from lib import archive, small_disk
 from lib.backups import CONTINUOUS, manifests, wait_for_tail
 from lib.broker import release_binary, wait_for
 from lib.committed import read_committed
+from lib.console_cluster import api
 from lib.health import status
 from lib.produce import delete_records
 from lib.production import Deployment, OneNode, deployed
@@ -20,7 +21,7 @@ from lib.rehearsal import read
 from lib.router import Partition, Router
 from lib.share_groups import SETTINGS as SHARE_SETTINGS
 from lib.share_groups import ShareGroup
-from lib.terminal import Terminal
+from lib.terminal import Terminal, asked_again
 
 pytestmark = pytest.mark.timeout(300)
 RARELY = {"hanzo.backup.interval.ms": "1000000000000"}
@@ -33,6 +34,23 @@ def preview(deployment: Deployment, *arguments: str) -> str:
     terminal.type("n\n")
     assert terminal.finish() != 0, terminal.shown
     return terminal.shown
+
+
+def check_that_losing_the_undo_is_previewed_again(cluster: Deployment) -> None:
+    topic = cluster.create_topic("drafts")
+    path, body = f"/topics/{topic}/delete", {"confirm": topic}
+    shown = api(cluster, 1).ask("POST", path, body)[1]
+    assert "can be undone" in shown["warnings"][0]
+
+    def turn_off() -> None:
+        cluster.command("topics", "alter", topic, "--config", "hanzo.backup.enable=false")
+        cluster.sync()
+
+    terminal = asked_again(cluster, ["topics", "delete", topic], turn_off)
+    terminal.type("n\n")
+    assert terminal.finish() == 1 and "this cannot be undone" in terminal.shown
+    code, again = api(cluster, 2).ask("POST", path, body | {"plan": shown["plan"]})
+    assert code == 409 and "can no longer be undone" in again["error"] and "cannot be undone" in again["warnings"][0], again
 
 
 def test_a_deleted_topic_returns_on_a_secured_cluster(own_production, bucket):
@@ -49,6 +67,7 @@ def test_a_deleted_topic_returns_on_a_secured_cluster(own_production, bucket):
     assert "is never overwritten" in cluster.refusal("topics", "restore", "orders")
     assert "this cannot be undone" in preview(cluster, "topics", "delete", "cache")
     assert UNDO in preview(cluster, "topics", "delete", "orders")
+    check_that_losing_the_undo_is_previewed_again(cluster)
     cluster.command("topics", "delete", "orders", "--yes")
     assert "no kept backup has a topic typo" in cluster.refusal("topics", "restore", "typo")
 

@@ -31,9 +31,7 @@ def test_a_file_of_offsets(shared_one_node, tmp_path):
     node, file = shared_one_node, tmp_path / "offsets.csv"
     node.wait_for_coordinator("billing")
     for text, cause in {
-        "orders;0;1": "separated by semicolons",
-        "orders\t0\t1": "separated by tabs",
-        "topic,partition,offset\norders,0,1": "title row",
+        "topic,partition,lag\norders,0,1": 'lacks the column "offset"',
         "orders,0,1\norders,1,1.2E+07": 'offset "1.2E+07" is not an integer',
         "orders,0": "2 fields instead of 3",
     }.items():
@@ -41,6 +39,22 @@ def test_a_file_of_offsets(shared_one_node, tmp_path):
         done = node.run("groups", "reset-offsets", "billing", "--from-file", file)
         assert done.returncode == 2 and cause in done.stderr, done.stderr
         assert cause in failing_tool(node, "consumer-groups", "--reset-offsets", "--group", "billing", "--dry-run", "--from-file", file)
+
+
+def test_a_file_of_offsets_from_a_spreadsheet(shared_one_node, tmp_path):
+    node, file = shared_one_node, tmp_path / "offsets.csv"
+    node.wait_for_coordinator("billing")
+    assert node.run("produce", node.create_topic("saved", 2), "--partition", "0", stdin="a\nb\n").returncode == 0
+    for text in (
+        "saved;0;1\rsaved;1;0\r",
+        "saved\t0\t1\nsaved\t1\t0",
+        "sep=;\r\nTopic;Partition;Offset\r\nsaved;0;1\r\nsaved;1;0\r\n",
+        "offset,topic,partition\n1,saved,0\n0,saved,1",
+    ):
+        file.write_bytes(text.encode())
+        own = node.command("groups", "reset-offsets", "billing", "--from-file", file, "--export")
+        kafkas = failing_tool(node, "consumer-groups", "--reset-offsets", "--group", "billing", "--dry-run", "--export", "--from-file", file)
+        assert own.split() == kafkas.split() == ["saved,0,1", "saved,1,0"], text
 
 
 def test_a_reassignment_with_quoted_numbers(shared_one_node, tmp_path):

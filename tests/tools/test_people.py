@@ -149,7 +149,7 @@ def test_a_confirmation_is_for_what_the_prompt_showed(hanzo, at_terminal, topic_
     hanzo("produce", topic, stdin="new\n")
     purge.type("y\n")
     assert purge.finish() == 0 and hanzo("consume", topic, "--exit-at-end") == "new\n"
-    assert "-- --dry-run" not in hanzo("topics", "delete", topic, "--dry-run", status=2)
+    assert "-- --preview" not in hanzo("topics", "delete", topic, "--preview", status=2)
     hanzo("topics", "delete", topic)
     hanzo("topics", "create", topic)
     delete.type("y\n")

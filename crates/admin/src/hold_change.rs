@@ -7,6 +7,7 @@ use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ListedGr
 use tokio::time::timeout;
 
 use crate::holds::{GroupHold, named};
+use crate::impact::Impact;
 use crate::retention::{ConfigLevel, effective_value};
 use crate::share_config::starts_at_earliest;
 use crate::text::{bytes, escaped};
@@ -88,7 +89,8 @@ impl HoldChange {
     }
 
     /// For a new or lower byte limit on an existing hold, whatever is held: that is known only as of the last retention check.
-    pub async fn limit_warning(&self, client: &Client, topic: &str) -> Option<String> {
+    /// What it says is added to `impact`, so the caller marks it as measured.
+    pub async fn limit_warning(&self, client: &Client, topic: &str, impact: &mut Impact) -> Option<String> {
         let limit = self.after.bytes_max.filter(|limit| self.before.bytes_max.is_none_or(|before| *limit < before))?;
         let groups = named(self.after.groups().filter(|group| !self.adds(group)))?;
         let kept = match limit {
@@ -96,7 +98,12 @@ impl HoldChange {
             _ => format!("at most {} of each partition for {groups}", bytes(limit)),
         };
         let mut clauses = vec![format!("retention keeps {kept}, and deletes older expired records that are unread")];
-        clauses.extend(GroupHold::of_topic(client, topic).await.iter().map(GroupHold::text));
+        impact.add_fact(format!("topic {topic} keeps {kept}"));
+        for hold in GroupHold::of_topic(client, topic).await {
+            let what = format!("records of topic {topic} held for group {}", escaped(&hold.group));
+            impact.add_count(what, hold.held_records.cast_signed());
+            clauses.push(hold.text());
+        }
         Some(clauses.join("; "))
     }
 

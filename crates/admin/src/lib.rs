@@ -5,6 +5,7 @@ pub mod error;
 pub mod figure;
 pub mod hold_change;
 pub mod holds;
+pub mod impact;
 pub mod loss;
 pub mod moving;
 pub mod offset_deletion;

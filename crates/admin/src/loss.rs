@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use crate::error::short_reason;
 use crate::hold_change::HoldChange;
+use crate::impact::{DeletedRange, Deletion, TRAFFIC_WINDOW_MS};
 use crate::problems::{Committed, Sizes, add_sizes, committed};
 use crate::retention::Retention;
 use crate::text::{bytes, escaped};
@@ -42,6 +43,8 @@ pub struct LossEstimate {
     pub lacks_groups: bool,
     /// Groups with committed offsets in the topic.
     pub groups: BTreeSet<String>,
+    /// The offsets behind the counts, which a confirmation compares.
+    pub deletion: Deletion,
 }
 
 /// Counts losses. What is the same for all topics is requested once.
@@ -147,7 +150,34 @@ impl LossCounter<'_> {
             log.held_from = holders.iter().map(|group| log.read_by(group, *index, committed)).min();
         }
         estimate.loss = count(&logs, after, committed);
+        let held = logs.values().filter(|log| log.held_from.is_some()).count();
+        let is_unread =
+            |(_, index, offset): &&(String, i32, i64)| logs.get(index).is_some_and(|log| *offset < log.floor(after));
+        let indexes = topic.partitions.iter().map(|partition| partition.index);
+        estimate.deletion = Deletion {
+            topic_id: topic.id.to_string(),
+            counted_at: wall_millis(),
+            policy: format!("{:?} {:?} {holders:?} {held}", after.millis, after.bytes),
+            age_min_ms: after.millis.filter(|_| after.bytes.is_none()).unwrap_or(0),
+            partitions: indexes.map(|index| (index, logs.get(&index).map(|log| log.deleted(after)))).collect(),
+            unread_from: (!estimate.lacks_groups).then(|| committed.iter().filter(is_unread).cloned().collect()),
+            ..Deletion::default()
+        };
+        if estimate.loss.records > 0 {
+            self.add_traffic(&topic.name, &logs, &mut estimate.deletion).await;
+        }
         Ok(estimate)
+    }
+
+    /// A partition that does not respond counts as idle, which only makes a confirmation stricter.
+    async fn add_traffic(&self, topic: &str, logs: &BTreeMap<i32, Log>, deletion: &mut Deletion) {
+        let indexes: Vec<i32> = logs.keys().copied().collect();
+        let since = OffsetSpec::At(deletion.counted_at - TRAFFIC_WINDOW_MS);
+        let Ok(offsets) = self.client.list_offsets_online(topic, &indexes, since).await else { return };
+        for (index, first) in offsets.found.iter().filter(|(_, first)| first.offset >= 0) {
+            deletion.recent_records += logs.get(index).map_or(0, |log| (log.end - first.offset).max(0));
+            deletion.recent_ms = deletion.recent_ms.max(deletion.counted_at.saturating_sub(first.timestamp));
+        }
     }
 
     /// The groups that have a position in the topic; none if they cannot be listed.
@@ -217,6 +247,11 @@ impl Log {
             (Some(limit), Some(size)) => self.start + share(self.end - self.start, (size - limit).max(0), size),
         };
         by_age.max(by_size).min(self.held_from.unwrap_or(self.end)).max(self.start)
+    }
+
+    fn deleted(self, retention: Retention) -> DeletedRange {
+        let expired_to = self.young.unwrap_or(self.start);
+        DeletedRange { start: self.start, kept_from: self.floor(retention), expired_to, log_end: self.end }
     }
 
     /// A group without a valid offset has read nothing.

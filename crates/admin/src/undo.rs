@@ -13,13 +13,15 @@ pub fn sentence(topic: &str, window_ms: Option<i64>, keeps_topic: bool) -> Strin
     format!("Until {until}, this can be undone with: hanzo-stream topics restore {topic}{rename}")
 }
 
-/// The same as a clause for the command line, after asking a broker.
-pub async fn clause(client: &Client, topic: &str, keeps_topic: bool) -> String {
+/// The same as a clause for the command line, after asking a broker, and the window if there is one.
+pub async fn clause(client: &Client, topic: &str, keeps_topic: bool) -> (String, Option<i64>) {
     let window_ms = match client.undo_window(topic).await {
         Err(error) if error.is_unknown_node_message() => None,
-        Err(error) => return format!("whether this can be undone is unknown: {}", short_reason(&error)),
+        Err(error) => return (format!("whether this can be undone is unknown: {}", short_reason(&error)), None),
         Ok(window_ms) => window_ms,
     };
     let sentence = sentence(topic, window_ms, keeps_topic);
-    sentence[..1].to_lowercase() + sentence[1..].trim_end_matches(if window_ms.is_some() { '\n' } else { '.' })
+    let clause =
+        sentence[..1].to_lowercase() + sentence[1..].trim_end_matches(if window_ms.is_some() { '\n' } else { '.' });
+    (clause, window_ms)
 }

@@ -11,7 +11,7 @@ use stream_types::ErrorCode;
 use tokio::task::JoinSet;
 
 use crate::command::exit_code;
-use crate::confirm::confirm;
+use crate::confirm::{DRY_RUN, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, print, print_json};
@@ -86,6 +86,9 @@ pub struct TakeoverArguments {
     /// Do not prompt for confirmation
     #[arg(long)]
     yes: bool,
+    /// Say what a takeover does, without contacting the cluster
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -178,8 +181,15 @@ async fn take_over(arguments: &TakeoverArguments) -> Result<(), CliError> {
         true => (BackupRequest::TakeOverArchive, "archive"),
         false => (BackupRequest::TakeOverStore, "object store"),
     };
+    let what = format!("take over the {name}, so that the cluster which writes to it now no longer can");
+    if arguments.dry_run {
+        return match arguments.connection.is_json() {
+            true => print_json(&json!({"changed": false, "dry_run": true})),
+            false => print(&format!("would {what}\n{DRY_RUN}")),
+        };
+    }
     if !arguments.yes {
-        confirm(&format!("take over the {name}, so that the cluster which writes to it now no longer can"))?;
+        confirm(&what)?;
     }
     let result = send_to_any(&arguments.connection, request, "taking over").await?;
     if arguments.connection.is_json() {

@@ -44,9 +44,11 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     };
     let mut positions: Vec<Position> =
         lags(pages, &reports).flat_map(|lags| self::positions(&reports, &lags)).collect();
-    let topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
+    let mut topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
     let mut row = GroupRow { topics: topics.len(), ..empty_row(id, group) };
     positions.iter().for_each(|position| add(&mut row, position));
+    let assigned = group.members.iter().flat_map(|member| &member.assignment).map(|(topic, _)| topic.as_str());
+    topics.extend(assigned.filter(|topic| pages.sees_topic(topic)));
     let partitions = topics.iter().filter_map(|name| reports.image.topic(name)).map(|topic| topic.partition_count());
     let uncommitted_partitions = partitions.sum::<usize>().saturating_sub(positions.len());
     positions.extend(uncommitted(pages, &reports, group, &positions));

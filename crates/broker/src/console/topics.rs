@@ -1,12 +1,14 @@
 //! Topics: their metadata, and what the leader of each partition reports.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use stream_http::console::{
-    InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicDedup, TopicMirror, TopicRow,
+    InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicDedup, TopicKey, TopicMirror,
+    TopicRow,
 };
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
-use stream_metadata::{PartitionImage, TopicImage};
+use stream_metadata::{ConfigResource, MetadataImage, PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{NodeId, PartitionIndex};
 
@@ -94,6 +96,7 @@ pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
         key_subject: subject_of_topic(pages, name, Part::Key),
         value_subject: subject_of_topic(pages, name, Part::Value),
         partition_list: partitions.collect(),
+        keys: if configuration.is_empty() { Vec::new() } else { keys(pages, &reports.image, name) },
         configuration,
         is_deletion_protected: reports.image.is_deletion_protected(name),
         readers,
@@ -191,6 +194,25 @@ pub(super) fn source_name(source: ConfigSource) -> &'static str {
         ConfigSource::StaticBroker => "in the broker's configuration",
         _ => "default",
     }
+}
+
+/// The keys that have an effect, and any other that is set.
+fn keys(pages: &Pages, image: &MetadataImage, topic: &str) -> Vec<TopicKey> {
+    let inherited = config_def::describe_topic_values(image, &pages.broker.static_config, &BTreeMap::new());
+    let resource = ConfigResource::topic(topic);
+    let mut keys = Vec::new();
+    for key in config_def::topic_keys() {
+        let own = image.configs().value(&resource, key.name).map(str::to_owned);
+        // Our own keys are described only where they are set. They inherit nothing from the broker.
+        let default = match inherited.iter().find(|entry| entry.name == key.name) {
+            Some(entry) => entry.value.clone(),
+            None => key.default.map(str::to_owned),
+        };
+        if own.is_some() || (key.honoured && !key.internal) {
+            keys.push(TopicKey { name: key.name, own, default, doc: key.doc });
+        }
+    }
+    keys
 }
 
 fn setting(entry: ConfigEntry) -> Setting {

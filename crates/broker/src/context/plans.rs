@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use stream_admin::impact::Impact;
 use stream_rpc::{NodeRequest, json_content};
 use stream_security::same_secret;
 use stream_types::Monotonic;
@@ -18,18 +19,27 @@ const LIFETIME: Duration = Duration::from_secs(3600);
 /// Plans of one user, so that a script's previews evict nobody else's, and of all users.
 const PLANS_PER_USER_MAX: usize = 100;
 const PLANS_MAX: usize = 1_000;
-/// The offsets in all plans.
-const OFFSETS_MAX: usize = 500_000;
+/// The offsets and impacts of all plans.
+const BYTES_MAX: usize = 8_000_000;
 
 /// What a preview showed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Plan {
     /// Of the requested change, the ids of its topics, and the old and new values.
     pub(crate) digest: String,
-    /// The number of warnings. Their texts have counts that change with every record.
+    /// The number of warnings. A broker of 0.5.0 compares only this.
     pub(crate) warnings: usize,
+    /// The warnings and the loss. A plan of 0.5.0 has none, so it is previewed again if it has a warning.
+    #[serde(default, skip_serializing_if = "Impact::is_empty")]
+    pub(crate) impact: Impact,
     /// The absolute offsets that it applies, by topic and partition.
     pub(crate) offsets: BTreeMap<String, BTreeMap<i32, i64>>,
+}
+
+impl Plan {
+    fn size_bytes(&self) -> usize {
+        self.offsets.values().map(BTreeMap::len).sum::<usize>() * size_of::<(i32, i64)>() + self.impact.size_bytes()
+    }
 }
 
 /// Spends a token.
@@ -77,9 +87,10 @@ impl Plans {
         {
             entries.remove(oldest);
         }
-        let size = |plan: &Plan| plan.offsets.values().map(BTreeMap::len).sum::<usize>();
-        let offsets = |entries: &VecDeque<Entry>| entries.iter().flat_map(|entry| &entry.plan).map(size).sum::<usize>();
-        while entries.len() >= PLANS_MAX || offsets(&entries) > OFFSETS_MAX {
+        let bytes = |entries: &VecDeque<Entry>| {
+            entries.iter().flat_map(|entry| &entry.plan).map(Plan::size_bytes).sum::<usize>()
+        };
+        while entries.len() >= PLANS_MAX || bytes(&entries) > BYTES_MAX {
             entries.pop_front();
         }
         entries.push_back(Entry { token, user, made: now, plan: Some(plan) });

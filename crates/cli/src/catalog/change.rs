@@ -1,6 +1,7 @@
 //! A difference between what is declared and what exists: as people read it, and as JSON.
 
 use serde_json::{Map, Value, json};
+use stream_admin::impact::Impact;
 
 use super::kind::{Kind, Work};
 use crate::loss::Loss;
@@ -51,6 +52,8 @@ pub(super) struct Change {
     /// What may hurt, a sentence each.
     pub(super) dangers: Vec<String>,
     pub(super) loss: Option<Loss>,
+    /// What a confirmation compares instead of the loss, and of the dangers that have counts.
+    pub(super) impact: Impact,
     /// Whether it takes away what somebody made and the file does not have: that needs `--prune`.
     pub(super) is_undeclared: bool,
     pub(super) work: Work,
@@ -103,6 +106,7 @@ impl Change {
             differences: Vec::new(),
             dangers: Vec::new(),
             loss: None,
+            impact: Impact::default(),
             is_undeclared: false,
             work,
         }
@@ -111,6 +115,17 @@ impl Change {
     /// Whether somebody should be asked first.
     pub(super) fn is_dangerous(&self) -> bool {
         !self.dangers.is_empty() || self.loss.is_some() || self.action == Action::Delete
+    }
+
+    /// Whether both do the same to the same resource, whatever that costs.
+    pub(super) fn is_same_as(&self, other: &Change) -> bool {
+        (self.kind, self.action, &self.name, &self.differences)
+            == (other.kind, other.action, &other.name, &other.differences)
+    }
+
+    /// The loss and the dangers.
+    pub(super) fn full_impact(&self) -> Impact {
+        self.impact.clone().with_facts(self.dangers.clone())
     }
 
     /// `~ topic llm_usage: retention.ms 14d -> 7d`, with a line below for each danger.

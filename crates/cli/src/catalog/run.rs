@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
+use stream_catalog::Catalog;
 use stream_client::Client;
 use tokio::sync::OnceCell;
 
 use super::change::{Action, Change};
 use super::kind::{Comparison, Context, Kind, Wishes};
 use super::{file, trial};
-use crate::confirm::{can_ask, confirm};
+use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
 use crate::output::{print, print_json};
@@ -54,6 +55,9 @@ struct WantedArguments {
     /// Reset the passwords of existing users; stored passwords cannot be compared
     #[arg(long)]
     set_passwords: bool,
+    /// Only show the changes, as `plan` always does
+    #[arg(long)]
+    dry_run: bool,
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then $HANZO_STREAM_REGISTRY,
     /// then the cluster's own, or http://localhost:8081 if it has none]
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
@@ -99,7 +103,7 @@ impl WantedArguments {
 pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
     let wanted = &arguments.wanted;
     let client = wanted.connection.client()?;
-    let plan = Plan::make(wanted, &client).await?;
+    let plan = Plan::make(wanted, &file::read(&wanted.file)?, &client).await?;
     if wanted.connection.is_json() {
         print_json(&plan.as_json(false))?;
         plan.check(&client).await?;
@@ -116,16 +120,50 @@ pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
 }
 
 pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
+    if arguments.wanted.dry_run {
+        return plan(PlanArguments { detailed_exitcode: false, wanted: arguments.wanted }).await;
+    }
     let wanted = &arguments.wanted;
     let client = wanted.connection.client()?;
-    let (plan, checked) = current(wanted, &client).await?;
-    let is_json = wanted.connection.is_json();
-    if !is_json {
-        print(&plan.text(&plan.undeclared_summary(wanted)))?;
+    let plan = confirmed(&arguments, &client).await?;
+    for (done, change) in plan.changes.iter().enumerate() {
+        if let Err(error) = change.work.apply(&client, &change.name).await {
+            eprintln!(
+                "hanzo-stream: {done} of {} were made before the next one failed; fix the error and run the same \
+                 command again to apply the rest",
+                changes(plan.changes.len())
+            );
+            return Err(error);
+        }
     }
-    checked?;
-    let dangerous = plan.changes.iter().filter(|change| change.is_dangerous()).count();
-    if dangerous > 0 && !arguments.yes {
+    if wanted.connection.is_json() {
+        return print_json(&plan.as_json(true));
+    }
+    print(&match plan.changes.is_empty() {
+        true => format!("nothing to do: the cluster matches {}\n", wanted.file.display()),
+        false => format!("done: {}\n", plan.summary("")),
+    })
+}
+
+/// Prints the plan. If it is dangerous, asks until the confirmed one still holds.
+async fn confirmed(arguments: &ApplyArguments, client: &Client) -> Result<Plan, CliError> {
+    let wanted = &arguments.wanted;
+    // Read once: it may be a pipe, or be edited during the prompt.
+    let catalog = file::read(&wanted.file)?;
+    let mut shown: Option<Plan> = None;
+    loop {
+        let (plan, checked) = current(wanted, &catalog, client).await?;
+        if let Some(shown) = shown.take().filter(|shown| checked.is_ok() && shown.covers(&plan)) {
+            return Ok(shown);
+        }
+        if !wanted.connection.is_json() {
+            print(&plan.text(&plan.undeclared_summary(wanted)))?;
+        }
+        checked?;
+        let dangerous = plan.changes.iter().filter(|change| change.is_dangerous()).count();
+        if dangerous == 0 || arguments.yes {
+            return Ok(plan);
+        }
         if !can_ask() {
             let reason = format!(
                 "{} may be destructive (! or -), and there is no terminal to prompt at; nothing was changed: confirm \
@@ -141,31 +179,19 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
             format!(", {dangerous} of which may be destructive")
         };
         confirm(&format!("make {}{some} (! or -)", changes(all)))?;
+        shown = Some(plan);
     }
-    for (done, change) in plan.changes.iter().enumerate() {
-        if let Err(error) = change.work.apply(&client, &change.name).await {
-            eprintln!(
-                "hanzo-stream: {done} of {} were made before the next one failed; fix the error and run the same \
-                 command again to apply the rest",
-                changes(plan.changes.len())
-            );
-            return Err(error);
-        }
-    }
-    if is_json {
-        return print_json(&plan.as_json(true));
-    }
-    print(&match plan.changes.is_empty() {
-        true => format!("nothing to do: the cluster matches {}\n", wanted.file.display()),
-        false => format!("done: {}\n", plan.summary("")),
-    })
 }
 
 /// A plan of what the cluster has now, and whether it would do it all.
-async fn current(wanted: &WantedArguments, client: &Client) -> Result<(Plan, Result<(), CliError>), CliError> {
+async fn current(
+    wanted: &WantedArguments,
+    catalog: &Catalog,
+    client: &Client,
+) -> Result<(Plan, Result<(), CliError>), CliError> {
     let mut patience = PLANS_MAX;
     loop {
-        let plan = Plan::make(wanted, client).await?;
+        let plan = Plan::make(wanted, catalog, client).await?;
         patience -= 1;
         match plan.outdated(client).await {
             Ok(None) => return Ok((plan, Ok(()))),
@@ -190,8 +216,7 @@ struct Plan {
 }
 
 impl Plan {
-    async fn make(wanted: &WantedArguments, client: &Client) -> Result<Plan, CliError> {
-        let catalog = file::read(&wanted.file)?;
+    async fn make(wanted: &WantedArguments, catalog: &Catalog, client: &Client) -> Result<Plan, CliError> {
         let is_named = !wanted.only.is_empty();
         let wishes = Wishes {
             replication: wanted.replication,
@@ -202,7 +227,7 @@ impl Plan {
         let (registry, connection) = (wanted.registry.as_deref(), &wanted.connection);
         let context = Context {
             client,
-            catalog: &catalog,
+            catalog,
             path: &wanted.file,
             wishes,
             registry,
@@ -218,7 +243,7 @@ impl Plan {
             if is_named && !wanted.only.contains(kind) {
                 continue;
             }
-            if !kind.is_in(&catalog) {
+            if !kind.is_in(catalog) {
                 if is_named {
                     found.notes.push(format!("{} says nothing about {}s", wanted.file.display(), kind.noun()));
                 }
@@ -245,6 +270,16 @@ impl Plan {
         // What is new is there before anything is taken away.
         changes.sort_by_key(|change| change.action == Action::Delete);
         Ok(Plan { changes, undeclared, notes: found.notes })
+    }
+
+    /// Whether confirming this plan also confirms the one of `now`. If not, it says why.
+    fn covers(&self, now: &Plan) -> bool {
+        let pairs = || self.changes.iter().zip(&now.changes);
+        if self.changes.len() != now.changes.len() || !pairs().all(|(shown, now)| shown.is_same_as(now)) {
+            eprintln!("hanzo-stream: the cluster has changed during the prompt, so this is a new plan");
+            return false;
+        }
+        pairs().all(|(shown, now)| still_holds(&shown.full_impact(), &now.full_impact()))
     }
 
     /// The name of something that has changed since the cluster was read.

@@ -47,7 +47,8 @@ pub(super) async fn add(context: &Context<'_>, changes: &mut [Change]) -> Vec<St
         match timeout_at(end, try_topic(context, changes, &topic)).await {
             Ok(Ok(Some((place, outcome)))) if outcome.faults > 0 => {
                 if let Some(change) = changes.get_mut(place) {
-                    change.dangers.push(outcome.text(&topic));
+                    change.impact.add_count(format!("invalid records in topic {topic}"), outcome.faults as i64);
+                    change.dangers.push(change.impact.measured(outcome.text(&topic)));
                 }
             }
             Ok(Ok(Some((_, outcome)))) if outcome.validated > 0 => notes.push(outcome.text(&topic)),

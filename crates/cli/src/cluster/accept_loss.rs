@@ -2,9 +2,10 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use stream_admin::impact::Impact;
 use stream_client::{AcceptLoss, Client, LossReport, LostOffsets};
 
-use crate::confirm::{can_ask, confirm};
+use crate::confirm::{Preview, can_ask, confirm_preview};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{escaped, print, print_json};
@@ -44,11 +45,13 @@ pub(crate) async fn run(arguments: AcceptLossArguments) -> Result<(), CliError> 
     };
     let (client, request) = (connection.client()?, AcceptLoss { topic, partition, dry_run, force, truncates: false });
     if !dry_run && !yes && can_ask() {
-        let report = ask_replicas(&client, &AcceptLoss { dry_run: true, ..request.clone() }).await?;
-        if !report.holes.is_empty() {
-            eprint!("{}", describe(&report));
-            confirm(&format!("give up these records of {name}"))?;
-        }
+        confirm_preview(async || {
+            let report = ask_replicas(&client, &AcceptLoss { dry_run: true, ..request.clone() }).await?;
+            let lines: Vec<String> = describe(&report).lines().map(str::to_owned).collect();
+            let question = (!report.holes.is_empty()).then(|| format!("give up these records of {name}"));
+            Ok(Preview { impact: Impact::of(lines.clone()), lines, question })
+        })
+        .await?;
     }
     let report = ask_replicas(&client, &request).await?;
     if connection.is_json() {

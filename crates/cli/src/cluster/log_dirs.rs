@@ -2,10 +2,11 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use stream_admin::impact::Impact;
 use stream_client::{Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, LogDir, LogDirReplica, Topic};
 use stream_types::ErrorCode;
 
-use crate::confirm::{can_ask, confirm};
+use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, bytes, print, print_json};
@@ -39,6 +40,9 @@ pub struct LogDirsArguments {
     /// With --forget: do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long, requires = "forget")]
     yes: bool,
+    /// With --forget: show the partitions that would lose their records, and change nothing
+    #[arg(long, requires = "forget")]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -50,8 +54,8 @@ pub(crate) async fn run(arguments: LogDirsArguments) -> Result<(), CliError> {
         Some(broker) => vec![broker],
         None => client.describe_cluster().await.tried(tried)?.brokers.iter().map(|broker| broker.id).collect(),
     };
-    if let Some(dir) = arguments.forget {
-        return forget(&client, &brokers, dir, arguments.yes, arguments.connection.is_json()).await;
+    if let Some(dir) = &arguments.forget {
+        return forget(&client, &brokers, dir, &arguments).await;
     }
     let mut found: Vec<(i32, LogDir)> = Vec::new();
     for broker in brokers {
@@ -68,14 +72,14 @@ pub(crate) async fn run(arguments: LogDirsArguments) -> Result<(), CliError> {
     rows.print_or("no partitions")
 }
 
-async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_json: bool) -> Result<(), CliError> {
+async fn forget(client: &Client, brokers: &[i32], dir: &str, arguments: &LogDirsArguments) -> Result<(), CliError> {
     let &[broker] = brokers else {
         return Err(CliError::usage("--forget needs --broker ID where there are several brokers"));
     };
     let change = ConfigChange {
         name: "hanzo.log.dirs.forget".to_owned(),
         operation: ConfigOperation::Set,
-        value: Some(dir.clone()),
+        value: Some(dir.to_owned()),
     };
     let resource = ConfigResource::broker(broker);
     let tried = || format!("abandoning log directory {dir}");
@@ -86,10 +90,23 @@ async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_jso
         }
         error => CliError::Cluster { tried: tried(), error: Box::new(error) },
     };
-    if !yes && can_ask() {
+    let preview = async || {
         client.alter_configs(&resource, std::slice::from_ref(&change), true).await.map_err(refused)?;
-        let topics = client.all_topics().await.tried(tried)?;
-        confirm(&format!("abandon log directory {dir} of broker {broker}, with the records of {}", offline(&topics)))?;
+        let names = offline(&client.all_topics().await.tried(tried)?);
+        let question =
+            format!("abandon log directory {dir} of broker {broker}, with the records of {}", summary(&names));
+        Ok::<_, CliError>(Preview { lines: Vec::new(), question: Some(question), impact: Impact::of(names) })
+    };
+    let is_json = arguments.connection.is_json();
+    if arguments.dry_run {
+        let what = preview().await?.question.unwrap_or_default();
+        return match is_json {
+            true => print_json(&json!({"broker": broker, "forgotten": dir, "dry_run": true})),
+            false => print(&format!("would {what}\n{DRY_RUN}")),
+        };
+    }
+    if !arguments.yes && can_ask() {
+        confirm_preview(preview).await?;
     }
     client.alter_configs(&resource, &[change], false).await.map_err(refused)?;
     if is_json {
@@ -101,8 +118,8 @@ async fn forget(client: &Client, brokers: &[i32], dir: String, yes: bool, is_jso
     ))
 }
 
-/// The partitions that nobody can read now, the first of them by name.
-fn offline(topics: &[Topic]) -> String {
+/// The partitions that nobody can read now, those of internal topics last.
+fn offline(topics: &[Topic]) -> Vec<String> {
     let mut topics: Vec<&Topic> = topics.iter().collect();
     topics.sort_by_key(|topic| topic.is_internal);
     let mut names = Vec::new();
@@ -110,6 +127,11 @@ fn offline(topics: &[Topic]) -> String {
         let offline = topic.partitions.iter().filter(|partition| partition.leader < 0);
         names.extend(offline.map(|partition| format!("{}-{}", topic.name, partition.index)));
     }
+    names
+}
+
+/// Counts partitions, and names the first.
+fn summary(names: &[String]) -> String {
     let shown = names.iter().take(SHOWN_MAX).cloned().collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => "no partition".to_owned(),

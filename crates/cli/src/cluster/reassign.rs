@@ -6,13 +6,14 @@ use std::time::Duration;
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
+use stream_admin::impact::Impact;
 use stream_admin::reassign::{self, Goal, Move, Release, throttle, why_stuck};
 use stream_client::{Client, Election, Reassignment};
 use tokio::time::Instant;
 
 use super::partitions;
 use crate::completions;
-use crate::confirm::confirm;
+use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, list, print, print_json};
@@ -87,28 +88,35 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
     let tried = || "reassigning partitions".to_owned();
     let client = arguments.connection.client()?;
     let goal = arguments.goal()?;
-    let moves = match arguments.cancel {
-        true => reassign::plan_cancellation(&client, &goal.topics).await?,
-        false => reassign::plan(&client, &goal).await?,
-    };
-    let (mut moves, stuck): (Vec<Move>, Vec<Move>) = moves.into_iter().partition(|one| !one.is_stuck());
-    let stuck = if stuck.is_empty() { Ok(()) } else { Err(CliError::refused(tried(), why_stuck(&stuck))) };
-    if !moves.is_empty() || stuck.is_ok() || arguments.connection.is_json() {
-        show(&moves, &arguments)?;
-    }
-    warn_of_min_isr(&client, &moves).await;
-    if arguments.dry_run {
-        return stuck;
-    }
-    if !moves.is_empty() {
-        if let Err(error) = &stuck {
+    let mut planned = plan(&client, &goal, arguments.cancel).await?;
+    let (mut moves, stuck) = loop {
+        let shown = impact(&planned);
+        let (moves, stuck): (Vec<Move>, Vec<Move>) = planned.into_iter().partition(|one| !one.is_stuck());
+        let stuck = if stuck.is_empty() { Ok(()) } else { Err(CliError::refused(tried(), why_stuck(&stuck))) };
+        if !moves.is_empty() || stuck.is_ok() || arguments.connection.is_json() {
+            show(&moves, &arguments)?;
+        }
+        warn_of_min_isr(&client, &moves).await;
+        if arguments.dry_run {
+            return stuck;
+        }
+        if let Err(error) = &stuck
+            && !moves.is_empty()
+        {
             eprintln!("hanzo-stream: warning: {error}");
         }
-        if !arguments.yes {
-            let verb = if arguments.cancel { "cancel the reassignment of" } else { "reassign" };
-            confirm(&format!("{verb} {}", partitions(moves.len())))?;
+        if moves.is_empty() || arguments.yes || !can_ask() {
+            break (moves, stuck);
         }
-    }
+        let shown = shown.with_facts(reassign::min_isr_warnings(&client, &moves).await);
+        let verb = if arguments.cancel { "cancel the reassignment of" } else { "reassign" };
+        confirm(&format!("{verb} {}", partitions(moves.len())))?;
+        planned = plan(&client, &goal, arguments.cancel).await?;
+        if still_holds(&shown, &impact(&planned).with_facts(reassign::min_isr_warnings(&client, &moves).await)) {
+            // These are among the confirmed moves. The others are no longer needed.
+            break (planned.into_iter().filter(|one| !one.is_stuck()).collect(), stuck);
+        }
+    };
     start(&client, &goal, &mut moves, &arguments).await?;
     if moves.is_empty() || arguments.no_wait || arguments.cancel {
         return stuck;
@@ -126,6 +134,17 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
         print(&format!("{} reassigned\n", partitions(moves.len())))?;
     }
     stuck
+}
+
+async fn plan(client: &Client, goal: &Goal, cancels: bool) -> Result<Vec<Move>, CliError> {
+    match cancels {
+        true => reassign::plan_cancellation(client, &goal.topics).await,
+        false => reassign::plan(client, goal).await,
+    }
+}
+
+fn impact(moves: &[Move]) -> Impact {
+    Impact::of(moves.iter().map(|one| format!("{one:?}")))
 }
 
 async fn start(

@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::json;
 use stream_client::{Broker, SetAsideCopy};
 
-use crate::confirm::confirm;
+use crate::confirm::{DRY_RUN, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{Rows, bytes, print, print_json};
@@ -33,6 +33,9 @@ pub struct SetAsideArguments {
     /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long, requires = "deletion")]
     yes: bool,
+    /// Show the copies that would be deleted, and delete nothing
+    #[arg(long, requires = "deletion")]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -56,6 +59,10 @@ pub(crate) async fn run(arguments: SetAsideArguments) -> Result<(), CliError> {
     }
     if !arguments.delete_all {
         found = select(found, &arguments.delete)?;
+    }
+    if arguments.dry_run {
+        show(&found, arguments.connection.is_json())?;
+        return if arguments.connection.is_json() { Ok(()) } else { print(DRY_RUN) };
     }
     if !arguments.yes && !found.is_empty() {
         confirm(&format!("delete {}, which may be the only copy of their records", total(&found)))?;

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use clap_complete::ArgValueCandidates;
-use serde_json::json;
+use serde_json::{Value, json};
+use stream_admin::impact::Impact;
 use stream_admin::offset_deletion::OffsetDeletion;
+use stream_client::Client;
 
 use crate::completions;
-use crate::confirm::confirm;
+use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
 use crate::output::{Rows, escaped, print, print_json};
@@ -38,28 +40,23 @@ pub struct DeleteOffsetsArguments {
     connection: ConnectionArguments,
 }
 
+/// By topic.
+type Deletions<'a> = BTreeMap<&'a String, OffsetDeletion>;
+
 pub(crate) async fn run(arguments: DeleteOffsetsArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let (group, is_json) = (&arguments.group, arguments.connection.is_json());
-    // Every topic is checked before the first is changed.
-    let mut deletions = BTreeMap::new();
-    for topic in BTreeSet::from_iter(&arguments.topic) {
-        deletions.insert(topic, OffsetDeletion::plan(&client, group, topic).await?);
-    }
-    let (mut rows, mut partitions) = (Rows::new(&["TOPIC", "PARTITION", "OFFSET"]), Vec::new());
-    for (topic, deletion) in &deletions {
-        deletion.warnings.iter().for_each(|warning| eprintln!("hanzo-stream: warning: {}", escaped(warning)));
-        for (partition, offset) in &deletion.offsets {
-            rows.push(vec![topic.to_string(), partition.to_string(), offset.to_string()]);
-            partitions.push(json!({"topic": topic, "partition": partition, "offset": offset}));
-        }
-    }
-    if !is_json {
-        print(&rows.render())?;
-    }
+    let mut deletions = plan(&client, &arguments).await?;
+    let mut partitions = show(&deletions, is_json)?;
     if !arguments.dry_run {
-        if !arguments.yes {
+        while !arguments.yes && can_ask() {
             confirm(&format!("delete the offsets of group '{group}' in {}", arguments.topic.join(", ")))?;
+            let now = plan(&client, &arguments).await?;
+            if still_holds(&impact(&deletions), &impact(&now)) {
+                break;
+            }
+            partitions = show(&now, is_json)?;
+            deletions = now;
         }
         for (topic, deletion) in &deletions {
             deletion.execute(&client).await?;
@@ -72,4 +69,35 @@ pub(crate) async fn run(arguments: DeleteOffsetsArguments) -> Result<(), CliErro
         return print_json(&json!({"group": group, "deleted": !arguments.dry_run, "partitions": partitions}));
     }
     if arguments.dry_run { print("this was a dry run; nothing was deleted\n") } else { Ok(()) }
+}
+
+/// Every topic is checked before the first is changed.
+async fn plan<'a>(client: &Client, arguments: &'a DeleteOffsetsArguments) -> Result<Deletions<'a>, CliError> {
+    let mut deletions = Deletions::new();
+    for topic in BTreeSet::from_iter(&arguments.topic) {
+        deletions.insert(topic, OffsetDeletion::plan(client, &arguments.group, topic).await?);
+    }
+    Ok(deletions)
+}
+
+fn impact(deletions: &Deletions<'_>) -> Impact {
+    let offsets = deletions.iter().map(|(topic, deletion)| format!("{topic} {:?}", deletion.offsets));
+    Impact::of(offsets.chain(deletions.values().flat_map(|deletion| deletion.warnings.clone())))
+}
+
+/// Prints the warnings and the table, and returns the rows for JSON.
+fn show(deletions: &Deletions<'_>, is_json: bool) -> Result<Vec<Value>, CliError> {
+    let mut rows = Rows::new(&["TOPIC", "PARTITION", "OFFSET"]);
+    let mut partitions = Vec::new();
+    for (topic, deletion) in deletions {
+        deletion.warnings.iter().for_each(|warning| eprintln!("hanzo-stream: warning: {}", escaped(warning)));
+        for (partition, offset) in &deletion.offsets {
+            rows.push(vec![topic.to_string(), partition.to_string(), offset.to_string()]);
+            partitions.push(json!({"topic": topic, "partition": partition, "offset": offset}));
+        }
+    }
+    if !is_json {
+        print(&rows.render())?;
+    }
+    Ok(partitions)
 }

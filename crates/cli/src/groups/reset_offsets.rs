@@ -82,6 +82,9 @@ pub struct ResetOffsetsArguments {
     /// Apply the new offsets; without this option they are only shown
     #[arg(long)]
     execute: bool,
+    /// Only show the new offsets (the default without --execute)
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -109,7 +112,7 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
         ));
     }
     let committed = client.group_positions(group, is_share).await.tried(tried)?;
-    let wanted = arguments.from_file.as_deref().map(offsets_of_file).transpose()?;
+    let wanted = arguments.from_file.as_deref().map(|path| offsets_of_file(path, group)).transpose()?;
     let partitions = match &wanted {
         Some(wanted) => wanted.keys().cloned().collect(),
         None => partitions(&client, &arguments, &committed).await?,
@@ -204,29 +207,20 @@ fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
 }
 
 /// Lines of `topic,partition,offset`.
-fn offsets_of_file(path: &Path) -> Result<BTreeMap<(String, i32), i64>, CliError> {
+fn offsets_of_file(path: &Path, group: &str) -> Result<BTreeMap<(String, i32), i64>, CliError> {
     let text =
         text_file::read(path).map_err(|error| CliError::usage(format!("reading {}: {error}", path.display())))?;
-    parse_offsets(&text).map_err(|line| {
-        CliError::usage(format!("{}: {}", path.display(), offsets_csv::explain(&text, line, "TOPIC,PARTITION,OFFSET")))
-    })
+    parse_offsets(&text, group).map_err(|reason| CliError::usage(format!("{}: {reason}", path.display())))
 }
 
-/// The number of a line that is none, otherwise.
-fn parse_offsets(text: &str) -> Result<BTreeMap<(String, i32), i64>, usize> {
-    let mut offsets = BTreeMap::new();
-    for (number, line) in text.lines().enumerate() {
-        let fields = offsets_csv::fields(line);
-        match fields.as_slice() {
-            [""] => {}
-            [topic, partition, offset] => {
-                let (Ok(partition), Ok(offset)) = (partition.parse(), offset.parse()) else { return Err(number + 1) };
-                offsets.insert(((*topic).to_owned(), partition), offset);
-            }
-            _ => return Err(number + 1),
-        }
+fn parse_offsets(text: &str, group: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
+    let mut groups = offsets_csv::parse(text, Some(group))?;
+    let own = groups.remove(group).unwrap_or_default();
+    match groups.keys().next() {
+        // Not skipped: an offset with a thousands separator also makes a fourth field.
+        Some(other) => Err(format!("a line has a field for the group, and names {other:?} instead of {group:?}")),
+        None => Ok(own),
     }
-    Ok(offsets)
 }
 
 fn as_csv(planned: &[Planned]) -> String {
@@ -279,11 +273,10 @@ mod tests {
     #[test]
     fn a_plan_may_be_kept_in_a_file() {
         let planned = [Planned { topic: "orders".into(), partition: 1, committed: None, earliest: 0, offset: 7 }];
-        let read = parse_offsets(&as_csv(&planned)).expect("valid");
+        let read = parse_offsets(&as_csv(&planned), "billing").expect("valid");
         assert_eq!(read, BTreeMap::from([(("orders".to_owned(), 1), 7)]));
-        assert_eq!(parse_offsets("orders,0,1\norders,1\n"), Err(2));
-        assert_eq!(parse_offsets("orders,1,7,,\r\n,,,,\r\n"), Ok(read));
-        assert_eq!(parse_offsets("orders,0,end\n"), Err(1));
+        assert_eq!(parse_offsets("billing,orders,1,7", "billing"), Ok(read));
+        assert!(parse_offsets("orders,0,1,234", "billing").is_err());
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use stream_admin::text::partitions;
 use stream_types::lag::{LagTrend, TotalLag};
 use tokio::time::Instant;
 
@@ -42,6 +43,8 @@ pub(super) struct Pace {
     read: Option<f64>,
     written: Option<f64>,
     lag: TotalLag,
+    /// Assigned partitions without a committed offset, which the lag leaves out.
+    uncommitted: usize,
 }
 
 impl Speed {
@@ -65,7 +68,9 @@ impl Speed {
             }
         }
         let lag = total_lag(rows);
-        Pace { read: self.read(at), written: rate(&self.samples, |sample| sample.written), lag }
+        // Consumers commit nothing in a partition without records, and have nothing to read there.
+        let uncommitted = rows.iter().filter(|row| row.committed.is_none() && row.start < row.end).count();
+        Pace { read: self.read(at), written: rate(&self.samples, |sample| sample.written), lag, uncommitted }
     }
 
     fn read(&self, now: Instant) -> Option<f64> {
@@ -94,6 +99,9 @@ impl Pace {
         // Without Read on the topic there are no timestamps. For a group that keeps up, the time that it needs for its lag is the same.
         let time_lag = self.read.filter(|read| *read > 0.0).map(|read| self.lag.known as f64 / read);
         let outlook = match self.lag.trend(time_lag, self.growth()) {
+            LagTrend::CaughtUp | LagTrend::KeepingUp | LagTrend::CatchingUp(_) if self.uncommitted > 0 => {
+                format!("the lag is unknown in {} without a committed offset", partitions(self.uncommitted))
+            }
             LagTrend::CaughtUp => "caught up".to_owned(),
             LagTrend::KeepingUp => "keeps up".to_owned(),
             LagTrend::Unknown => "measuring how fast it reads".to_owned(),
@@ -113,7 +121,8 @@ impl Pace {
     pub(super) fn add_to(self, object: &mut Value) {
         object["read_per_second"] = json!(self.read);
         object["written_per_second"] = json!(self.written);
-        object["caught_up_in_seconds"] = json!(self.lag.seconds_to_catch_up(self.growth()));
+        let seconds = self.lag.seconds_to_catch_up(self.growth()).filter(|_| self.uncommitted == 0);
+        object["caught_up_in_seconds"] = json!(seconds);
     }
 }
 
@@ -150,6 +159,15 @@ mod tests {
     fn who_does_not_come_closer_is_told_so() {
         assert_eq!(watch(30, 0, 10).text(), "reads 0 records/s, 10 are written: reads nothing");
         assert_eq!(watch(30, 100, 200).text(), "reads 100 records/s, 200 are written: falls behind");
+    }
+
+    #[test]
+    fn a_group_is_not_caught_up_where_it_has_never_committed() {
+        let row =
+            |committed, end| PartitionRow { committed, start: Some(0), end: Some(end), ..PartitionRow::default() };
+        let text = |end| Speed::default().note(Instant::now(), &[row(Some(5), 5), row(None, end)]).text();
+        assert_eq!(text(9), "the lag is unknown in 1 partition without a committed offset");
+        assert_eq!(text(0), "caught up");
     }
 
     #[test]

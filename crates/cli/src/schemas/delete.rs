@@ -4,10 +4,11 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
-use stream_client::VersionChoice;
+use stream_admin::impact::Impact;
+use stream_client::{Registry, VersionChoice};
 
 use crate::completions;
-use crate::confirm::{can_ask, confirm};
+use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
 use crate::error::{CliError, Tried};
 use crate::output::{list, print, print_json};
 use crate::registry::{RegistryArguments, print_address};
@@ -33,6 +34,9 @@ pub struct DeleteArguments {
     /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long)]
     yes: bool,
+    /// Show the versions that would be deleted, and delete nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     registry: RegistryArguments,
 }
@@ -46,10 +50,28 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         Some(VersionChoice::Number(number)) => format!("version {number} of '{subject}'"),
     };
     let for_good = if permanent { " permanently" } else { "" };
+    if arguments.dry_run {
+        let versions = versions(&registry, &arguments, &what).await?;
+        print_address(&registry);
+        if arguments.registry.is_json() {
+            return print_json(
+                &json!({"subject": subject, "versions": versions, "permanent": permanent, "dry_run": true}),
+            );
+        }
+        return print(&format!("{subject} {} would be deleted{for_good}\n{DRY_RUN}", named(&versions)));
+    }
     let prompts = !arguments.yes && can_ask();
     if prompts {
         print_address(&registry);
-        confirm(&format!("delete {what}{for_good}"))?;
+        confirm_preview(async || {
+            let versions = versions(&registry, &arguments, &what).await?;
+            Ok(Preview {
+                lines: vec![format!("note: this deletes {}", named(&versions))],
+                question: Some(format!("delete {what}{for_good}")),
+                impact: Impact::of(versions.iter().map(i32::to_string)),
+            })
+        })
+        .await?;
     }
     let deleted = registry.delete(subject, arguments.version, permanent).await.tried(|| format!("deleting {what}"))?;
     if !prompts {
@@ -58,6 +80,24 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     if arguments.registry.is_json() {
         return print_json(&json!({"subject": subject, "versions": deleted, "permanent": permanent}));
     }
-    let plural = if deleted.len() == 1 { "" } else { "s" };
-    print(&format!("{subject} version{plural} {} deleted{for_good}\n", list(&deleted)))
+    print(&format!("{subject} {} deleted{for_good}\n", named(&deleted)))
+}
+
+/// The versions that the command would delete now.
+async fn versions(registry: &Registry, arguments: &DeleteArguments, what: &str) -> Result<Vec<i32>, CliError> {
+    let tried = || format!("deleting {what}");
+    let with_deleted = arguments.permanent && arguments.version != Some(VersionChoice::Latest);
+    let all = registry.version_numbers(&arguments.subject, with_deleted).await.tried(tried)?;
+    match arguments.version {
+        None => Ok(all),
+        Some(VersionChoice::Latest) => Ok(Vec::from_iter(all.into_iter().max())),
+        Some(VersionChoice::Number(number)) if all.contains(&number) => Ok(vec![number]),
+        Some(VersionChoice::Number(_)) => {
+            Err(CliError::refused(tried(), format!("the subject has only {}", named(&all))))
+        }
+    }
+}
+
+fn named(versions: &[i32]) -> String {
+    format!("version{} {}", if versions.len() == 1 { "" } else { "s" }, list(versions))
 }

@@ -3,16 +3,20 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
-use stream_client::{ConfigChange, ConfigOperation, ConfigResource};
+use stream_client::{Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, Target};
+use stream_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 
 use crate::completions;
-use crate::configs::guard::confirm_loss;
-use crate::confirm::can_ask;
+use crate::configs::guard::{confirm_loss, warn_of_loss};
+use crate::confirm::{DRY_RUN, can_ask};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::holds::{hold_change, print_notes};
 use crate::output::{print, print_json};
 use crate::units::setting;
+
+/// How long the controller may take to validate a new number of partitions.
+const VALIDATION_TIMEOUT_MS: i32 = 10_000;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -39,12 +43,16 @@ pub struct AlterArguments {
     /// Do not ask for confirmation if the change deletes records; scripts are never asked
     #[arg(short, long)]
     yes: bool,
+    /// Validate the change and show what it deletes, without making it
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
 
 pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let name = &arguments.name;
+    let dry_run = arguments.dry_run;
     let set = arguments.config.iter().map(|(key, value)| ConfigChange {
         name: key.clone(),
         operation: ConfigOperation::Set,
@@ -62,21 +70,40 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     if !changes.is_empty() {
         let resource = ConfigResource::topic(name);
-        if !arguments.yes && can_ask() {
+        if !dry_run && !arguments.yes && can_ask() {
             confirm_loss(&client, &resource, &changes).await?;
         }
         let hold = hold_change(&client, &resource, &changes).await;
-        client.alter_configs(&resource, &changes, false).await.tried(|| format!("altering topic '{name}'"))?;
+        client.alter_configs(&resource, &changes, dry_run).await.tried(|| format!("altering topic '{name}'"))?;
         print_notes(&client, &hold).await;
+        if dry_run {
+            warn_of_loss(&client, &resource, &changes).await;
+        }
     }
     if let Some(count) = arguments.partitions {
-        client.create_partitions(name, count, &[]).await.tried(|| format!("altering topic '{name}'"))?;
+        let result = match dry_run {
+            true => validate_partitions(&client, name, count).await,
+            false => client.create_partitions(name, count, &[]).await,
+        };
+        result.tried(|| format!("altering topic '{name}'"))?;
     }
     if arguments.connection.is_json() {
-        return print_json(&json!({"name": name, "configs": changes.len(), "partitions": arguments.partitions}));
+        return print_json(
+            &json!({"name": name, "configs": changes.len(), "partitions": arguments.partitions, "dry_run": dry_run}),
+        );
+    }
+    if dry_run {
+        return print(&format!("{name} could be altered\n{DRY_RUN}"));
     }
     let partitions = arguments.partitions.map(|count| format!("{count} partitions"));
     let configs = (!changes.is_empty()).then(|| format!("{} configurations changed", changes.len()));
     let done: Vec<String> = configs.into_iter().chain(partitions).collect();
     print(&format!("{name} altered: {}\n", done.join(", ")))
+}
+
+async fn validate_partitions(client: &Client, name: &str, count: i32) -> Result<(), ClientError> {
+    let topics = vec![CreatePartitionsTopic { name: name.into(), count, assignments: None }];
+    let request = CreatePartitionsRequest { topics, timeout_ms: VALIDATION_TIMEOUT_MS, validate_only: true };
+    let result = client.call(Target::Any, &request).await?.results.into_iter().next().unwrap_or_default();
+    ClientError::check(format!("topic '{name}'"), result.error_code, result.error_message.as_deref())
 }

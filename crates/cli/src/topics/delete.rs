@@ -6,15 +6,19 @@ use serde_json::json;
 use stream_admin::holds::topic_deletion_warning;
 use stream_admin::purge::check_same_topic;
 use stream_admin::{set_aside, undo};
+use stream_catalog::deletion_protection;
+use stream_client::{Client, ConfigResource, Topic};
 use stream_types::ErrorCode;
 use stream_wire::ApiKey;
 
 use crate::completions;
-use crate::confirm::{can_ask, confirm};
+use crate::confirm::{DRY_RUN, Preview, can_ask, confirm_preview};
 use crate::connection::ConnectionArguments;
-use crate::error::{CliError, Tried};
+use crate::error::{CliError, Tried, short_reason};
 use crate::holds::Holds;
+use crate::loss::LossCounter;
 use crate::output::{print, print_json};
+use crate::retention::Retention;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,37 +38,45 @@ pub struct DeleteArguments {
     /// Do not prompt for confirmation (scripts are never prompted)
     #[arg(short, long)]
     yes: bool,
+    /// Show what would be deleted, and delete nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
 
 pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    let mut previewed = Vec::new();
+    let mut topics = Vec::new();
     for name in &arguments.names {
+        let tried = || format!("deleting topic '{name}'");
         // Waits for a broker, which the request for holds does not.
-        client.offers(ApiKey::DeleteTopics).await.tried(|| format!("deleting topic '{name}'"))?;
-        let holds = Holds::of(client.topic_holds(name).await);
-        if let Some(warning) = topic_deletion_warning(holds.groups()) {
-            eprintln!("hanzo-stream: warning: topic '{name}': {warning}");
-        }
-        let topic = client.topic(name).await.ok();
-        if let Some(topic) = &topic
-            && let Some(warning) = set_aside::deletion_warning(&client, topic).await
-        {
-            eprintln!("hanzo-stream: warning: topic '{name}': {warning}");
-        }
-        if !arguments.yes && can_ask() {
-            eprintln!("note: topic '{name}': {}", undo::clause(&client, name, false).await);
-            previewed.extend(topic);
+        client.offers(ApiKey::DeleteTopics).await.tried(tried)?;
+        match client.topic(name).await {
+            Ok(topic) => topics.push(topic),
+            Err(error) if arguments.if_exists && error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+            Err(error) if arguments.dry_run => return Err(error).tried(tried),
+            // The deletion has its own error, or succeeds for a user who may not describe the topic.
+            Err(_) => {}
         }
     }
-    if !arguments.yes {
-        let plural = if arguments.names.len() == 1 { "" } else { "s" };
-        confirm(&format!("delete topic{plural} {} with every record", arguments.names.join(", ")))?;
+    if arguments.dry_run {
+        return dry_run(&client, &arguments, &topics).await;
     }
-    for topic in &previewed {
-        check_same_topic(&client, topic).await?;
+    if !arguments.yes && can_ask() {
+        confirm_preview(async || {
+            for topic in &topics {
+                check_same_topic(&client, topic).await?;
+            }
+            Ok(preview(&client, &arguments.names).await)
+        })
+        .await?;
+    } else {
+        let mut warnings = Preview::default();
+        for topic in &topics {
+            add_warnings(&client, topic, &mut warnings).await;
+        }
+        warnings.print();
     }
     let mut results = Vec::new();
     for name in &arguments.names {
@@ -79,4 +91,70 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         results.push(json!({"name": name, "deleted": deleted}));
     }
     if arguments.connection.is_json() { print_json(&results.into()) } else { Ok(()) }
+}
+
+async fn dry_run(client: &Client, arguments: &DeleteArguments, topics: &[Topic]) -> Result<(), CliError> {
+    for topic in topics {
+        check_deletable(client, &topic.name, false).await?;
+    }
+    preview(client, &arguments.names).await.print();
+    if arguments.connection.is_json() {
+        return print_json(&arguments.names.iter().map(|name| json!({"name": name, "deleted": false})).collect());
+    }
+    print(DRY_RUN)
+}
+
+/// DeleteTopics and DeleteRecords cannot just validate, so a dry run looks at the configuration, if the user may read it.
+pub(super) async fn check_deletable(client: &Client, name: &str, is_purge: bool) -> Result<(), CliError> {
+    for entry in client.describe_configs(&ConfigResource::topic(name), false).await.unwrap_or_default() {
+        let Some(value) = entry.value else { continue };
+        let is_protected = entry.name == deletion_protection::KEY && deletion_protection::is_on(&value);
+        if is_protected || (is_purge && entry.name == "cleanup.policy" && !value.contains("delete")) {
+            let tried = format!("{} topic '{name}'", if is_purge { "purging" } else { "deleting" });
+            return Err(CliError::refused(tried, format!("it has {}={value} (POLICY_VIOLATION)", entry.name)));
+        }
+    }
+    Ok(())
+}
+
+async fn preview(client: &Client, names: &[String]) -> Preview {
+    let plural = if names.len() == 1 { "" } else { "s" };
+    let question = format!("delete topic{plural} {} with every record", names.join(", "));
+    let mut preview = Preview { question: Some(question), ..Preview::default() };
+    let mut counter = LossCounter::new(client);
+    for name in names {
+        let counted = match client.topic(name).await {
+            Ok(topic) => {
+                add_warnings(client, &topic, &mut preview).await;
+                counter.of(&topic, Retention::default(), Retention::NOTHING).await
+            }
+            Err(error) => Err(error),
+        };
+        match &counted {
+            Ok(estimate) => preview.lines.push(format!("note: topic '{name}': this deletes {}", estimate.loss.text())),
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+                preview.lines.push(format!("note: topic '{name}' does not exist"));
+                continue;
+            }
+            Err(error) => {
+                preview.warn(format!("topic '{name}': its records could not be counted: {}", short_reason(error)))
+            }
+        }
+        let estimate = counted.unwrap_or_default();
+        for caveat in estimate.caveats() {
+            preview.warn(format!("topic '{name}': {caveat}"));
+        }
+        let (undo, window_ms) = undo::clause(client, name, false).await;
+        preview.lines.push(format!("note: topic '{name}': {undo}"));
+        preview.impact.add_deletion(name, &estimate.deletion, window_ms);
+    }
+    preview
+}
+
+/// What scripts are told too.
+async fn add_warnings(client: &Client, topic: &Topic, preview: &mut Preview) {
+    let held = topic_deletion_warning(Holds::of(client.topic_holds(&topic.name).await).groups());
+    for warning in held.into_iter().chain(set_aside::deletion_warning(client, topic).await) {
+        preview.warn(format!("topic '{}': {warning}", topic.name));
+    }
 }

@@ -63,12 +63,13 @@ impl Registry {
         self.connections.ask(Method::PUT, &config_path(Some(subject)), Some(body)).await.map(drop)
     }
 
-    /// The numbers of a subject's versions that are not deleted.
+    /// The numbers of a subject's versions; with `deleted`, also of the soft-deleted ones.
     ///
     /// # Errors
     /// The subject does not exist, or the registry cannot be reached.
-    pub async fn version_numbers(&self, subject: &str) -> Result<Vec<i32>, RegistryError> {
-        Ok(schema::numbers(&self.get(&format!("/subjects/{}/versions", part(subject))).await?))
+    pub async fn version_numbers(&self, subject: &str, deleted: bool) -> Result<Vec<i32>, RegistryError> {
+        let query = if deleted { "?deleted=true" } else { "" };
+        Ok(schema::numbers(&self.get(&format!("/subjects/{}/versions{query}", part(subject))).await?))
     }
 
     /// Registers the schema of an older version as the newest version. Older registries ignore this request.

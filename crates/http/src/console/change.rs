@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use stream_admin::impact::Impact;
 
 use super::fields::Fields;
 use super::new_record::{NewRecord, StoredRecord};
-use super::{AccessChange, Missing, OffsetsChange, ReplicaMove, ReplicasChange, SubjectChange, edit};
+use super::{AccessChange, Missing, OffsetsChange, ReplicaMove, ReplicasChange, SubjectChange, edit, topic_config};
 
 /// A requested change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -166,6 +167,9 @@ pub struct Effect {
     /// The offsets that a confirmation applies, whatever has been produced or committed since.
     #[serde(skip)]
     pub pinned: Pinned,
+    /// What a confirmation compares instead of the warnings whose numbers change by themselves.
+    #[serde(skip)]
+    pub impact: Impact,
 }
 
 /// The offset reset of one partition.
@@ -224,10 +228,7 @@ impl Change {
         Some(match path {
             ["topics"] => create(fields),
             ["topics", topic, "configuration"] => {
-                // The form shows the keys that are set. One that was not edited must not undo what a colleague has set since.
-                let (mut configuration, shown) = (fields.lines("configuration"), fields.lines("shown"));
-                configuration.retain(|line| !shown.contains(line));
-                Ok(Change::Configure { topic: text(topic), configuration })
+                Ok(Change::Configure { topic: text(topic), configuration: topic_config::edited(fields) })
             }
             ["topics", topic, "partitions"] => {
                 fields.needed("partitions").map(|partitions| Change::AddPartitions { topic: text(topic), partitions })

@@ -111,24 +111,8 @@ fn settings(fields: &Fields, example: &str) -> Markup {
     }
 }
 
-/// With the keys that are set now.
 fn configure(asked: &Asked, topic: &str, fields: &Fields) -> Markup {
-    let own = |entry: &super::Setting| entry.source == "for this topic";
-    let known = asked.visit.console.topic(topic).map(|topic| topic.configuration).unwrap_or_default();
-    let lines = known.iter().filter(|entry| own(entry));
-    let lines = lines.map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or_default()));
-    let now = lines.collect::<Vec<_>>().join("\n");
-    html! {
-        input type="hidden" name="shown" value=(fields.text("configuration").map_or(now.as_str(), |_| typed(fields, "shown")));
-        label for="configuration" { "Keys to change " span.note { "one per line: KEY=VALUE, such as retention.ms=7d; KEY= reverts to the broker's default, which may retain less" } }
-        textarea #configuration name="configuration" rows="6" spellcheck="false" autofocus placeholder="retention.ms=7d" {
-            (fields.text("configuration").unwrap_or(&now))
-        }
-        details {
-            summary { "Key descriptions" }
-            dl.meanings { @for entry in &known { dt { code { (entry.name) } } dd { (entry.doc) } } }
-        }
-    }
+    super::topic_config::inputs(asked.visit.console.topic(topic).map(|topic| topic.keys).unwrap_or_default(), fields)
 }
 
 fn partitions(fields: &Fields) -> Markup {

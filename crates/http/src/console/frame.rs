@@ -1,6 +1,7 @@
 //! What is around every page: its head, the way to the others, and the keys.
 
 use maud::{DOCTYPE, Markup, html};
+use stream_admin::text::escaped;
 
 use super::actions::{Action, Actions};
 use super::address::Address;
@@ -121,7 +122,7 @@ fn who(visit: &Visit) -> Markup {
         @if let Some(user) = &visit.user {
             form.who method="post" action="/logout" {
                 input type="hidden" name="form_key" value=(visit.form_key);
-                span title={ "This user's ACLs apply" @if !visit.groups.is_empty() { ", and those of the groups " (visit.groups.join(", ")) } } { (foreign(user)) }
+                span title={ "The ACLs of " (escaped(user)) " apply" @if !visit.groups.is_empty() { ", and those of the groups " (visit.groups.join(", ")) } } { (foreign(user)) }
                 button type="submit" { "Log out" }
             }
         } @else if visit.can_log_in { a.who href="/login" { "Log in" } }

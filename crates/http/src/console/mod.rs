@@ -48,6 +48,7 @@ mod sign_on;
 mod site;
 mod topic;
 mod topic_archive;
+mod topic_config;
 mod topic_mirror;
 mod topics;
 mod transactions;
@@ -97,6 +98,7 @@ pub use schemas::{Schema, Subject};
 pub use sign_on::{Authorization, CALLBACK_PATH, Callback, SignOnError};
 pub(crate) use site::router;
 pub use topic_archive::TopicArchive;
+pub use topic_config::TopicKey;
 pub use topic_mirror::TopicMirror;
 pub use topics::Retention;
 

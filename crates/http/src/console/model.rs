@@ -81,6 +81,8 @@ pub struct Problem {
     pub kind: String,
     /// Whether records cannot be read or written now.
     pub is_outage: bool,
+    /// A forecast, or trouble of clients. The cluster stays healthy, and `cluster status` lists it as a note.
+    pub is_warning: bool,
     /// What is wrong.
     pub what: String,
     /// What to do.
@@ -182,6 +184,9 @@ pub struct Topic {
     pub is_deletion_protected: bool,
     /// None if it is not archived.
     pub archive: Option<super::TopicArchive>,
+    /// The keys of its configuration form; none without DescribeConfigs.
+    #[serde(skip)]
+    pub keys: Vec<super::TopicKey>,
     /// None if it does not deduplicate.
     pub dedup: Option<super::TopicDedup>,
     /// The groups that its retention waits for.
@@ -348,7 +353,7 @@ pub struct Group {
     /// As in the list.
     #[serde(flatten)]
     pub row: GroupRow,
-    /// Partitions of its topics without a committed offset. The lag leaves them out.
+    /// Partitions without a committed offset, in the topics that it has offsets in or is assigned. The lag leaves them out.
     pub uncommitted_partitions: usize,
     /// The partition assignor.
     pub assignor: String,

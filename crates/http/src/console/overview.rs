@@ -43,19 +43,34 @@ fn page(overview: &Overview, actions: Actions<'_>, charts: &Markup) -> Page {
     Page { title: title.to_owned(), live, still: connect(&overview.address, overview.topics > 0) }
 }
 
-/// The class, mark, title and headline.
+/// The class, mark, title and headline. As in `cluster status`, warnings do not make the cluster unhealthy.
 fn health(overview: &Overview) -> (&'static str, &'static str, &'static str, String) {
-    let problems = many(overview.problems.len(), "problem", "problems");
-    if overview.problems.iter().any(|problem| problem.is_outage) {
-        ("outage", "✕", "Outage", format!("Outage: {problems}."))
-    } else if !overview.problems.is_empty() {
-        ("warning", "!", "Needs attention", format!("The cluster needs attention: {problems}."))
+    let (warnings, problems): (Vec<&Problem>, Vec<&Problem>) =
+        overview.problems.iter().partition(|problem| problem.is_warning);
+    let counted = many(problems.len(), "problem", "problems");
+    let end = |joint: &str| match warnings.len() {
+        0 => ".".to_owned(),
+        count => format!("{joint} {}.", many(count, "warning", "warnings")),
+    };
+    let calm = if warnings.is_empty() { "well" } else { "warning" };
+    if problems.iter().any(|problem| problem.is_outage) {
+        ("outage", "✕", "Outage", format!("Outage: {counted}{}", end(" and")))
+    } else if !problems.is_empty() {
+        ("warning", "!", "Needs attention", format!("The cluster needs attention: {counted}{}", end(" and")))
     } else if !overview.missing.is_empty() {
-        ("warning", "?", "Health unknown", "The cluster's health is partly unknown.".to_owned())
+        ("warning", "?", "Health unknown", format!("The cluster's health is partly unknown{}", end(", with")))
     } else if overview.is_limited {
-        ("well", "?", "Limited view", "No problems in what you may see.".to_owned())
+        (calm, "?", "Limited view", format!("No problems in what you may see{}", end(", but")))
     } else {
-        ("well", "✓", "Healthy", "The cluster is healthy.".to_owned())
+        (calm, "✓", "Healthy", format!("The cluster is healthy{}", end(", with")))
+    }
+}
+
+fn severity(problem: &Problem) -> &'static str {
+    match (problem.is_warning, problem.is_outage) {
+        (true, _) => "Warning",
+        (false, true) => "Outage",
+        (false, false) => "Problem",
     }
 }
 
@@ -63,14 +78,14 @@ fn health(overview: &Overview) -> (&'static str, &'static str, &'static str, Str
 fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Markup {
     let mut cards: Vec<Vec<&Problem>> = Vec::new();
     for problem in problems {
-        match cards.iter_mut().find(|card| (&card[0].kind, card[0].is_outage) == (&problem.kind, problem.is_outage)) {
+        match cards.iter_mut().find(|card| (&card[0].kind, severity(card[0])) == (&problem.kind, severity(problem))) {
             Some(card) => card.push(problem),
             None => cards.push(vec![problem]),
         }
     }
     html! {
         @if !cards.is_empty() {
-            ol.problems aria-label="Problems, the most severe first" { @for problems in &cards { (card(problems, actions)) } }
+            ol.problems aria-label="Problems and warnings, the most severe first" { @for problems in &cards { (card(problems, actions)) } }
         }
     }
 }
@@ -81,8 +96,8 @@ fn card(problems: &[&Problem], actions: Actions<'_>) -> Markup {
     html! {
         li.outage[first.is_outage] {
             p {
-                strong { @if first.is_outage { "Outage: " } @else { "Warning: " } }
-                @if problems.len() == 1 { (inert(&first.what)) (details(first)) } @else { (count(problems.len() as u64)) " " (plural(&first.kind)) "." }
+                strong { (severity(first)) ": " }
+                @if problems.len() == 1 { (inert(&first.what)) (details(first)) } @else { (count(problems.len() as u64)) " " (plural(first)) "." }
             }
             @if problems.len() > 1 {
                 table { tbody { @for problem in problems.iter().take(NAMED_MAX) { tr { td { (inert(&problem.what)) } td { (details(problem)) } } } } }
@@ -95,14 +110,15 @@ fn card(problems: &[&Problem], actions: Actions<'_>) -> Markup {
 }
 
 /// Follows a number.
-fn plural(kind: &str) -> String {
-    match kind {
+fn plural(problem: &Problem) -> String {
+    match problem.kind.as_str() {
         kind::GROUP_LOST_RECORDS => "groups have lost records".to_owned(),
         kind::GROUP_ABOUT_TO_LOSE_RECORDS => "groups are about to lose records".to_owned(),
         kind::GROUP_FALLING_BEHIND => "groups are falling behind".to_owned(),
         kind::GROUP_REBALANCING => "groups rebalance frequently".to_owned(),
         kind::INVALID_RECORDS => "topics get invalid records".to_owned(),
         kind::BROKER_DOWN => "brokers are down".to_owned(),
+        other if problem.is_warning => format!("warnings of the kind {other}"),
         other => format!("problems of the kind {other}"),
     }
 }
@@ -160,6 +176,7 @@ mod tests {
         let problem = |is_outage| Problem {
             kind: kind::GROUP_FALLING_BEHIND.into(),
             is_outage,
+            is_warning: false,
             what: "<x>".into(),
             next: String::new(),
             command: String::new(),
@@ -168,6 +185,9 @@ mod tests {
         let page = shown_with(vec![problem(false)]);
         assert!(page.contains("The cluster needs attention: 1 problem.") && page.contains("&lt;x&gt;"), "{page}");
         assert!(shown_with(vec![problem(true), problem(false)]).contains("Outage: 2 problems."));
+        let warning = Problem { is_warning: true, ..problem(false) };
+        assert!(shown_with(vec![warning.clone(); 3]).contains("The cluster is healthy, with 3 warnings."));
+        assert!(shown_with(vec![problem(false), warning]).contains("needs attention: 1 problem and 1 warning."));
         let page = shown_with(vec![problem(false); 9]);
         assert!(page.contains("9 groups are falling behind.") && page.contains("And 4 more"), "{page}");
         assert_eq!((page.matches("<li").count(), page.matches("<tr>").count()), (1, 5));

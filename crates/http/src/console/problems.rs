@@ -22,6 +22,7 @@ pub(crate) fn problems(overview: &Overview) -> Vec<Problem> {
         Problem {
             kind: problem.kind,
             is_outage: problem.is_outage,
+            is_warning: problem.is_warning,
             what: lines.join(" "),
             next: next.to_owned(),
             command,
@@ -42,6 +43,7 @@ pub(crate) fn not_ready(overview: &Overview, reason: &str) -> Problem {
     Problem {
         kind: "not-ready".to_owned(),
         is_outage: true,
+        is_warning: false,
         what: format!("Broker {} is not ready: {reason}.", overview.node_id),
         next: "The broker's log shows its progress. To wait for it:".to_owned(),
         command: command(&overview.address, "cluster status --wait", None),

@@ -15,7 +15,7 @@ use super::parts::text::foreign;
 use super::parts::time::time;
 use super::topic_archive::archive_figure;
 use super::topic_mirror::mirror_figure;
-use super::topics::{remote_size, state, total};
+use super::topics::{remote_size, retention_figure, state, total};
 use super::{Action, Asked};
 
 /// The page refreshes itself, so it shows the newest records only where that is cheap.
@@ -205,6 +205,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
                 (figure("Remote size", &total(row, size(row.remote_bytes)), &html! { "in the object store" }))
             }
             (figure("Partitions", &count(row.partitions as u64), &state(row)))
+            (retention_figure(row.retention, !topic.retention_holds.is_empty()))
             @if let Some(dedup) = &topic.dedup { (dedup_figures(dedup)) }
             @if topic.is_deletion_protected { (figure("Deletion", "Protected", &html! { "by hanzo.deletion.protection" })) }
             @if let Some(archive) = &topic.archive { (archive_figure(archive)) }

@@ -9,7 +9,7 @@ use super::address::path;
 use super::frame::Page;
 use super::model::TopicRow;
 use super::parts::command::{command, shown};
-use super::parts::figure::{count, duration, meaning, per_second, size};
+use super::parts::figure::{count, duration, figure, meaning, per_second, size};
 use super::parts::missing::{Listing, banner};
 use super::parts::table::{Column, table};
 use super::{Action, Asked};
@@ -100,13 +100,41 @@ fn retained(row: &TopicRow) -> Option<[u64; 2]> {
 }
 
 fn retention(row: &TopicRow) -> Markup {
-    let Some(Retention { ms, bytes, is_compacted }) = row.retention else {
+    let Some(limits) = row.retention.map(limits) else {
         return html! { span title="Needs the DescribeConfigs permission" { "–" } };
     };
-    let age = ms.map(|ms| meaning("retention.ms", &ms.to_string()).unwrap_or_else(|| duration(ms as f64 / 1000.0)));
-    let limits = [is_compacted.then(|| "compacted".to_owned()), age, bytes.map(|bytes| size(bytes) + "/partition")];
-    let limits: Vec<String> = limits.into_iter().flatten().collect();
     html! { @if limits.is_empty() { "unlimited" } @else { (limits.join(", ")) } }
+}
+
+fn limits(Retention { ms, bytes, is_compacted }: Retention) -> Vec<String> {
+    let limits =
+        [is_compacted.then(|| "compacted".to_owned()), ms.map(age), bytes.map(|bytes| size(bytes) + "/partition")];
+    limits.into_iter().flatten().collect()
+}
+
+fn age(ms: u64) -> String {
+    meaning("retention.ms", &ms.to_string()).unwrap_or_else(|| duration(ms as f64 / 1000.0))
+}
+
+/// For a topic's page. `is_held` says that retention waits for groups.
+pub(super) fn retention_figure(retention: Option<Retention>, is_held: bool) -> Markup {
+    let Some(Retention { ms, bytes, is_compacted }) = retention else {
+        return figure("Retention", "–", &html! { "needs DescribeConfigs" });
+    };
+    let (value, note) = match (ms.map(age), bytes.map(size)) {
+        (Some(age), Some(size)) => (age, format!("or {size} per partition")),
+        (Some(age), None) => (age, "no size limit".to_owned()),
+        (None, Some(size)) => (size, "per partition".to_owned()),
+        (None, None) if is_compacted => {
+            return figure("Retention", "Compacted", &html! { "the newest record of each key" });
+        }
+        (None, None) => return figure("Retention", "Unlimited", &Markup::default()),
+    };
+    figure(
+        "Retention",
+        &value,
+        &html! { (note) @if is_compacted { "; compacted" } @if is_held { "; waits for groups" } },
+    )
 }
 
 fn severity(row: &TopicRow) -> [usize; 4] {

@@ -39,7 +39,6 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
         print_line(&format!("node {id} is the sole voter already; nothing was changed"));
         return Ok(());
     }
-    let running = running_voters(config, &node, &lost);
     // The lost voters may have committed entries that never reached this node.
     let image = without_brokers(&node.image, id, &lost)?;
     let image = skip_ahead(&image, WallMillis(clock::wall_millis()), clock::random_u64())?;
@@ -54,18 +53,24 @@ pub fn recover_quorum(config: &ServerConfig, confirmation: Confirmation) -> Resu
         ("partitions at risk", at_risk),
         ("warning", format!("if node {id} failed or was cut off before the others, what they accepted since is lost")),
     ]);
-    if !running.is_empty() {
-        return Err(OfflineError::Refused(format!(
+    let check_stopped = || match running_voters(config, &node, &lost) {
+        running if running.is_empty() => Ok(()),
+        running => Err(OfflineError::Refused(format!(
             "other voters are running with their metadata logs ({}): start this node as it is, or stop all voters if most are lost",
             list(&running)
-        )));
-    }
+        ))),
+    };
+    check_stopped()?;
     match confirmation {
         Confirmation::DryRun => {
             print_line("this was a dry run; nothing was changed");
             return Ok(());
         }
-        Confirmation::Prompt => confirm(&format!("Make node {id} the sole voter? This cannot be undone."))?,
+        Confirmation::Prompt => {
+            confirm(&format!("Make node {id} the sole voter? This cannot be undone."))?;
+            // A voter may have come back during the prompt.
+            check_stopped()?;
+        }
         Confirmation::Given => {}
     }
     node.replace_metadata(&image)?;

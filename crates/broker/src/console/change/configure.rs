@@ -9,7 +9,7 @@ use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigRe
 use stream_http::console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};
 
-use super::topics::{hold_notes, lost, missing, uncountable};
+use super::topics::{deletion_warning, hold_notes, lost, missing, uncountable};
 use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, run, settings, shown, try_run};
 
 pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: bool) -> Result<Effect, Refused> {
@@ -80,9 +80,9 @@ fn add_loss(
 ) -> Result<(), Refused> {
     effect.warnings.extend(release_warning_of(entries, changes).map(|warning| format!("With this change {warning}.")));
     let hold = HoldChange::of(entries, ConfigLevel::Topic, changes);
-    effect
-        .warnings
-        .extend(try_run(hold.limit_warning(client, name))?.map(|warning| format!("With this change {warning}.")));
+    if let Some(warning) = try_run(hold.limit_warning(client, name, &mut effect.impact))? {
+        effect.warnings.push(effect.impact.measured(format!("With this change {warning}.")));
+    }
     effect.says.extend(hold_notes(client, &hold)?);
     let before = Retention::after(entries, ConfigLevel::Topic, &[]);
     let after = Retention::after(entries, ConfigLevel::Topic, changes);
@@ -107,11 +107,8 @@ fn add_loss(
     let estimate =
         run(async { LossCounter::new(client).under_hold(&client.topic(name).await?, before, after, &hold).await })?;
     if estimate.is_loss() {
-        effect.warnings.push(format!(
-            "{cause} deletes {}. {}",
-            lost(&estimate),
-            super::topics::undo_sentence(pages, name, true)
-        ));
+        let loss = format!("{cause} deletes {}", lost(&estimate));
+        effect.warnings.push(deletion_warning(pages, name, &loss, &estimate, true, &mut effect.impact));
         effect.missing = missing(name, &estimate);
     }
     Ok(())

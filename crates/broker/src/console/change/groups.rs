@@ -58,7 +58,10 @@ pub(super) fn reset_offsets(
     effect.says.insert(0, format!("Resets the offsets of group {group}."));
     let image = pages.broker.image();
     for (topic, _) in HoldScope::Group(group.to_owned()).select(&pages.broker, &pages.session, &image) {
-        effect.warnings.extend(reset_warning(&topic.name, group, &plan).map(|warning| sentence(&warning)));
+        if let Some(warning) = reset_warning(&topic.name, group, &plan) {
+            effect.impact.add_count(format!("skipped records of topic {}", topic.name), plan.skipped(&topic.name));
+            effect.warnings.push(effect.impact.measured(sentence(&warning)));
+        }
     }
     if is_share {
         effect

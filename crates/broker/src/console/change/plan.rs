@@ -1,7 +1,7 @@
 //! A preview is a plan: confirming it makes exactly the change that it showed, once, or previews again.
 //!
 //! A confirmation spends the token, and computes the preview again with the plan's offsets. That authorizes the user again. The change
-//! is made only if the result is the same, and has no further warning.
+//! is made only if the result is the same, and its loss is not materially worse (`stream_admin::impact`).
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use stream_http::console::{Change, Effect, OffsetsChange, Refused, ReplicasChang
 use stream_security::SessionToken;
 use stream_types::NodeId;
 
-use super::{Pages, apply, try_run};
+use super::{Pages, apply, sentence, try_run};
 use crate::clock;
 use crate::console::remote::REQUEST_WAIT_MAX;
 use crate::context::{Plan, TakePlanRequest, TakenPlan};
@@ -30,21 +30,22 @@ pub(in crate::console) fn change(pages: &Pages, change: &Change, step: Step<'_>)
         Some(TakenPlan::Plan(shown)) => {
             let offsets = Some(&shown.offsets).filter(|offsets| !offsets.is_empty());
             let now = plan_of(pages, change, &apply(pages, change, offsets, false)?);
-            if now.digest == shown.digest && now.offsets == shown.offsets && now.warnings <= shown.warnings {
+            let worse = now.impact.worse_than(&shown.impact);
+            if now.digest == shown.digest && now.offsets == shown.offsets && worse.is_none() {
                 // Without its end offsets, a purge would also delete the records that have arrived since the preview.
                 if offsets.is_none() && matches!(change, Change::Purge { .. }) {
                     return Err(Refused::unavailable(NO_ENDS));
                 }
                 return apply(pages, change, offsets, true);
             }
-            CHANGED
+            worse.map_or_else(|| CHANGED.to_owned(), |reason| format!("{CHANGED} {}", sentence(&reason)))
         }
-        Some(TakenPlan::Spent) => SPENT,
-        Some(TakenPlan::Unknown) => UNKNOWN,
-        None => UNREACHABLE,
+        Some(TakenPlan::Spent) => SPENT.to_owned(),
+        Some(TakenPlan::Unknown) => UNKNOWN.to_owned(),
+        None => UNREACHABLE.to_owned(),
     };
     match preview(pages, change) {
-        Ok(effect) => Ok(Effect { error: Some(why.to_owned()), ..effect }),
+        Ok(effect) => Ok(Effect { error: Some(why), ..effect }),
         Err(refused) => Err(Refused { why: format!("{why} {}", refused.why), ..refused }),
     }
 }
@@ -88,7 +89,8 @@ fn plan_of(pages: &Pages, change: &Change, effect: &Effect) -> Plan {
     };
     // A password is not printed: it is typed after the preview.
     let digest = SessionToken::new(&format!("{change:?} {ids:?} {shown}")).id();
-    Plan { digest, warnings: effect.warnings.len(), offsets: effect.pinned.clone() }
+    let impact = effect.impact.clone().with_facts(effect.warnings.clone());
+    Plan { digest, warnings: effect.warnings.len(), impact, offsets: effect.pinned.clone() }
 }
 
 fn topic_of(change: &Change) -> Option<&str> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::{purge_warning, topic_deletion_warning};
+use stream_admin::impact::Impact;
 use stream_admin::loss::{LossCounter, LossEstimate};
 use stream_admin::retention::Retention;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
@@ -109,9 +110,13 @@ pub(super) fn purge(
         None if is_offline => None,
         None => run(stream_admin::purge::plan_purge(&client, &topic))?,
     };
-    let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
-    let mut warnings =
-        vec![format!("Purging {what} deletes {}. {}", lost(&estimate), undo_sentence(pages, name, true))];
+    let mut estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
+    if let Some(ends) = &ends {
+        estimate.deletion.limit_to(ends);
+    }
+    let mut impact = Impact::default();
+    let loss = format!("Purging {what} deletes {}", lost(&estimate));
+    let mut warnings = vec![deletion_warning(pages, name, &loss, &estimate, true, &mut impact)];
     let image = pages.broker.image();
     let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
     warnings.extend(purge_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
@@ -122,6 +127,7 @@ pub(super) fn purge(
         says: vec!["The topic, its configuration and the committed offsets of groups stay, and so do records that arrive after this preview.".to_owned()],
         pinned: ends.map(|ends| (name.to_owned(), ends)).into_iter().collect(),
         warnings,
+        impact,
         missing: missing(name, &estimate),
         ..Effect::default()
     })
@@ -146,9 +152,18 @@ pub(super) fn delete(pages: &Pages, name: &str, executes: bool) -> Result<Effect
     Ok(Effect { says: vec![format!("Deleted topic {name}.")], ..Effect::default() })
 }
 
-/// Whether, and until when, a change that deletes the topic's records can be undone.
-pub(super) fn undo_sentence(pages: &Pages, name: &str, keeps_topic: bool) -> String {
-    stream_admin::undo::sentence(name, pages.broker.store.undo_window_ms(&pages.broker.image(), name), keeps_topic)
+/// The clause `loss`, and until when it can be undone. Both are added to `impact`.
+pub(super) fn deletion_warning(
+    pages: &Pages,
+    name: &str,
+    loss: &str,
+    estimate: &LossEstimate,
+    keeps_topic: bool,
+    impact: &mut Impact,
+) -> String {
+    let window_ms = pages.broker.store.undo_window_ms(&pages.broker.image(), name);
+    impact.add_deletion(name, &estimate.deletion, window_ms);
+    impact.measured(format!("{loss}. {}", stream_admin::undo::sentence(name, window_ms, keeps_topic)))
 }
 
 fn check_deletable(pages: &Pages, name: &str) -> Result<(), Refused> {
@@ -164,15 +179,18 @@ fn check_deletable(pages: &Pages, name: &str) -> Result<(), Refused> {
 }
 
 fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
-    let warning = |lost: &str| format!("Deleting topic {name} deletes {lost}. {}", undo_sentence(pages, name, false));
+    let mut impact = Impact::default();
+    let mut warning = |lost: &str, estimate: &LossEstimate| {
+        deletion_warning(pages, name, &format!("Deleting topic {name} deletes {lost}"), estimate, false, &mut impact)
+    };
     if !pages.sees_topic(name) {
-        let warnings = vec![warning("all of its records")];
-        return Ok(Effect { warnings, missing: vec![uncountable(name)], ..Effect::default() });
+        let warnings = vec![warning("all of its records", &LossEstimate::default())];
+        return Ok(Effect { warnings, impact, missing: vec![uncountable(name)], ..Effect::default() });
     }
     let client = pages.client();
     let topic = run(client.topic(name))?;
     let estimate = run(LossCounter::new(&client).of(&topic, Retention::default(), Retention::NOTHING))?;
-    let mut warnings = vec![warning(&lost(&estimate))];
+    let mut warnings = vec![warning(&lost(&estimate), &estimate)];
     let image = pages.broker.image();
     let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
     warnings.extend(topic_deletion_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
@@ -189,7 +207,7 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
         let groups: Vec<&str> = estimate.groups.iter().map(String::as_str).collect();
         warnings.push(format!("These groups lose their committed offsets in it: {}.", groups.join(", ")));
     }
-    Ok(Effect { says, warnings, missing: missing(name, &estimate), ..Effect::default() })
+    Ok(Effect { says, warnings, impact, missing: missing(name, &estimate), ..Effect::default() })
 }
 
 fn set_aside_warning(pages: &Pages, name: &str) -> Option<String> {

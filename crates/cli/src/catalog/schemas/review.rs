@@ -86,7 +86,7 @@ impl Proposal<'_> {
         };
         let policy = if is_lenient == Some(true) { Policy::Lenient } else { Policy::Strict };
         let numbers = match level.ends_with("_TRANSITIVE") {
-            true => registry.version_numbers(name).await.tried(tried)?,
+            true => registry.version_numbers(name, false).await.tried(tried)?,
             false => vec![latest.version],
         };
         let mut reasons = Vec::new();

@@ -118,14 +118,17 @@ async fn add_consequences(
         if matches!(work, TopicWork::Delete { .. }) {
             change.dangers.extend(stream_admin::set_aside::deletion_warning(client, topic).await);
         }
-        change.dangers.extend(hold.limit_warning(client, &topic.name).await);
+        if let Some(warning) = hold.limit_warning(client, &topic.name, &mut change.impact).await {
+            change.dangers.push(change.impact.measured(warning));
+        }
         let tried = || format!("counting what topic '{}' loses", topic.name);
         let estimate = losses.under_hold(topic, before, after, &hold).await.tried(tried)?;
         change.dangers.extend(estimate.caveats());
         change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
-        if change.loss.is_some() && client.undo_window(&topic.name).await.is_ok_and(|window| window.is_some()) {
-            let undo = stream_admin::undo::clause(client, &topic.name, after != Retention::NOTHING).await;
-            comparison.notes.push(format!("topic {}: {undo}", topic.name));
+        if change.loss.is_some() {
+            let (undo, window_ms) = stream_admin::undo::clause(client, &topic.name, after != Retention::NOTHING).await;
+            comparison.notes.extend(window_ms.map(|_| format!("topic {}: {undo}", topic.name)));
+            change.impact.add_deletion(&topic.name, &estimate.deletion, window_ms);
         }
     }
     Ok(())

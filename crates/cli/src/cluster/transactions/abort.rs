@@ -8,7 +8,7 @@ use serde_json::json;
 use stream_client::{Client, DescribedTransaction};
 
 use super::shown;
-use crate::confirm::confirm;
+use crate::confirm::{DRY_RUN, can_ask, confirm};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::open_transactions::{OpenTransaction, with_owners};
@@ -41,6 +41,12 @@ pub struct AbortArguments {
     /// If no coordinator knows the transaction, write an abort marker to this partition
     #[arg(long, conflicts_with = "id")]
     hanging: bool,
+    /// Do not prompt for confirmation (scripts are never prompted)
+    #[arg(short, long)]
+    yes: bool,
+    /// Find the transaction, and do not abort it
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -59,7 +65,21 @@ pub(super) async fn run(arguments: AbortArguments) -> Result<(), CliError> {
     };
     check_abortable(&owner)?;
     let id = shown(&owner.transactional_id);
-    confirm(&format!("abort the transaction of '{id}' and fence its producer"))?;
+    let what = format!("abort the transaction of '{id}' and fence its producer");
+    if arguments.dry_run {
+        return report_dry_run(&arguments, &what, Some(&owner.transactional_id), owner.producer_id);
+    }
+    if !arguments.yes && can_ask() {
+        confirm(&what)?;
+        let now = client.describe_transaction(&owner.transactional_id).await.tried(|| TRIED.to_owned())?;
+        check_abortable(&now)?;
+        if (now.producer_id, now.start_time_ms) != (owner.producer_id, owner.start_time_ms) {
+            let reason = format!(
+                "it has ended, and '{id}' has begun another; nothing was changed: --yes aborts whichever is open"
+            );
+            return Err(CliError::refused(TRIED, reason));
+        }
+    }
     client.fence_producer(&owner.transactional_id).await.tried(|| TRIED.to_owned())?;
     if arguments.connection.is_json() {
         let DescribedTransaction { transactional_id, producer_id, .. } = owner;
@@ -68,6 +88,15 @@ pub(super) async fn run(arguments: AbortArguments) -> Result<(), CliError> {
         );
     }
     print(&format!("fenced the producer of '{id}'; what it had not committed is aborted\n"))
+}
+
+fn report_dry_run(arguments: &AbortArguments, what: &str, id: Option<&str>, producer_id: i64) -> Result<(), CliError> {
+    match arguments.connection.is_json() {
+        true => print_json(
+            &json!({"transactional_id": id, "producer_id": producer_id, "hanging": id.is_none(), "dry_run": true}),
+        ),
+        false => print(&format!("would {what}\n{DRY_RUN}")),
+    }
 }
 
 async fn find(client: &Client, topic: &str, partition: i32, start_offset: i64) -> Result<OpenTransaction, CliError> {
@@ -102,7 +131,21 @@ async fn abort_hanging(client: &Client, hanging: &OpenTransaction, arguments: &A
         );
         return Err(CliError::refused(TRIED, reason));
     }
-    confirm(&format!("abort the hanging transaction of producer {producer_id} in {partition}"))?;
+    let what = format!("abort the hanging transaction of producer {producer_id} in {partition}");
+    if arguments.dry_run {
+        return report_dry_run(arguments, &what, None, producer_id);
+    }
+    if !arguments.yes && can_ask() {
+        confirm(&what)?;
+        // The marker would end whichever transaction the producer has open by now.
+        let start_offset = producer.transaction_start_offset.unwrap_or(-1);
+        if find(client, &producer.topic, producer.partition, start_offset).await?.owner.is_some() {
+            return Err(CliError::refused(
+                TRIED,
+                "a coordinator lists it now; nothing was changed: repeat the command",
+            ));
+        }
+    }
     client.write_abort_marker(producer).await.tried(|| TRIED.to_owned())?;
     if arguments.connection.is_json() {
         return print_json(&json!({"transactional_id": null, "producer_id": producer_id, "hanging": true}));

@@ -1,38 +1,18 @@
 //! Offsets as CSV: what `--export` prints and `--from-file` reads.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::ToolError;
 use crate::{offsets_csv, text_file};
 
 /// The new offsets of each group.
-pub(super) type Plan = BTreeMap<String, BTreeMap<(String, i32), i64>>;
+pub(super) type Plan = offsets_csv::Offsets;
 
 /// Lines of `topic,partition,offset` where there is but one group, and of `group,topic,partition,offset`.
 pub(super) fn read(file: &str, only: Option<&String>) -> Result<Plan, ToolError> {
     let unreadable = |_| ToolError::failed(format!("java.io.IOException: Unable to read file {file}"));
     let text = text_file::read(Path::new(file)).map_err(unreadable)?;
-    parse(&text, only)
-        .map_err(|(line, form)| ToolError::failed(format!("{file}: {}", offsets_csv::explain(&text, line, form))))
-}
-
-fn parse(text: &str, only: Option<&String>) -> Result<Plan, (usize, &'static str)> {
-    let mut plan = Plan::new();
-    for (number, line) in text.lines().enumerate() {
-        let fields = offsets_csv::fields(line);
-        let (group, rest) = match (only, fields.as_slice()) {
-            (_, [""]) => continue,
-            (Some(group), rest @ [_, _, _]) => (group.as_str(), rest),
-            (_, [group, rest @ ..]) => (*group, rest),
-            (_, []) => continue,
-        };
-        let form = if only.is_some() { "topic,partition,offset" } else { "group,topic,partition,offset" };
-        let [topic, partition, offset] = rest else { return Err((number + 1, form)) };
-        let (Ok(partition), Ok(offset)) = (partition.parse(), offset.parse()) else { return Err((number + 1, form)) };
-        plan.entry(group.to_owned()).or_default().insert(((*topic).to_owned(), partition), offset);
-    }
-    Ok(plan)
+    offsets_csv::parse(&text, only.map(String::as_str)).map_err(|reason| ToolError::failed(format!("{file}: {reason}")))
 }
 
 /// The same, to be read again.
@@ -51,7 +31,10 @@ pub(super) fn write(plan: &Plan, is_single: bool) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+    use crate::offsets_csv::parse;
 
     #[test]
     fn what_was_written_is_read() {
@@ -62,12 +45,5 @@ mod tests {
         assert_eq!(parse(&write(&plan, true), Some(&group)), Ok(plan.clone()));
         assert_eq!(parse(&write(&plan, false), Some(&group)), Ok(plan.clone()));
         assert_eq!(parse(&write(&plan, false), None), Ok(plan));
-    }
-
-    #[test]
-    fn a_broken_line_is_named() {
-        let group = "billing".to_owned();
-        assert_eq!(parse("orders,0,1\norders,x,1\n", Some(&group)), Err((2, "topic,partition,offset")));
-        assert_eq!(parse("orders,0,1\n", None), Err((1, "group,topic,partition,offset")));
     }
 }
