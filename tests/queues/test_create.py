@@ -10,7 +10,7 @@ from lib.console import console_of
 from lib.health import status
 from lib.metrics import samples
 from lib.produce import delete_records
-from lib.queues import ACCEPT, LOCK, REJECT, RELEASE, Queue, Worker
+from lib.queues import ACCEPT, DEAD_LETTER_TOPIC, LOCK, REJECT, RELEASE, Queue, Worker
 from lib.router import SECONDS, Router
 
 one_node = pytest.mark.parametrize("deployment", ["one_node"], indirect=True)
@@ -153,3 +153,69 @@ def test_a_partition_full_of_retries_names_its_limit(deployment, make_queue):
     (problem,) = findings(deployment, "queue-at-limit", queue)
     assert "share.partition.max.record.locks is 100" in problem
     assert describe(deployment, queue.topic)["stalls"][0] == problem
+
+
+@one_node
+def test_create_names_the_tasks_that_an_earlier_worker_skipped(deployment, open_queue, tmp_path):
+    queue = open_queue(deployment.create_topic("early"), "hasty")
+    queue.produce(4)
+    worker = Worker(deployment, queue)
+    assert worker.acquire(wait_ms=0) == []
+    with deployment.connect() as connection:
+        assert delete_records(connection, "early", 1) == (0, 1)
+    file = tmp_path / "queues.yaml"
+    file.write_text("queues: {early: {group: hasty}}")
+    assert "early-0 offsets 1 to 3" in deployment.command("plan", str(file))
+    create = ("queues", "create", "early", "--group", "hasty")
+    preview = json.loads(deployment.command(*create, "--dry-run", "--output", "json"))
+    assert preview["skipped"] == [{"partition": 0, "first_offset": 1, "last_offset": 3}]
+    warning = deployment.run(*create).stderr
+    assert "up to 3 tasks" in warning
+    assert deployment.run(*create).stderr == ""
+    deployment.command(*warning.split("run: hanzo-stream ")[1].split())
+    assert [task["offset"] for task in worker.acquire()] == [1]
+
+
+@one_node
+def test_create_and_describe_say_how_long_retries_last(deployment):
+    create = ("queues", "create", "calls", "--group", "callers")
+    for command in ((*create, "--dry-run"), create, ("queues", "describe", "calls")):
+        output = deployment.command(*command)
+        assert "after 5 deliveries, with 15 s of backoff" in output
+        assert "configs alter --group callers" in output
+    for setting, seconds in [
+        ("share.delivery.count.limit=10", 511),
+        ("hanzo.share.retry.backoff.ms=100000", 100 + 200 + 7 * 300),
+        ("hanzo.share.retry.backoff.ms=400000", 9 * 400),
+        ("hanzo.share.retry.backoff.ms=0", 0),
+    ]:
+        deployment.command("configs", "alter", "--group", "callers", "--set", setting)
+        assert describe(deployment, "calls")["retries"] == {"deliveries": 10, "total_backoff_ms": seconds * 1000}
+
+
+@one_node
+def test_export_writes_queues_that_plan_finds_unchanged(deployment, make_queue, tmp_path):
+    def create(topic: str, group: str, *settings: str) -> None:
+        deployment.command("queues", "create", topic, "--group", group, *(f"--set={setting}" for setting in settings))
+
+    create("plain", "first")
+    create("plain", "second")
+    create("shared", "first", f"{DEAD_LETTER_TOPIC}=plain.dlq")
+    create("tuned", "tuners", f"{LOCK}=120000", f"{DEAD_LETTER_TOPIC}=")
+    create("unheld", "careless")
+    deployment.command("configs", "alter", "--topic", "unheld", "--set", f"{HOLD}=")
+    bare = make_queue()
+    exported = json.loads(deployment.command("export", "--output", "json"))
+    assert [exported["queues"].get(topic) for topic in ("plain", "shared", "tuned", "unheld", bare.topic)] == [
+        {"group": "first"},
+        {"group": "first", "config": {DEAD_LETTER_TOPIC: "plain.dlq"}},
+        {"group": "tuners", "config": {LOCK: "2m", DEAD_LETTER_TOPIC: ""}},
+        None,
+        None,
+    ]
+    assert ["config" in exported["groups"][group] for group in ("first", "second", "careless")] == [False, True, True]
+    file = tmp_path / "exported.yaml"
+    for options in ((), ("--only", "groups")):
+        file.write_text(deployment.command("export", *options))
+        assert "omits group second of plain" in file.read_text()
+        assert "nothing to do" in deployment.command("plan", str(file), "--prune")

@@ -145,6 +145,25 @@ def test_a_stop_ends_long_polls_and_queues_are_off_by_default(tmp_path):
         assert status == 404 and "hanzo.rest.queues=true" in response["message"]
 
 
+def test_receipts_and_delays_survive_clean_restarts(tmp_path):
+    with deployed(OneNode(tmp_path, SETTINGS)) as node:
+        serve_http_queues(node)
+        node.start()
+        with queues_of(node) as make_queue:
+            queue = make_queue()
+            queue.produce(4)
+        worker = Worker(node, queue)
+        delayed, accepted, renewed = worker.acquire(3)
+        assert worker.post("release", {"receipts": [delayed["receipt"]], "delay_ms": 3_600_000})[0] == 200
+        for _ in range(2):
+            node.stop()
+            node.start()
+        wait_for(lambda: worker.act("renew", renewed)[0] != 503, SECONDS, "the queue is loaded")
+        assert [worker.act("accept", accepted), worker.act("renew", renewed)] == [OK, OK]
+        assert [record["offset"] for record in worker.acquire(4)] == [3]
+    assert node.unexpected_complaints() == []
+
+
 @pytest.mark.parametrize("page", ["http-queues.md", "queues.md"])
 @pytest.mark.parametrize("own_deployment", [OneNode], indirect=True)
 def test_the_manuals_queue_and_worker(own_deployment, page):

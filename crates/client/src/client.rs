@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_codec::Decoder;
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, Uuid};
 use stream_wire::header::RequestHeader;
 use stream_wire::{ApiKey, Request, frame};
 
@@ -15,6 +15,7 @@ use crate::config::ClientConfig;
 use crate::connection::{Connection, Encode};
 use crate::error::ClientError;
 use crate::metadata::{Broker, Topic};
+use crate::new_topics::NewTopics;
 use crate::retry::Retry;
 
 /// Longest that one address is dialled while there may be others (each attempt).
@@ -39,6 +40,8 @@ pub struct Client {
 struct Inner {
     config: ClientConfig,
     known: Mutex<Known>,
+    /// Shared with the clients that are derived from this one.
+    new_topics: Arc<NewTopics>,
 }
 
 /// What a broker answered, not decoded yet.
@@ -70,7 +73,7 @@ impl Client {
     /// A client that connects when it is first used.
     pub fn new(config: ClientConfig) -> Client {
         let known = Mutex::new(Known::default());
-        Client { inner: Arc::new(Inner { config, known }) }
+        Client { inner: Arc::new(Inner { config, known, new_topics: Arc::default() }) }
     }
 
     /// A client of the same cluster with connections of its own: a broker answers the requests of one connection in
@@ -84,7 +87,8 @@ impl Client {
         let mut config = self.config().clone();
         config.timeout = config.timeout.min(timeout);
         config.request_timeout = config.request_timeout.min(timeout);
-        let client = Client::new(config);
+        let new_topics = Arc::clone(&self.inner.new_topics);
+        let client = Client { inner: Arc::new(Inner { config, known: Mutex::default(), new_topics }) };
         client.remember(self.brokers(), self.cluster_id(), &[]);
         client
     }
@@ -200,6 +204,17 @@ impl Client {
         self.inner.known.lock().topics.remove(name);
     }
 
+    /// Has later requests wait until their broker has this topic. `id` is zero if it is not known.
+    pub(crate) fn note_created(&self, name: &str, id: Uuid, partitions_min: usize) {
+        self.forget_topic(name);
+        self.inner.new_topics.insert(name, id, partitions_min, self.config().timeout);
+    }
+
+    pub(crate) fn note_deleted(&self, name: &str) {
+        self.forget_topic(name);
+        self.inner.new_topics.remove(name);
+    }
+
     pub(crate) fn remember(&self, mut brokers: Vec<Broker>, cluster_id: Option<String>, topics: &[Topic]) {
         brokers.sort_by_key(|broker| broker.id);
         let mut known = self.inner.known.lock();
@@ -216,15 +231,17 @@ impl Client {
         }
     }
 
-    /// An open connection to the target.
+    /// An open connection to the target, which has the topics that this client has created.
     pub(crate) async fn connection(&self, target: Target, wait: Duration) -> Result<Arc<Connection>, ClientError> {
-        match target {
-            Target::Any => self.any_connection(wait).await,
+        let connection = match target {
+            Target::Any => self.any_connection(wait).await?,
             Target::Node(id) => {
                 let address = self.address_of(id).await?;
-                self.connection_to(&address, wait).await
+                self.connection_to(&address, wait).await?
             }
-        }
+        };
+        self.inner.new_topics.wait_for_broker(&connection, wait, self.config().request_timeout).await?;
+        Ok(connection)
     }
 
     async fn address_of(&self, id: i32) -> Result<String, ClientError> {

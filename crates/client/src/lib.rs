@@ -19,6 +19,7 @@ pub mod http;
 mod leader;
 mod metadata;
 mod negotiation;
+mod new_topics;
 mod partitioner;
 pub mod placeholders;
 mod producer;

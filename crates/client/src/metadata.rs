@@ -137,6 +137,12 @@ impl Client {
     /// When no broker answers in time.
     pub async fn topics_made_by_asking(&self, names: &[&str]) -> Result<Vec<Topic>, ClientError> {
         let response = self.ask_metadata(Some(names), true).await?;
+        for topic in response.topics.iter().filter(|topic| topic.error_code == 0) {
+            // The response does not say which topics are new.
+            if let Some(name) = topic.name.as_deref().filter(|name| self.cached_topic(name).is_none()) {
+                self.note_created(name, topic.topic_id, 1);
+            }
+        }
         Ok(self.learn(response))
     }
 

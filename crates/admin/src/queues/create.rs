@@ -14,6 +14,8 @@ use crate::error::Tried;
 use crate::share_config::ENABLE_KEY;
 use crate::text::escaped;
 
+pub(super) const OFFSET_RESET_KEY: &str = "share.auto.offset.reset";
+
 /// A queue that is to exist.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewQueue {
@@ -76,10 +78,8 @@ impl NewQueue {
         // The group's settings come before its topic, so that a worker that is waiting for that begins with them.
         steps.extend(self.plan_settings(client).await?);
         steps.extend(self.plan_topic(client).await?);
-        let starts_at_first =
-            self.declared.settings().get("share.auto.offset.reset").is_some_and(|it| it == "earliest");
         // Members get their offsets by fetching, and the coordinator sets none while there are any.
-        if starts_at_first && found.as_ref().is_none_or(|found| found.members.is_empty()) {
+        if self.starts_at_first() && found.as_ref().is_none_or(|found| found.members.is_empty()) {
             let offsets = if found.is_some() {
                 client.share_offsets(group).await.tried(|| self.tried())?
             } else {
@@ -226,7 +226,11 @@ impl NewQueue {
         }
     }
 
-    fn tried(&self) -> String {
+    pub(super) fn starts_at_first(&self) -> bool {
+        self.declared.settings().get(OFFSET_RESET_KEY).is_some_and(|it| it == "earliest")
+    }
+
+    pub(super) fn tried(&self) -> String {
         format!("creating queue '{}'", escaped(&self.declared.topic))
     }
 

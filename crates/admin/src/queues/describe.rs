@@ -9,6 +9,7 @@ use stream_catalog::retention_groups::{GROUPS_KEY, group_names};
 use stream_client::{Client, ClientError, ConfigResource, DescribedGroup, OffsetSpec};
 use tokio::time::timeout;
 
+use super::Retries;
 use crate::share_config::{DEAD_LETTER_TOPIC_KEY, own_config};
 
 const BROKER_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -61,6 +62,8 @@ pub struct QueueDescription {
     pub members: Vec<String>,
     /// Records in the group's dead-letter topic, which others may share.
     pub dead_letters: Option<u64>,
+    /// `None` if the user may not read the group's configuration.
+    pub retries: Option<Retries>,
 }
 
 impl QueueActivity {
@@ -116,6 +119,7 @@ pub async fn describe_queues(
         Some(letters) => record_count(client, letters).await.ok(),
         None => None,
     };
+    let retries = Retries::of_group(client, id, &BTreeMap::new()).await;
     let mut queues = Vec::new();
     for topic in topics {
         let members = group.members.iter().filter(|member| member.assignment.iter().any(|(name, _)| name == topic));
@@ -137,6 +141,7 @@ pub async fn describe_queues(
                 .map(|member| format!("{}@{}", member.client_id, member.host.trim_start_matches('/')))
                 .collect(),
             dead_letters,
+            retries,
         };
         let has_workers = queue.locked > 0 || !queue.members.is_empty() || !queue.activity.http_workers.is_empty();
         queue

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 
 use super::{Node, NodeError, NodeFuture, cluster, expired_tokens, redundant_credentials, register};
 use crate::broker::Broker;
+use crate::features::share::HandoverFile;
 use crate::http::{capture, registry, rest};
 use crate::maintenance::Maintenance;
 use crate::net::BoundListener;
@@ -58,6 +59,7 @@ impl Node {
             self.stop().await?;
             return Err(NodeError::configuration(reason));
         }
+        broker.queues.restore_handovers(&HandoverFile::of(&self.data_dir));
         start_writing(&broker).await?;
         broker.credentials.start(&broker.stopping);
         cluster::join(&broker, &self.data_dir, self.registration.take(), to_review).await;

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use super::publish::Publisher;
 use super::{Node, NodeError, NodeFuture, membership};
 use crate::broker::Broker;
+use crate::features::share::HandoverFile;
 use crate::maintenance::Maintenance;
 
 /// How long connections may take to send their last responses.
@@ -28,7 +29,9 @@ impl Node {
                 before_joining(&self.broker).await;
                 return Ok(());
             };
-            stop(&self.broker, publishing, maintenance).await.map_err(NodeError::storage)
+            stop(&self.broker, publishing, maintenance, HandoverFile::of(&self.data_dir))
+                .await
+                .map_err(NodeError::storage)
         })
     }
 
@@ -60,6 +63,7 @@ async fn stop(
     broker: &Arc<Broker>,
     publishing: JoinHandle<Publisher>,
     maintenance: Maintenance,
+    handover_file: HandoverFile,
 ) -> Result<(), LogError> {
     // First, because they still need the Kafka listeners to commit what they have accepted.
     tokio::join!(crate::http::capture::stop(broker), crate::http::rest::stop(broker));
@@ -93,14 +97,17 @@ async fn stop(
     let broker = Arc::clone(broker);
     let publisher = publishing.await;
     let stopped = tokio::task::spawn_blocking(move || {
-        // The logs are closed last: the mark of a clean shutdown is true only if nothing writes after it.
+        // The writers stop first: the mark of a clean shutdown is true only if nothing writes to a log after it.
         maintenance.stop();
         broker.controller.stop();
         broker.workers.stop();
-        match publisher {
+        let closed = match publisher {
             Ok(publisher) => publisher.close_logs(),
             Err(_) => Ok(()),
-        }
+        };
+        // After the checkpoints, which have the first claim to the space on a full disk.
+        broker.queues.save_handovers(&handover_file);
+        closed
     });
     let result = stopped.await.unwrap_or(Ok(()));
     crate::telemetry::logging::say_what_was_left_out();

@@ -26,7 +26,7 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     let found = client.list_groups().await.tried(|| "reading groups".to_owned())?;
     let mut comparison = if context.catalog.has("groups") { presence(context, &found) } else { Comparison::default() };
     for declared in &context.catalog.queues {
-        comparison.changes.extend(queue(context, declared, &found).await?);
+        comparison.changes.extend(queue(context, declared, &found, &mut comparison.notes).await?);
     }
     for group in &context.catalog.groups {
         let name = &group.name;
@@ -51,10 +51,12 @@ async fn queue(
     context: &Context<'_>,
     declared: &QueueDeclaration,
     found: &[ListedGroup],
+    notes: &mut Vec<String>,
 ) -> Result<Option<Change>, CliError> {
     let replication_factor = context.wishes.replication.map(|count| count as i16);
     let queue = NewQueue { declared: declared.clone(), partitions: None, replication_factor, replaces_config: true };
     let mut steps = queue.plan(context.client).await?;
+    notes.extend(queue.skipped_warning(&queue.skipped_tasks(context.client, &steps).await?));
     // Those have changes of their own.
     steps.retain(|step| !(matches!(step, Step::CreateTopic(_)) && context.catalog.has("topics")));
     let action =

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_admin::queues::{NewQueue, Step};
+use stream_admin::queues::{NewQueue, Retries, Step};
 use stream_catalog::QueueDeclaration;
 
 use crate::connection::ConnectionArguments;
@@ -47,6 +47,12 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
     let (client, queue) =
         (connection.client()?, NewQueue { declared, partitions, replication_factor, replaces_config: false });
     let steps = queue.plan(&client).await?;
+    let skipped = queue.skipped_tasks(&client, &steps).await?;
+    // Before the changes: if one fails, the next run may take the queue for an established one.
+    if let Some(warning) = queue.skipped_warning(&skipped) {
+        eprintln!("warning: {}", escaped(&warning));
+    }
+    let retries = Retries::of_group(&client, &group, &queue.declared.settings()).await;
     if !dry_run {
         queue.execute(&client, &steps).await?;
     }
@@ -54,13 +60,21 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
     if connection.is_json() {
         let changes: Value = changes.map(|(key, from, to)| json!({"key": key, "from": from, "to": to})).collect();
         let created = !dry_run && !steps.is_empty();
-        return print_json(&json!({"topic": topic, "group": group, "created": created, "changes": changes}));
+        return print_json(&json!({
+            "topic": topic,
+            "group": group,
+            "created": created,
+            "changes": changes,
+            "retries": retries,
+            "skipped": skipped,
+        }));
     }
     let outcome = match (steps.is_empty(), dry_run) {
         (true, _) => "exists already",
         (false, true) => "could be created:",
         (false, false) => "created:",
     };
-    let lines: String = changes.map(|(key, _, to)| format!("  {}: {}\n", escaped(&key), escaped(&to))).collect();
+    let mut lines: String = changes.map(|(key, _, to)| format!("  {}: {}\n", escaped(&key), escaped(&to))).collect();
+    lines.extend(retries.iter().flat_map(|retries| retries.lines(&group)).map(|line| escaped(&line) + "\n"));
     print(&format!("queue {} for group {} {outcome}\n{lines}", escaped(&topic), escaped(&group)))
 }

@@ -70,6 +70,7 @@ fn text(queue: &QueueDescription) -> String {
         ("dead letters", dead_letters),
         ("retention", retention.to_owned()),
     ];
+    lines.extend(queue.retries.iter().flat_map(|retries| ["retries", ""].into_iter().zip(retries.lines(&queue.group))));
     lines.extend(stalls.iter().map(|stall| ("stalled", stall.clone())));
     lines.extend(queue.settings.iter().map(|(key, value)| ("setting", format!("{key}={value}"))));
     let lines: String = lines.into_iter().map(|(name, value)| format!("  {name:<14}{}\n", escaped(&value))).collect();

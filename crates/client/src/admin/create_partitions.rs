@@ -1,5 +1,6 @@
 //! CreatePartitions.
 
+use stream_types::Uuid;
 use stream_wire::create_partitions::{CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic};
 
 use crate::client::{Client, Target};
@@ -30,7 +31,7 @@ impl Client {
             let what = format!("topic '{topic}'");
             match ClientError::check(what, result.error_code, result.error_message.as_deref()) {
                 Ok(()) => {
-                    self.forget_topic(topic);
+                    self.note_created(topic, Uuid::ZERO, count.try_into().unwrap_or(0));
                     return Ok(());
                 }
                 Err(error) => retry.after(error).await?,

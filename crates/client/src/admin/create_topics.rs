@@ -1,7 +1,7 @@
 //! CreateTopics.
 
 use stream_codec::Str;
-use stream_types::Uuid;
+use stream_types::{ErrorCode, Uuid};
 use stream_wire::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
@@ -38,7 +38,7 @@ pub struct CreatedTopic {
 }
 
 impl Client {
-    /// Creates a topic, or only checks whether it could be created.
+    /// Creates a topic, or only checks whether it could be created. This client can use it at once, on any broker.
     ///
     /// # Errors
     /// Kafka's error for the topic, or when no broker answers in time.
@@ -67,6 +67,10 @@ impl Client {
             let response = self.call(Target::Any, &request).await?;
             let what = format!("topic '{}'", topic.name);
             let result = response.topics.into_iter().next().unwrap_or_default();
+            // A topic that exists may be just as new: another client, or an attempt whose response was lost, has created it.
+            if !validate_only && [0, ErrorCode::TopicAlreadyExists.code()].contains(&result.error_code) {
+                self.note_created(&topic.name, result.topic_id, 1);
+            }
             match ClientError::check(what, result.error_code, result.error_message.as_deref()) {
                 Ok(()) => {
                     return Ok(CreatedTopic {

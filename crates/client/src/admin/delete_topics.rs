@@ -31,7 +31,7 @@ impl Client {
             let what = format!("topic '{name}'");
             match ClientError::check(what, result.error_code, result.error_message.as_deref()) {
                 Ok(()) => {
-                    self.forget_topic(name);
+                    self.note_deleted(name);
                     return Ok(());
                 }
                 Err(error) => retry.after(error).await?,

@@ -19,8 +19,9 @@ const PRIMARY: &str = "primary";
 const STANDBY: &str = "standby";
 /// It has no effect here, but must last.
 pub(super) const BROKER_CONFIG: &str = "producer.id.expiration.ms=86400001";
-pub(super) const QUEUE_CONFIG: &str =
-    "share.auto.offset.reset=earliest share.isolation.level=read_committed share.delivery.count.limit=10";
+/// With a backoff, so that elections and clean stops have something to hand over.
+pub(super) const QUEUE_CONFIG: &str = "share.auto.offset.reset=earliest share.isolation.level=read_committed \
+    share.delivery.count.limit=10 hanzo.share.retry.backoff.ms=700 hanzo.share.retry.backoff.max.ms=700";
 
 impl Run {
     pub(super) async fn start(plan: Plan, bugs: &'static str) -> Run {

@@ -12,8 +12,10 @@ mod idle_partitions;
 mod kafka_parity;
 mod ledger;
 mod migration;
+mod new_topics;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
+mod queue_handovers;
 mod queues;
 mod recovery;
 mod repair;

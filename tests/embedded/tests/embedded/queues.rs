@@ -10,17 +10,17 @@ use stream_wire::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
 
-const GROUP: &str = "workers";
+pub(crate) const GROUP: &str = "workers";
 const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
-const ACCEPT: i8 = 1;
-const RELEASE: i8 = 2;
+pub(crate) const ACCEPT: i8 = 1;
+pub(crate) const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 
 /// A member of the group, for `orders-0`.
-struct Worker(Client);
+pub(crate) struct Worker(Client);
 
 impl Worker {
-    async fn join(cluster: &Cluster, config: &str) -> Worker {
+    pub(crate) async fn join(cluster: &Cluster, config: &str) -> Worker {
         let group = ConfigResource { resource_type: ResourceType::Group, name: GROUP.to_owned() };
         cluster.alter_config(&group, &format!("share.auto.offset.reset=earliest {config}")).await;
         let request = ShareGroupHeartbeatRequest {
@@ -39,8 +39,19 @@ impl Worker {
         Worker(client)
     }
 
+    pub(crate) async fn leave(self) {
+        let request = ShareGroupHeartbeatRequest {
+            group_id: GROUP.into(),
+            member_id: MEMBER.into(),
+            member_epoch: -1,
+            ..Default::default()
+        };
+        let coordinator = self.0.find_coordinator(GROUP).await.expect("the group has one");
+        assert_eq!(self.0.call(Target::Node(coordinator), &request).await.map(|it| it.error_code).ok(), Some(0));
+    }
+
     /// Opens a share session, until that acquires something; its offsets.
-    async fn acquire(&self, leader: i32) -> Vec<i64> {
+    pub(crate) async fn acquire(&self, leader: i32) -> Vec<i64> {
         let topic_id = self.0.known_topic("orders").await.expect("the topic exists").id;
         let request = ShareFetchRequest {
             group_id: Some(GROUP.into()),
@@ -64,7 +75,7 @@ impl Worker {
     }
 
     /// The second request of that session.
-    async fn acknowledge(&self, leader: i32, offset: i64, kind: i8) -> Result<(), ClientError> {
+    pub(crate) async fn acknowledge(&self, leader: i32, offset: i64, kind: i8) -> Result<(), ClientError> {
         let batch = AcknowledgementBatch { first_offset: offset, last_offset: offset, acknowledge_types: vec![kind] };
         let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: vec![batch] }];
         let request = ShareAcknowledgeRequest {

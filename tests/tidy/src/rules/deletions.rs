@@ -20,7 +20,8 @@ const CALLS: [&str; 9] = [
 ];
 
 /// Where they may stand, and why no segment is at stake there.
-const EXEMPT: [(&str, &str); 11] = [
+const EXEMPT: [(&str, &str); 12] = [
+    ("crates/broker/src/features/share/handover/file.rs", "that file"),
     ("crates/log/src/delete/", "the module itself"),
     ("crates/log/src/disk/", "implements the calls"),
     ("crates/log/src/scratch.rs", "for tests"),

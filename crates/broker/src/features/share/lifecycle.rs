@@ -41,10 +41,12 @@ impl Queues {
             }
         }
         queue.close(Closed::Outdated);
-        Box::pin(self.hand_over(&queue)).await;
+        self.hand_over(&queue);
         // Its successor may have the same epochs, and must read everything that this queue confirms.
         queue.wait_for(|state| state.has_ended().then_some(())).await;
         self.unload(&queue);
+        // A load that has failed leaves its handover unclaimed.
+        self.handovers.changed.notify_one();
         queue.wake_all();
     }
 
@@ -53,9 +55,10 @@ impl Queues {
         if *leader_epoch == LeaderEpoch::NONE {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let previous = self.state.last_reader(key).await?.filter(|previous| previous < leader_epoch);
-        if previous.is_some() {
-            self.await_handover(key).await;
+        let last_reader = self.state.last_reader(key).await?;
+        let previous = last_reader.filter(|previous| previous < leader_epoch);
+        if let Some(previous) = previous {
+            self.await_handover(key, previous).await;
         }
         // No state of that leader can be about a later record.
         let log = partition.online_reader()?;
@@ -71,7 +74,7 @@ impl Queues {
         stored.leader_epoch = *leader_epoch;
         if stored.start_offset >= Offset::ZERO {
             let log_end = log.log_end();
-            queue.install(&stored, log_end, |machine| self.take_over(queue, machine, log_end));
+            queue.install(&stored, log_end, |machine| self.take_over(queue, machine, last_reader, log_end));
             return Ok(());
         }
         let start_offset = self.initial_offset(queue).await?;

@@ -35,7 +35,7 @@ use crate::storage::partitions::Partition;
 
 pub(crate) use acknowledge::AcknowledgeFailure;
 pub(crate) use fetch::{Delivery, FetchPlan, Pass};
-pub(crate) use handover::Handover;
+pub(crate) use handover::{Handover, HandoverFile};
 use memory::Allowance;
 use queue::{Closed, Queue};
 pub(crate) use sessions::{FINAL_EPOCH, INITIAL_EPOCH, MemberKey, SessionUpdate, ShareSession};
@@ -60,7 +60,7 @@ pub(crate) struct Queues {
     sessions: sessions::Sessions,
     pub(crate) http: http::Gateway,
     totals: totals::TotalsByQueue,
-    handovers: handover::Received,
+    handovers: handover::Unclaimed,
 }
 
 impl Queues {
@@ -82,7 +82,7 @@ impl Queues {
             by_group: RwLock::default(),
             http: http::Gateway::default(),
             totals: totals::TotalsByQueue::default(),
-            handovers: handover::Received::default(),
+            handovers: handover::Unclaimed::default(),
         });
         let weak = Arc::downgrade(&queues);
         state.on_archiving(move |key: &ShareKey| {
@@ -97,6 +97,7 @@ impl Queues {
                 queue.close(Closed::Outdated);
             }
         });
+        queues.context.spawn("queue handovers", Arc::clone(&queues).forward_handovers());
         queues
     }
 

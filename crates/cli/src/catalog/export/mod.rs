@@ -2,10 +2,11 @@
 
 mod access;
 mod inherited;
+mod queues;
 mod schemas;
 mod yaml;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -68,6 +69,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
     }
     if has(Kind::Groups) {
         parts.insert("groups".to_owned(), groups(&client).await?);
+        Box::pin(queues::export(&client, &mut parts, &mut remarks)).await?;
     }
     if has(Kind::Acls) || has(Kind::Users) {
         access(&client, (has(Kind::Users), has(Kind::Acls)), &mut parts, &mut remarks).await?;
@@ -181,7 +183,8 @@ fn archive(declaration: ArchiveDeclaration) -> Value {
 /// A value as people write it: `7d` where Kafka has milliseconds.
 fn readable(key: &str, value: &str) -> String {
     let millis = value.parse::<i64>().ok().filter(|millis| key.ends_with(".ms") && *millis > 0);
-    millis.map_or_else(|| value.to_owned(), format_millis)
+    // `plan` compares some values as text, so `0100` must not come back as `100`.
+    millis.filter(|millis| millis.to_string() == value).map_or_else(|| value.to_owned(), format_millis)
 }
 
 /// Groups of consumers with the topics that they have read.
@@ -201,20 +204,25 @@ async fn groups(client: &Client) -> Result<Value, CliError> {
         let is_read = |(_, by): &(&String, &Vec<(String, i32, i64)>)| by.iter().any(|(id, _, _)| *id == group_id);
         let topics: Vec<&String> = committed.iter().filter(is_read).map(|(topic, _)| topic).collect();
         let mut declared = Map::from_iter([("topics".to_owned(), json!(topics))]);
-        // Older clusters have no configurations of groups.
-        let entries = client.describe_configs(&resource(&group_id), false).await.unwrap_or_default();
-        let own = entries.into_iter().filter(|entry| entry.source.is_own());
-        let own = own.filter_map(|entry| Some((entry.name, entry.value?)));
-        let config: Map<String, Value> = own
-            .filter(|(key, value)| is_group_setting(key, value))
-            .map(|(key, value)| (key.clone(), readable(&key, &value).into()))
-            .collect();
+        let settings = group_settings(client, &group_id).await;
+        let config: Map<_, _> =
+            settings.iter().map(|(key, value)| (key.clone(), readable(key, value).into())).collect();
         if !config.is_empty() {
             declared.insert("config".to_owned(), Value::Object(config));
         }
         groups.insert(group_id, Value::Object(declared));
     }
     Ok(Value::Object(groups))
+}
+
+/// The keys that are set on the group, and that a catalog can have.
+async fn group_settings(client: &Client, group: &str) -> BTreeMap<String, String> {
+    // Older clusters have no configurations of groups.
+    let entries = client.describe_configs(&resource(group), false).await.unwrap_or_default();
+    let own = entries.into_iter().filter(|entry| entry.source.is_own());
+    own.filter_map(|entry| Some((entry.name, entry.value?)))
+        .filter(|(key, value)| is_group_setting(key, value))
+        .collect()
 }
 
 async fn access(

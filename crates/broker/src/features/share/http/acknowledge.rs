@@ -91,9 +91,11 @@ impl Queues {
         let mut outcomes = vec![ReceiptOutcome::Unconfirmed; receipts.len()];
         let mut by_leader = BTreeMap::<NodeId, Vec<usize>>::new();
         for (index, receipt) in receipts.iter().enumerate() {
-            // Locks end with their leader.
+            let topic = image.topics().by_id(request.topic_id);
             match leader_of(image, request.topic_id, receipt) {
                 Some(leader) => by_leader.entry(leader).or_default().push(index),
+                // The lock may come back with a leader that has stopped cleanly.
+                None if topic.is_some_and(|topic| topic.partition(receipt.partition).is_some()) => {}
                 None => outcomes[index] = ReceiptOutcome::Stale,
             }
         }
@@ -123,11 +125,18 @@ impl Queues {
     ) -> Result<Vec<ReceiptOutcome>, ErrorCode> {
         let AcknowledgeRequest { group_id, topic_id, kind, receipts, delay_ms, reason } = request;
         let deadline = self.context.clock.deadline(LOAD_WAIT_MAX);
+        let mut loading = BTreeSet::new();
         for partition in receipts.iter().map(|receipt| receipt.partition).collect::<BTreeSet<_>>() {
-            let _ = timeout_at(deadline, self.loaded(&group_id, (topic_id, partition))).await;
+            if timeout_at(deadline, self.loaded(&group_id, (topic_id, partition))).await.is_err() {
+                loading.insert(partition);
+            }
         }
         let reason = reason.map(Arc::<str>::from);
         let apply = |Receipt { partition, offset, owner }: &Receipt| {
+            // Not stale: the lock may be in a handover that is still unclaimed.
+            if loading.contains(partition) {
+                return Err(AcknowledgeFailure::Refused(ErrorCode::CoordinatorLoadInProgress));
+            }
             let offsets = *offset..offset.get().saturating_add(1).into();
             self.apply(&group_id, (topic_id, *partition), |machine, now| {
                 if !machine.is_held(owner, &offsets) {
