@@ -213,9 +213,15 @@ def test_export_writes_queues_that_plan_finds_unchanged(deployment, make_queue, 
         None,
         None,
     ]
-    assert ["config" in exported["groups"][group] for group in ("first", "second", "careless")] == [False, True, True]
+    assert all("config" in exported["groups"][group] for group in ("first", "second", "careless"))
     file = tmp_path / "exported.yaml"
     for options in ((), ("--only", "groups")):
         file.write_text(deployment.command("export", *options))
         assert "omits group second of plain" in file.read_text()
+        assert file.read_text().count(f"{LOCK}: 2m") == 1
         assert "nothing to do" in deployment.command("plan", str(file), "--prune")
+    file.write_text(json.dumps(exported).replace("tuned", "moved").replace("tuners", "movers"))
+    plan = deployment.command("plan", str(file))
+    assert "movers" in plan and "first worker skips" not in plan
+    file.write_text(json.dumps(exported))
+    assert "nothing to do" in deployment.command("plan", str(file), "--prune")

@@ -158,6 +158,7 @@ def test_receipts_and_delays_survive_clean_restarts(tmp_path):
         for _ in range(2):
             node.stop()
             node.start()
+        wait_for(lambda: "(2 locked, 1 in backoff)" in node.run("queues", "describe", queue.topic).stdout, SECONDS, "they are counted")
         wait_for(lambda: worker.act("renew", renewed)[0] != 503, SECONDS, "the queue is loaded")
         assert [worker.act("accept", accepted), worker.act("renew", renewed)] == [OK, OK]
         assert [record["offset"] for record in worker.acquire(4)] == [3]

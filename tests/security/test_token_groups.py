@@ -1,6 +1,7 @@
 """What the console, the command line and the status say about groups, on a broker whose SCRAM listener precedes its OAuth listener."""
 
 import json
+import shlex
 import subprocess
 
 import pytest
@@ -46,7 +47,7 @@ class Site:
         assert self.broker.unexpected_complaints() == []
 
     def run(self, line: str) -> subprocess.CompletedProcess[str]:
-        command = [release_binary(), *line.split(), "-b", self.broker.bootstrap]
+        command = [release_binary(), *shlex.split(line), "-b", self.broker.bootstrap]
         return subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=True)
 
     def token(self, user: str, *groups: str, **claims) -> str:
@@ -133,10 +134,14 @@ def test_the_registry_takes_an_access_token_and_no_refresh_token(site):
     assert "it is a refresh token" in site.broker.log_file.read_text()
 
 
-def test_the_command_line_warns_of_principals_that_name_nobody(site):
-    for principal, warns in (("group:sre", True), ("user:dana", True), ("Group:*", True), ("Group:sre", False), ("User:*", False)):
-        done = site.run(f"acls add --dry-run --principal {principal} --operation read,write --topic t")
+def test_the_command_line_warns_of_principals_that_name_nobody(site, tmp_path):
+    catalog = tmp_path / "acls.yaml"
+    for principal in ("group:sre", "user:dana", "Group:*", "Group: sre", "Group:sre*", "Group:sre", "User:*"):
+        warns = principal not in ("Group:sre", "User:*")
+        done = site.run(f"acls add --dry-run --principal '{principal}' --operation read,write --topic t")
         assert done.stderr.count(f"WARN {principal} names nobody") == warns, done
+        catalog.write_text(json.dumps({"acls": [{"principal": principal, "allow": ["read", "write"], "topic": "t"}]}))
+        assert site.run(f"plan {catalog}").stdout.count(f"{principal} names nobody") == warns
 
 
 def test_a_new_claim_ends_sessions_and_a_missing_one_is_noted(tmp_path):

@@ -53,8 +53,10 @@ def test_a_file_of_offsets_from_a_spreadsheet(shared_one_node, tmp_path):
     ):
         file.write_bytes(text.encode())
         own = node.command("groups", "reset-offsets", "billing", "--from-file", file, "--export")
-        kafkas = failing_tool(node, "consumer-groups", "--reset-offsets", "--group", "billing", "--dry-run", "--export", "--from-file", file)
-        assert own.split() == kafkas.split() == ["saved,0,1", "saved,1,0"], text
+        tool = failing_tool(node, "consumer-groups", "--reset-offsets", "--group", "billing", "--dry-run", "--export", "--from-file", file)
+        assert own.split() == tool.split() == ["saved,0,1", "saved,1,0"], text
+    file.write_text("topic,partition,offset\n")
+    assert "offsets.csv has no offsets" in node.run("groups", "reset-offsets", "billing", "--from-file", file, "--execute").stderr
 
 
 def test_a_reassignment_with_quoted_numbers(shared_one_node, tmp_path):

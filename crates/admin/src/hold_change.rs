@@ -107,8 +107,8 @@ impl HoldChange {
         Some(clauses.join("; "))
     }
 
-    /// What is allowed and probably not meant.
-    pub async fn notes(&self, client: &Client) -> Vec<String> {
+    /// What is allowed and probably not meant. The caller is about to set up the groups `planned`.
+    pub async fn notes(&self, client: &Client, planned: &[&str]) -> Vec<String> {
         if self.after == self.before || self.after.groups.is_empty() {
             return Vec::new();
         }
@@ -119,7 +119,7 @@ impl HoldChange {
             return vec![format!("{MAX_BYTES_KEY}=0 keeps nothing for the groups; no limit is -1")];
         }
         let (added, mut notes): (Vec<&str>, _) =
-            (self.after.groups().filter(|group| self.adds(group)).collect(), Vec::new());
+            (self.after.groups().filter(|group| self.adds(group) && !planned.contains(group)).collect(), Vec::new());
         if added.is_empty() {
             return notes;
         }

@@ -181,7 +181,7 @@ async fn take_over(arguments: &TakeoverArguments) -> Result<(), CliError> {
         true => (BackupRequest::TakeOverArchive, "archive"),
         false => (BackupRequest::TakeOverStore, "object store"),
     };
-    let what = format!("take over the {name}, so that the cluster which writes to it now no longer can");
+    let what = format!("take over the {name}, so that no other cluster can write to it");
     if arguments.dry_run {
         return match arguments.connection.is_json() {
             true => print_json(&json!({"changed": false, "dry_run": true})),

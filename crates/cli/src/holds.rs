@@ -52,7 +52,7 @@ pub(crate) async fn hold_change(client: &Client, resource: &ConfigResource, chan
 }
 
 pub(crate) async fn print_notes(client: &Client, change: &HoldChange) {
-    for note in change.notes(client).await {
+    for note in change.notes(client, &[]).await {
         eprintln!("note: {note}");
     }
 }

@@ -76,7 +76,7 @@ fn fields(line: &str, separator: char) -> Vec<String> {
 impl Columns {
     /// `None` for a row of data. A header is never just skipped, because its columns may be in another order.
     fn of_header(fields: &[String]) -> Result<Option<Columns>, String> {
-        if fields.len() < WITHOUT_GROUP.count || fields.iter().any(|field| field.parse::<i64>().is_ok()) {
+        if fields.len() < WITHOUT_GROUP.count || fields.iter().any(|field| field.parse::<f64>().is_ok()) {
             return Ok(None);
         }
         let titles: Vec<String> =
@@ -149,6 +149,7 @@ mod tests {
             ("orders,0,1\rorders,1\r", "line 2 is not topic,partition,offset: it has 2 fields instead of 3"),
             ("orders,0,end", "offset \"end\" is not an integer"),
             ("orders,x,1", "partition \"x\" is not an integer"),
+            ("orders,0.0,15.0", "partition \"0.0\" is not an integer"),
             ("orders,all,end", "lacks the column \"topic\""),
             ("topic,partition,current-offset,new-offset", "several columns for the offset"),
             ("topic,partition,offset\norders,0,1,234", "4 fields instead of 3"),

@@ -7,24 +7,48 @@ use stream_client::{Client, ConfigResource};
 use stream_security::Principal;
 use tokio::time::timeout;
 
+use crate::output::escaped;
+
 const GROUPS_CLAIM_KEY: &str = "hanzo.oauth.groups.claim.name";
 /// How long a warning may delay the command.
 const CONFIG_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Prints one line for each such principal.
 pub(crate) async fn warn_of_unmatched(client: &Client, principals: BTreeSet<&str>) {
+    for warning in unmatched(client, principals).await {
+        eprintln!("WARN {}", escaped(&warning));
+    }
+}
+
+/// One warning for each such principal.
+pub(crate) async fn unmatched(client: &Client, principals: BTreeSet<&str>) -> Vec<String> {
+    let mut warnings = Vec::new();
     let mut groups = Vec::new();
     for text in principals {
-        match Principal::parse(text).filter(Principal::can_name_clients) {
-            None => eprintln!("WARN {text} names nobody; write it as User:alice, User:* or Group:sre, with a capital"),
-            Some(principal) if principal.kind() == Principal::GROUP => groups.push(text),
-            Some(_) => {}
+        match mistake(text) {
+            Some(advice) => warnings.push(format!("{text} names nobody{advice}")),
+            None if Principal::group_name(text).is_some() => groups.push(text),
+            None => {}
         }
     }
     if !groups.is_empty() && timeout(CONFIG_WAIT_MAX, reads_groups(client)).await == Ok(Some(false)) {
-        for group in groups {
-            eprintln!("WARN {group} names nobody until {GROUPS_CLAIM_KEY} is set on the brokers");
+        warnings.extend(
+            groups.iter().map(|group| format!("{group} names nobody until {GROUPS_CLAIM_KEY} is set on the brokers")),
+        );
+    }
+    warnings
+}
+
+/// Follows "names nobody". A comma is no mistake, because distinguished names have them.
+fn mistake(text: &str) -> Option<&'static str> {
+    match Principal::parse(text).filter(Principal::can_name_clients).as_ref().map(Principal::name) {
+        None if Principal::group_name(text) == Some("*") => Some("; the only wildcard is User:*"),
+        None => Some("; write it as User:alice, User:* or Group:sre, with a capital"),
+        Some(name) if name != name.trim() => Some(", unless the name really begins or ends with a space"),
+        Some(name) if name != "*" && name.ends_with('*') => {
+            Some(", unless the name really ends with *; the only wildcard is User:*")
         }
+        Some(_) => None,
     }
 }
 

@@ -9,6 +9,7 @@ use stream_types::ErrorCode;
 
 use super::change::{Action, Change, Difference};
 use super::kind::{Comparison, Context, Kind, Work};
+use crate::acls::warnings::unmatched;
 use crate::error::{CliError, Tried};
 
 /// What is done to the ACLs of one principal on one resource.
@@ -28,7 +29,9 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         }
         found => found.tried(|| "reading ACLs".to_owned())?,
     };
-    Ok(differences(&wanted, &found.into_iter().collect(), context.client.username().as_deref()))
+    let mut comparison = differences(&wanted, &found.into_iter().collect(), context.client.username().as_deref());
+    comparison.notes.extend(unmatched(context.client, wanted.iter().map(|acl| acl.principal.as_str()).collect()).await);
+    Ok(comparison)
 }
 
 /// Every ACL that the file comes to.

@@ -133,7 +133,7 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
     if arguments.connection.is_json() {
         return print_json(&as_json(group, &planned, arguments.execute));
     }
-    as_rows(&planned, is_share).print_or("the group has no offsets to set")?;
+    as_rows(&planned, is_share).print_or("there are no offsets to set")?;
     let done = if arguments.execute { "done" } else { "this was a preview; add --execute to apply it" };
     print(&format!("{done}\n"))
 }
@@ -210,7 +210,13 @@ fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
 fn offsets_of_file(path: &Path, group: &str) -> Result<BTreeMap<(String, i32), i64>, CliError> {
     let text =
         text_file::read(path).map_err(|error| CliError::usage(format!("reading {}: {error}", path.display())))?;
-    parse_offsets(&text, group).map_err(|reason| CliError::usage(format!("{}: {reason}", path.display())))
+    let offsets =
+        parse_offsets(&text, group).map_err(|reason| CliError::usage(format!("{}: {reason}", path.display())))?;
+    // Not an error: it is what `--export` prints for a group without offsets.
+    if offsets.is_empty() {
+        eprintln!("hanzo-stream: warning: {} has no offsets, so nothing is reset", path.display());
+    }
+    Ok(offsets)
 }
 
 fn parse_offsets(text: &str, group: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
@@ -218,7 +224,9 @@ fn parse_offsets(text: &str, group: &str) -> Result<BTreeMap<(String, i32), i64>
     let own = groups.remove(group).unwrap_or_default();
     match groups.keys().next() {
         // Not skipped: an offset with a thousands separator also makes a fourth field.
-        Some(other) => Err(format!("a line has a field for the group, and names {other:?} instead of {group:?}")),
+        Some(other) => Err(format!(
+            "a line has 4 fields, but names the group {other:?} instead of {group:?}; an offset must have no thousands separator"
+        )),
         None => Ok(own),
     }
 }

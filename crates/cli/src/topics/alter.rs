@@ -93,7 +93,10 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
         );
     }
     if dry_run {
-        return print(&format!("{name} could be altered\n{DRY_RUN}"));
+        let growth = arguments
+            .partitions
+            .map(|count| format!(" to {count} partitions, which cannot be undone and maps keys to other partitions"));
+        return print(&format!("{name} could be altered{}\n{DRY_RUN}", growth.unwrap_or_default()));
     }
     let partitions = arguments.partitions.map(|count| format!("{count} partitions"));
     let configs = (!changes.is_empty()).then(|| format!("{} configurations changed", changes.len()));

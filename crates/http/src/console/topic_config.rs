@@ -79,7 +79,7 @@ fn input(key: &TopicKey, shown: &str, fields: &Fields) -> Markup {
     let typed = fields.whole(&name);
     html! {
         div {
-            div { label for=(name) { code { (key.name) } } p.note id={ (name) "-doc" } { (key.doc) } }
+            div { label for=(name) { code { (key.name) } } p.note id={ (name) "-doc" } { (key.doc.replace('`', "\"")) } }
             div {
                 input id=(name) name=(name) value=[typed.as_deref().or(initial)] placeholder=[&key.default]
                     aria-describedby={ (name) "-doc" } autocomplete="off" autocapitalize="none" spellcheck="false";

@@ -62,7 +62,7 @@ pub(super) fn create(
 }
 
 pub(super) fn hold_notes(client: &Client, hold: &HoldChange) -> Result<Vec<String>, Refused> {
-    Ok(try_run(hold.notes(client))?.iter().map(|note| format!("Note: {note}.")).collect())
+    Ok(try_run(hold.notes(client, &[]))?.iter().map(|note| format!("Note: {note}.")).collect())
 }
 
 pub(super) fn add_partitions(pages: &Pages, topic: &str, partitions: i32, executes: bool) -> Result<Effect, Refused> {

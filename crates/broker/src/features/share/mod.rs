@@ -91,9 +91,10 @@ impl Queues {
         });
         let weak = Arc::downgrade(&queues);
         state.on_reset(move |key: &ShareKey| {
-            if let Some(queue) =
-                weak.upgrade().and_then(|queues| queues.find(&key.group_id, (key.topic_id, key.partition)))
-            {
+            let Some(queues) = weak.upgrade() else { return };
+            // The next load would discard it too, but until then it would be counted.
+            queues.handovers.take(queues.context.clock.monotonic(), key);
+            if let Some(queue) = queues.find(&key.group_id, (key.topic_id, key.partition)) {
                 queue.close(Closed::Outdated);
             }
         });

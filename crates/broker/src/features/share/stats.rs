@@ -40,7 +40,8 @@ impl Queues {
     /// The group's partitions on this broker that have locked, waiting or archiving records.
     pub(crate) fn in_flight(&self, group_id: &str) -> Vec<InFlight> {
         let rows = self.of_group(group_id).into_iter().filter_map(|queue| in_flight(&queue));
-        rows.filter(|row| row.locked + row.waiting + row.archiving > 0).collect()
+        let unclaimed = self.unclaimed_in_flight(|group| group == group_id).into_iter().map(|(_, row)| row);
+        rows.chain(unclaimed).filter(|row| row.locked + row.waiting + row.archiving > 0).collect()
     }
 
     /// For each topic that the group has consumed on this broker.
@@ -71,9 +72,9 @@ impl Queues {
 
     pub(crate) fn metrics(&self) -> QueueMetrics {
         let mut topics = BTreeMap::<_, TopicMetrics>::new();
-        for queue in self.all() {
-            let Some(row) = in_flight(&queue) else { continue };
-            let sums = topics.entry((queue.key.group_id.clone(), row.topic)).or_default();
+        let loaded = self.all().into_iter().filter_map(|queue| Some((queue.key.group_id.clone(), in_flight(&queue)?)));
+        for (group_id, row) in loaded.chain(self.unclaimed_in_flight(|_| true)) {
+            let sums = topics.entry((group_id, row.topic)).or_default();
             sums.locked += row.locked;
             sums.waiting += row.waiting;
             sums.archiving += row.archiving;

@@ -69,7 +69,7 @@ pub(crate) async fn export(arguments: ExportArguments) -> Result<(), CliError> {
     }
     if has(Kind::Groups) {
         parts.insert("groups".to_owned(), groups(&client).await?);
-        Box::pin(queues::export(&client, &mut parts, &mut remarks)).await?;
+        Box::pin(queues::export(&client, arguments.connection.is_json(), &mut parts, &mut remarks)).await?;
     }
     if has(Kind::Acls) || has(Kind::Users) {
         access(&client, (has(Kind::Users), has(Kind::Acls)), &mut parts, &mut remarks).await?;

@@ -10,9 +10,11 @@ use stream_client::Client;
 use super::{group_settings, readable};
 use crate::error::{CliError, Tried};
 
-/// After `topics` and `groups`. A queue's settings move out of `groups`, so that the file has one place to edit them.
+/// After `topics` and `groups`. In YAML, a queue's settings move out of `groups`, so that the file has one place to edit them. JSON keeps
+/// them there too, because programs read that field.
 pub(super) async fn export(
     client: &Client,
+    is_json: bool,
     parts: &mut Map<String, Value>,
     remarks: &mut Vec<String>,
 ) -> Result<(), CliError> {
@@ -32,7 +34,9 @@ pub(super) async fn export(
                 continue;
             }
             queues.insert(topic.clone(), entry(&queue));
-            if let Some(Value::Object(declared)) = parts.get_mut("groups").and_then(|groups| groups.get_mut(group)) {
+            if !is_json
+                && let Some(Value::Object(declared)) = parts.get_mut("groups").and_then(|groups| groups.get_mut(group))
+            {
                 declared.remove("config");
             }
         }

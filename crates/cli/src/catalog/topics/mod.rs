@@ -82,17 +82,19 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     }
     let mut comparison = difference::compare(&declared, &read);
     comparison.notes.extend(notes);
-    add_consequences(client, &topics, &read, &mut comparison).await?;
+    add_consequences(context, &topics, &read, &mut comparison).await?;
     Ok(comparison)
 }
 
 /// Adds what each change deletes, and what it means for the groups that retention waits for.
 async fn add_consequences(
-    client: &Client,
+    context: &Context<'_>,
     topics: &[Topic],
     read: &BTreeMap<String, Existing>,
     comparison: &mut Comparison,
 ) -> Result<(), CliError> {
+    let client = context.client;
+    let queue_groups: Vec<&str> = context.catalog.queues.iter().map(|queue| queue.group.as_str()).collect();
     let mut losses = LossCounter::new(client);
     for change in &mut comparison.changes {
         let (Work::Topic(work), settings) = (&change.work, read.get(&change.name)) else { continue };
@@ -111,7 +113,8 @@ async fn add_consequences(
                 (after, HoldChange { before: held, after: HoldConfig::of(value) })
             }
         };
-        comparison.notes.extend(hold.notes(client).await.iter().map(|note| format!("topic {}: {note}", change.name)));
+        let notes = hold.notes(client, &queue_groups).await;
+        comparison.notes.extend(notes.iter().map(|note| format!("topic {}: {note}", change.name)));
         let Some(topic) = settings.and_then(|_| topics.iter().find(|topic| topic.name == change.name)) else {
             continue;
         };

@@ -7,12 +7,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_rpc::{CallError, Lane, Route};
 use stream_types::share::ShareKey;
-use stream_types::{LeaderEpoch, Monotonic, NodeId, planted};
+use stream_types::{InFlight, LeaderEpoch, Monotonic, NodeId, planted};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::{Handover, WAIT_MAX, partition_of};
-use crate::features::share::Queues;
+use crate::features::share::queue::count;
+use crate::features::share::{Queues, http};
 
 const ROUTE: Route = Route { lane: Lane::QueueAcknowledge, timeout: WAIT_MAX };
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
@@ -38,6 +39,12 @@ struct Kept {
     is_being_sent: bool,
 }
 
+impl Kept {
+    fn left_at(&self, now: Monotonic) -> Handover {
+        self.handover.clone().after(now.since(self.arrived))
+    }
+}
+
 impl Unclaimed {
     pub(super) fn insert(&self, now: Monotonic, handover: Handover) {
         let mut by_key = self.by_key.lock();
@@ -52,7 +59,7 @@ impl Unclaimed {
     }
 
     /// With its times counted from `now`.
-    pub(super) fn take(&self, now: Monotonic, key: &ShareKey) -> Option<Handover> {
+    pub(in crate::features::share) fn take(&self, now: Monotonic, key: &ShareKey) -> Option<Handover> {
         self.by_key.lock().remove(key).map(|kept| kept.handover.after(now.since(kept.arrived)))
     }
 
@@ -73,6 +80,36 @@ impl Unclaimed {
 }
 
 impl Queues {
+    /// The locks and backoffs that wait for their queue's load on this broker, each with its group.
+    pub(in crate::features::share) fn unclaimed_in_flight(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Vec<(String, InFlight)> {
+        let now = self.context.clock.monotonic();
+        let mut rows = Vec::new();
+        for key in self.handovers.keys().into_iter().filter(|key| is_wanted(&key.group_id)) {
+            let id = (key.topic_id, key.partition);
+            let Ok(partition) = self.led_partition(id) else { continue };
+            if self.find(&key.group_id, id).is_some_and(|queue| queue.lock().machine.is_some()) {
+                continue;
+            }
+            let Some(handover) = self.handovers.by_key.lock().get(&key).map(|kept| kept.left_at(now)) else { continue };
+            let mut row =
+                InFlight { topic: partition.id.topic.clone(), partition: key.partition.get(), ..InFlight::default() };
+            for entry in &handover.entries {
+                let total = if entry.owner.is_some() { &mut row.locked } else { &mut row.waiting };
+                *total += count(&(entry.start..entry.end));
+            }
+            let locks = handover.entries.iter().filter_map(|entry| Some((entry.start, entry.owner.as_deref()?)));
+            if let Some((offset, owner)) = locks.min() {
+                row.oldest_locked_offset = Some(offset.get());
+                row.holder = Some(http::public_name(owner).to_owned());
+            }
+            rows.push((key.group_id, row));
+        }
+        rows
+    }
+
     /// Sends each handover to its partition's leader, whenever that is another broker.
     pub(in crate::features::share) async fn forward_handovers(self: Arc<Self>) {
         let mut images = self.context.metadata.changes();
@@ -107,7 +144,7 @@ impl Queues {
                 continue;
             }
             kept.is_being_sent = true;
-            let mut handover = kept.handover.clone().after(now.since(kept.arrived)).without_session_locks();
+            let mut handover = kept.left_at(now).without_session_locks();
             handover.receiver_epoch = Some(partition.leader_epoch);
             self.context.spawn("queue handover", Arc::clone(self).send_handover(leader, handover));
         }
