@@ -218,7 +218,8 @@ def test_a_host_that_is_not_here(tmp_path):
     assert_refused(server(tmp_path / "data", listeners="PLAINTEXT://192.0.2.1:9092"), "192.0.2.1")
     # It may come: what is waited for is said, and then it ends as it does at once. The first attempt must fall within the wait.
     waited = server(tmp_path / "data", listeners="PLAINTEXT://192.0.2.1:9092", **{"hanzo.start.wait.ms": "5700"})
-    waiting, refused = waited.stderr.splitlines()
+    version, waiting, refused = waited.stderr.splitlines()
+    assert version.endswith(" is starting")
     assert waited.returncode == 2 and "192.0.2.1" in refused
     assert "waiting up to 5.7 s from startup for this to clear: cannot listen on PLAINTEXT://192.0.2.1:9092" in waiting
     assert not (tmp_path / "data").exists()

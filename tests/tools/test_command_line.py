@@ -23,6 +23,8 @@ def documented() -> dict[str, object]:
     for name, shape in re.findall(r"^\| `([A-Z]\w+)` \| `(\{.*\})` \|$", text, re.MULTILINE):
         text = text.replace(f"[{name}]", f"[{shape}]")
     rows = re.findall(r"^\| `([a-z -]+)` \| `([\[{].*[\]}])` \|$", text, re.MULTILINE)
+    # An object that may be null gets the key "?".
+    rows = [(command, shape.replace("}?", ", ?: null}")) for command, shape in rows]
     return {command: json.loads(re.sub(r"[\w*?]+", r'"\g<0>"', shape)) for command, shape in rows}
 
 
@@ -35,6 +37,9 @@ def check(shape, value, place: str) -> None:
         assert isinstance(value, list), place
         for element in value:
             check(shape[0], element, f"{place}[]")
+    elif isinstance(shape, dict) and "?" in shape:
+        if value is not None:
+            check({name: shape[name] for name in shape if name != "?"}, value, place)
     elif isinstance(shape, dict):
         assert isinstance(value, dict), place
         if "*" in shape:
