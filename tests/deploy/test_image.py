@@ -189,7 +189,8 @@ def test_three_containers_that_waited_for_zookeeper_do_not_become_three_clusters
     broker = pod(ZOOKEEPER)
     broker.start()
     assert broker.wait() == 2
-    [refused] = [line for line in broker.log().splitlines() if " WARN " not in line]
+    version, refused = [line for line in broker.log().splitlines() if " WARN " not in line]
+    assert version.endswith(" is starting")
     for key in ("KAFKA_ZOOKEEPER_CONNECT", "process.roles", "controller.quorum.voters", "offsets.topic.replication.factor=1"):
         assert key in refused, refused
     assert not list((broker.root / "bitnami/kafka").rglob("*")), "nothing is written"
