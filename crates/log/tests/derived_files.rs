@@ -106,6 +106,19 @@ fn epochs_are_not_rebuilt_from_batches_that_contradict_each_other() {
 }
 
 #[test]
+fn epochs_are_not_rebuilt_from_a_batch_with_a_raised_offset() {
+    // The first batch of the second epoch moves beyond the log end, or within its segment.
+    for (position, value) in [(3, 1), (7, 5)] {
+        let fixture = Fixture::stopped(|_, _| ());
+        fixture.write(EPOCHS, b"0\n0\n");
+        let mut content = fixture.read(&segment(3));
+        content[position] = value;
+        fixture.write(&segment(3), &content);
+        assert!(fixture.open().is_err_and(|error| error.is_damage()), "byte {position}");
+    }
+}
+
+#[test]
 fn a_topic_id_is_not_guessed() {
     let without_checkpoint = |fixture: &mut Fixture| fixture.recovery.extent = None;
     let with_other_segments = |fixture: &mut Fixture| fixture.write(&segment(6), &fixture.read(&segment(3))[..10]);

@@ -34,7 +34,7 @@ impl Opening<'_> {
         let mut epochs = stored.clone();
         epochs.truncate_end(start);
         let mut offset = start;
-        while let Some(first) = self.batch_at(offset)? {
+        while let Some(first) = self.batch_at(offset, log_end)? {
             let epoch = first.partition_leader_epoch;
             if extent.contradicts_epoch(&first) {
                 // The batch is what is damaged. A Fetch reports it.
@@ -64,9 +64,10 @@ impl Opening<'_> {
 
     /// The first of `offsets` from which on the batches have a later epoch.
     fn end_of_epoch(&self, epoch: LeaderEpoch, mut offsets: Range<Offset>) -> Result<Offset, LogError> {
+        let log_end = offsets.end;
         while offsets.start < offsets.end {
             let middle = offsets.start.plus((offsets.end.0 - offsets.start.0) / 2);
-            match self.batch_at(middle)? {
+            match self.batch_at(middle, log_end)? {
                 Some(batch) if batch.partition_leader_epoch <= epoch => offsets.start = batch.next_offset(),
                 _ => offsets.end = middle,
             }
@@ -74,11 +75,13 @@ impl Opening<'_> {
         Ok(offsets.start)
     }
 
-    /// The first batch that reaches `offset`.
-    fn batch_at(&self, offset: Offset) -> Result<Option<BatchHeader>, LogError> {
+    /// The first batch that reaches `offset`. One with a raised offset would hide the epochs behind it.
+    fn batch_at(&self, offset: Offset, log_end: Offset) -> Result<Option<BatchHeader>, LogError> {
         let first = self.segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1);
-        for segment in &self.segments[first..] {
+        for (index, segment) in self.segments.iter().enumerate().skip(first) {
             if let Some(located) = segment.locate(offset, segment.size()).context("read", &segment.log_path())? {
+                let end = self.segments.get(index + 1).map_or(log_end, |next| next.base_offset);
+                segment.validate_offsets(&located, end).context("read", &segment.log_path())?;
                 return Ok(Some(located.header));
             }
         }
