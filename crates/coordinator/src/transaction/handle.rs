@@ -34,7 +34,7 @@ impl<Token> Transactions<Token> {
         command: &TxnCommand,
         step: &mut TxnStep<Token>,
     ) -> Result<TxnReply, ErrorCode> {
-        match command {
+        let reply = match command {
             TxnCommand::InitProducer(init) => self.init_producer(now, init, step).map(TxnReply::Initialized),
             TxnCommand::AddPartitions(add) => self.add_partitions(now, add, step).map(|()| TxnReply::Done),
             TxnCommand::Verify(verify) => self.verify(verify).map(TxnReply::Verified),
@@ -47,7 +47,11 @@ impl<Token> Transactions<Token> {
             TxnCommand::Describe(id) => self.describe(id).map(TxnReply::Described),
             TxnCommand::List(filters) => Ok(TxnReply::Listed(self.list(now, filters))),
             TxnCommand::FenceWriters(topics) => self.fence_writers(now, topics, step).map(|()| TxnReply::Done),
+        };
+        if step.records.is_empty() {
+            step.records.extend(self.leadership_proof(command, &reply));
         }
+        reply
     }
 
     /// The id as it is stored. A timer that keeps it does not keep the buffer of a request.

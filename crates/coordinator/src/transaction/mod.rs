@@ -15,6 +15,7 @@
 mod add_partitions;
 mod command;
 mod config;
+mod confirm_leadership;
 mod delayed_end;
 mod describe;
 mod end;

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use stream_client::{Client, ClientError, ConfigResource, OffsetSpec, Target};
 use stream_codec::Str;
 use stream_codec::batch::{BatchBuilder, BatchIter};
-use stream_embedded::{Cluster, eventually, fetch_request, never, produce_request, record, retry, script_finds};
+use stream_embedded::{
+    Cluster, Operation, eventually, fetch_request, never, produce_request, record, retry, script_finds,
+};
 use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use stream_wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use stream_wire::end_txn::EndTxnRequest;
@@ -143,6 +145,29 @@ fn a_batch_does_not_overtake_one_that_arrived_corrupt() {
         assert_eq!(refused.code(), Some(ErrorCode::CorruptMessage));
         never("it overtakes", producer.produce(1, "third")).await;
         assert_eq!([producer.produce(0, "second").await, producer.produce(1, "third").await], [1, 2]);
+    });
+}
+
+#[test]
+fn a_former_coordinator_gives_no_fatal_error_for_a_transaction_of_its_successor() {
+    script_finds(&[("a-former-coordinator-ends-a-producer", "the former coordinator decides")], async |bugs| {
+        let cluster =
+            with_orders("replica.lag.time.max.ms=1000 broker.session.timeout.ms=600000", &[1, 2], "", bugs).await;
+        let mut producer = Producer::transactional(&cluster, KIP_890).await;
+        let lag = cluster.pause_disk(3, |operation, path, _| {
+            operation == Operation::Write && path.to_string_lossy().contains("hanzo-metadata")
+        });
+        cluster.elect("__transaction_state", 0, 2).await;
+        let offset = producer.produce(0, "second").await;
+        let client = cluster.new_client();
+        let mut commit = Box::pin(producer.commit(&client));
+        never("the former coordinator decides", &mut commit).await;
+        drop(lag);
+        let error = commit.await.expect_err("it is replaced");
+        assert!(error.is_retriable(), "{error}");
+        cluster.elect("__transaction_state", 0, 3).await;
+        retry("the retry commits", async || producer.commit(&client).await).await;
+        eventually("the record is stable", async || last_stable_offset(&cluster).await > offset).await;
     });
 }
 
