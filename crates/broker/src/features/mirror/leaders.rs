@@ -39,6 +39,8 @@ pub(super) struct LedState {
     pub(super) served_at: Monotonic,
     /// How far the topic's retention groups have just been seen to have read.
     held_from: Option<Offset>,
+    /// The event of the last report that the controller has accepted.
+    reported: Option<LeaderEvent>,
 }
 
 pub(super) async fn follow_metadata(mirrors: Arc<Mirrors>) {
@@ -97,14 +99,17 @@ pub(super) async fn report(mirrors: Arc<Mirrors>) {
                 .await
                 .is_ok()
             {
-                some.iter().for_each(|(led, report)| log_event(&led.partition, report.event.as_ref()));
+                some.iter().for_each(|(led, report)| log_event(led, report.event.as_ref()));
             }
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-fn log_event(partition: &Partition, event: Option<&LeaderEvent>) {
+fn log_event(led: &Led, event: Option<&LeaderEvent>) {
+    if std::mem::replace(&mut led.state.lock().reported, event.cloned()).as_ref() == event {
+        return;
+    }
     let message = match event {
         Some(LeaderEvent::Failed(reason)) => format!("has failed: {reason}"),
         Some(LeaderEvent::Missed { start, end }) => {
@@ -115,7 +120,7 @@ fn log_event(partition: &Partition, event: Option<&LeaderEvent>) {
         }
         Some(LeaderEvent::Stopped { .. }) | None => return,
     };
-    tracing::warn!(partition = %partition.id, "the mirror {message}");
+    tracing::warn!(partition = %led.partition.id, "the mirror {message}");
 }
 
 impl Mirrors {
@@ -232,6 +237,7 @@ impl Mirrors {
             retention_ms: i64::MAX,
             served_at: self.context.clock.monotonic(),
             held_from: None,
+            reported: None,
         });
         Some(Arc::new(Led { partition, source_topic_id: image.mirror(topic.id)?.source_topic_id, state }))
     }
