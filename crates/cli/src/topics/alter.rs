@@ -3,8 +3,7 @@
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
-use stream_client::{Client, ClientError, ConfigChange, ConfigOperation, ConfigResource, Target};
-use stream_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use stream_client::{ConfigChange, ConfigOperation, ConfigResource};
 
 use crate::completions;
 use crate::configs::guard::{confirm_loss, warn_of_loss};
@@ -14,9 +13,6 @@ use crate::error::{CliError, Tried};
 use crate::holds::{hold_change, print_notes};
 use crate::output::{print, print_json};
 use crate::units::setting;
-
-/// How long the controller may take to validate a new number of partitions.
-const VALIDATION_TIMEOUT_MS: i32 = 10_000;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -82,7 +78,7 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     }
     if let Some(count) = arguments.partitions {
         let result = match dry_run {
-            true => validate_partitions(&client, name, count).await,
+            true => client.validate_partitions(name, count).await,
             false => client.create_partitions(name, count, &[]).await,
         };
         result.tried(|| format!("altering topic '{name}'"))?;
@@ -102,11 +98,4 @@ pub(crate) async fn run(arguments: AlterArguments) -> Result<(), CliError> {
     let configs = (!changes.is_empty()).then(|| format!("{} configurations changed", changes.len()));
     let done: Vec<String> = configs.into_iter().chain(partitions).collect();
     print(&format!("{name} altered: {}\n", done.join(", ")))
-}
-
-async fn validate_partitions(client: &Client, name: &str, count: i32) -> Result<(), ClientError> {
-    let topics = vec![CreatePartitionsTopic { name: name.into(), count, assignments: None }];
-    let request = CreatePartitionsRequest { topics, timeout_ms: VALIDATION_TIMEOUT_MS, validate_only: true };
-    let result = client.call(Target::Any, &request).await?.results.into_iter().next().unwrap_or_default();
-    ClientError::check(format!("topic '{name}'"), result.error_code, result.error_message.as_deref())
 }

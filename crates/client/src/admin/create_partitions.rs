@@ -19,21 +19,29 @@ impl Client {
     ) -> Result<(), ClientError> {
         let assignment = |brokers: &Vec<i32>| CreatePartitionsAssignment { broker_ids: brokers.clone() };
         let chosen = (!assignments.is_empty()).then(|| assignments.iter().map(assignment).collect());
-        let request = CreatePartitionsRequest {
-            topics: vec![CreatePartitionsTopic { name: topic.into(), count, assignments: chosen }],
-            timeout_ms: self.timeout_ms(),
-            validate_only: false,
-        };
+        self.request_partitions(CreatePartitionsTopic { name: topic.into(), count, assignments: chosen }, false)
+            .await?;
+        self.note_created(topic, Uuid::ZERO, count.try_into().unwrap_or(0));
+        Ok(())
+    }
+
+    /// Asks whether [`Client::create_partitions`] would succeed, and changes nothing.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn validate_partitions(&self, topic: &str, count: i32) -> Result<(), ClientError> {
+        self.request_partitions(CreatePartitionsTopic { name: topic.into(), count, assignments: None }, true).await
+    }
+
+    async fn request_partitions(&self, topic: CreatePartitionsTopic, validate_only: bool) -> Result<(), ClientError> {
+        let what = format!("topic '{}'", topic.name.as_str());
+        let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: self.timeout_ms(), validate_only };
         let mut retry = self.retry();
         loop {
             let response = self.call(Target::Any, &request).await?;
             let result = response.results.into_iter().next().unwrap_or_default();
-            let what = format!("topic '{topic}'");
-            match ClientError::check(what, result.error_code, result.error_message.as_deref()) {
-                Ok(()) => {
-                    self.note_created(topic, Uuid::ZERO, count.try_into().unwrap_or(0));
-                    return Ok(());
-                }
+            match ClientError::check(what.as_str(), result.error_code, result.error_message.as_deref()) {
+                Ok(()) => return Ok(()),
                 Err(error) => retry.after(error).await?,
             }
         }
