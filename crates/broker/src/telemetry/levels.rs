@@ -16,6 +16,7 @@ use tracing_subscriber::layer::{Context, Layer};
 /// Kafka's name for the level of every target that has none of its own.
 const ROOT: &str = "root";
 const AUDIT: &str = "audit";
+pub(super) const SERVER: &str = "stream_server";
 /// Beside those that `hanzo.log.level` names.
 const LOGGERS: [&str; 11] = [
     ROOT,
@@ -27,7 +28,7 @@ const LOGGERS: [&str; 11] = [
     "stream_capture",
     "stream_http",
     "stream_rpc",
-    "stream_server",
+    SERVER,
     "stream_store",
 ];
 /// The beginning of a module's path, and what users know it as. The first match counts.

@@ -16,14 +16,13 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 
-use super::levels::{LevelLayer, released_name};
+use super::levels::{LevelLayer, SERVER, released_name};
 use super::line_limit::LineLimit;
 use super::standard_error;
 use crate::clock::Clock;
 
 pub use super::standard_error::{finish, last_words};
 
-const VERSION_TARGET: &str = "stream_server";
 const VERSION_MESSAGE: &str = concat!("hanzo-stream ", env!("CARGO_PKG_VERSION"), " is starting");
 
 static LIMIT: OnceLock<LineLimit> = OnceLock::new();
@@ -42,7 +41,7 @@ pub fn start(format: LogFormat, level: &str) {
 
 /// Puts the version before the next line. It is not written at once, so that a refused start prints only its reason.
 pub fn begin_with_version() {
-    IS_VERSION_DUE.store(tracing::enabled!(target: VERSION_TARGET, Level::INFO), Ordering::Relaxed);
+    IS_VERSION_DUE.store(tracing::enabled!(target: SERVER, Level::INFO), Ordering::Relaxed);
 }
 
 /// Logs how many lines were left out since the last time, if some were.
@@ -76,7 +75,7 @@ where
                 LogFormat::Text => VERSION_MESSAGE.to_owned(),
                 LogFormat::Json => format!(r#","message":"{VERSION_MESSAGE}""#),
             };
-            self.write(&mut writer, Level::INFO, VERSION_TARGET, &fields)?;
+            self.write(&mut writer, Level::INFO, SERVER, &fields)?;
         }
         let fields = match self.format {
             LogFormat::Text => {

@@ -72,7 +72,7 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
         // docs/moving-from-kafka.md has these, and tests/observe/test_exporter_names.py compares them.
         let is_alias = file.path.contains("/exporter_names/");
         // Loggers are named after crates.
-        let has_loggers = file.path.ends_with("/telemetry/levels.rs") || file.path.ends_with("/telemetry/logging.rs");
+        let has_loggers = file.path.ends_with("/telemetry/levels.rs");
         if exports && !has_loggers && !is_alias && file.path.ends_with(".rs") {
             in_code.extend(literals(file).into_iter().filter(|name| is_metric(name)));
         }
