@@ -120,6 +120,13 @@ impl Cluster {
         self.client.within(Duration::MAX)
     }
 
+    /// A client that gets its metadata from this broker first.
+    pub(crate) fn client_of(&self, node: i32) -> Client {
+        let mut config = self.client.config().clone();
+        config.bootstrap.retain(|address| address.ends_with(&format!(":{}", FIRST_PORT + node)));
+        Client::new(config)
+    }
+
     /// Starts every node, and waits until the cluster would survive the loss of any one.
     pub async fn start_all(&self) {
         self.start(&self.nodes()).await;

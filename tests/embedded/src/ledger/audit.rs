@@ -30,7 +30,11 @@ impl Run {
         self.audit_ring().await;
         self.audit_metadata(&self.cluster).await;
         if let Some(standby) = &self.standby {
-            retry("the standby has every record", async || self.audit_records(standby).await).await;
+            retry("the standby has every record", async || {
+                Box::pin(self.restart_held_mirror(standby)).await;
+                self.audit_records(standby).await
+            })
+            .await;
             self.audit_metadata(standby).await;
         }
         self.note_tiering().await;
@@ -93,11 +97,12 @@ impl Run {
 
     async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<Read, String> {
         let read = read_log(cluster, (TOPIC, partition)).await;
+        let is_standby = !std::ptr::eq(cluster, &self.cluster);
         // A standby may still have records that a rejoin is about to set aside.
-        if std::ptr::eq(cluster, &self.cluster) {
+        if !is_standby {
             self.model.borrow_mut().observed(partition, &read.values);
         }
-        let reasons = self.model.borrow().check_log(&read)?;
+        let reasons = self.model.borrow().check_log(&read, is_standby)?;
         reasons.into_iter().for_each(|reason| self.reach(reason));
         Ok(read)
     }

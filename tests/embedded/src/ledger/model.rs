@@ -7,7 +7,7 @@ use std::time::Instant;
 use stream_client::wall_millis;
 use stream_sim::random::Random;
 
-use super::{Feature, Plan};
+use super::{Feature, GROUP, Plan};
 use crate::requests::Values;
 
 /// A clone is the state to which a restore or a snapshot returns.
@@ -17,6 +17,8 @@ pub(super) struct Model {
     delete_retention_ms: Option<i64>,
     retention_ms: Option<i64>,
     is_held: bool,
+    /// A standby cannot tell a purge from retention, so its own hold keeps what the group has not read.
+    has_held_standby: bool,
     /// The latest time that a wrong clock has shown, or will show before it is corrected.
     pub(super) latest_clock: i64,
     partitions: [PartitionModel; 2],
@@ -55,6 +57,8 @@ pub(super) struct PartitionModel {
     pub(super) destroyed_below: i64,
     /// DeleteRecords was acknowledged up to here.
     pub(super) deleted_below: i64,
+    /// The part of that which a standby has to delete too.
+    standby_deleted_below: i64,
     /// The group that holds retention has tried to commit up to here.
     pub(super) released_below: i64,
     /// The test has done something to these offsets after which, by the manual, their event ids may be unknown.
@@ -115,6 +119,7 @@ impl Model {
             delete_retention_ms: plan.has(Feature::Compaction).then_some(plan.settings.delete_retention_ms as i64),
             retention_ms: plan.has(Feature::Retention).then_some(plan.settings.retention_ms as i64),
             is_held: plan.has(Feature::Holds),
+            has_held_standby: plan.has(Feature::Holds) && plan.has(Feature::Standby),
             ..Model::default()
         }
     }
@@ -186,6 +191,19 @@ impl Model {
         if offset > self.commits.get(&(group, partition)).copied().unwrap_or(0) {
             self.commits.insert((group, partition), offset);
         }
+    }
+
+    /// DeleteRecords was acknowledged.
+    pub(super) fn deleted(&mut self, partition: i32, before: i64) {
+        let read_below = self.commits.get(&(GROUP, partition)).copied().unwrap_or(0);
+        let model = &mut self.partitions[partition as usize];
+        model.deleted_below = before;
+        model.standby_deleted_below = if self.has_held_standby { before.min(read_below) } else { before };
+    }
+
+    /// The primary and the standby change places.
+    pub(super) fn swap_clusters(&mut self) {
+        self.partitions.iter_mut().for_each(|model| model.deleted_below = model.deleted_below_in(true));
     }
 
     /// The topic was deleted, with its configuration and commits.
@@ -278,16 +296,14 @@ impl Model {
     }
 
     /// Compares a read from the log start to the log end, after the producers have ended. Returns why records were rightly absent.
-    pub(super) fn check_log(&self, read: &Read) -> Result<BTreeSet<&'static str>, String> {
+    pub(super) fn check_log(&self, read: &Read, is_standby: bool) -> Result<BTreeSet<&'static str>, String> {
         let partition = read.partition;
         let model = &self.partitions[partition as usize];
         let observed = model.observed.iter().filter(|(_, value)| !self.unacknowledged.contains_key(*value));
         self.check_acknowledged(partition, observed)?;
-        if read.offsets.start < model.deleted_below {
-            return Err(format!(
-                "rule 1: undeleted: offsets {:?} of partition {partition}",
-                read.offsets.start..model.deleted_below
-            ));
+        let undeleted = read.offsets.start..model.deleted_below_in(is_standby);
+        if !undeleted.is_empty() {
+            return Err(format!("rule 1: undeleted: offsets {undeleted:?} of partition {partition}"));
         }
         // A consumer that builds a table must end with the last value of each key.
         let mut last_of_key = BTreeMap::new();
@@ -346,6 +362,8 @@ impl Model {
                 (false, Fate::RepeatOf(_)) => "deduplicated",
                 _ if *offset < model.destroyed_below => "destroyed",
                 _ if *offset < model.purged_below.min(log_start) => "purged",
+                // It was purged while the standby was down, whose hold keeps the records before it.
+                _ if *offset < model.purged_below && self.has_held_standby => "purged",
                 _ if record.is_compactable() && model.records.range(offset + 1..).any(supersedes) => "compacted",
                 _ if record.is_tombstone && self.is_older(record, self.delete_retention_ms, read.time) => {
                     "removed tombstone"
@@ -405,6 +423,10 @@ impl PartitionModel {
         let is_new = offset > self.purged_below;
         self.purged_below = self.purged_below.max(offset);
         is_new
+    }
+
+    fn deleted_below_in(&self, is_standby: bool) -> i64 {
+        if is_standby { self.standby_deleted_below.min(self.deleted_below) } else { self.deleted_below }
     }
 
     fn know_ids_from(&mut self, offset: i64) {

@@ -6,7 +6,7 @@ use stream_sim::random::Random;
 use stream_types::ErrorCode;
 
 use super::clients::TOTALS;
-use super::{Feature, GROUP, PARTITIONS, Run, TOPIC};
+use super::{Feature, PARTITIONS, Run, TOPIC};
 use crate::cluster::LOG_DIR;
 use crate::requests::unless;
 use crate::{eventually, retry};
@@ -132,11 +132,7 @@ impl Run {
         // First: a request that fails can still take effect.
         let is_new = self.model.borrow_mut().partition(partition).purge_below(before);
         if client.delete_records(TOPIC, partition, before).await.is_ok() && is_new {
-            let mut model = self.model.borrow_mut();
-            // A standby cannot tell a purge from retention, so its own hold keeps what the group has not read.
-            let is_held = self.standby.is_some() && self.plan.has(Feature::Holds);
-            let read_below = model.commits.get(&(GROUP, partition)).copied().unwrap_or(0);
-            model.partition(partition).deleted_below = if is_held { before.min(read_below) } else { before };
+            self.model.borrow_mut().deleted(partition, before);
         }
     }
 

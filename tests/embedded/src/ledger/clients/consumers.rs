@@ -9,7 +9,7 @@ use stream_wire::fetch::{FetchRequest, PartitionData};
 
 use super::link::{Link, Route, tolerate};
 use crate::ledger::model::Read;
-use crate::ledger::{PARTITIONS, Run, TOPIC};
+use crate::ledger::{Feature, PARTITIONS, Run, TOPIC};
 use crate::requests::{BY_NAME, BYTES_MAX, Values, batches, describe, fetch, values_of};
 use crate::{Cluster, fetch_request, retry};
 
@@ -23,6 +23,11 @@ impl Run {
         let mut link = Link::new(self);
         while self.next_turn(&mut random, 200).await {
             let partition = *random.pick(&PARTITIONS);
+            // The last records of an idle partition are in the store too.
+            let is_end_tiered = self.plan.has(Feature::Tiering) && self.is_idle.get()[partition as usize];
+            if is_end_tiered && !self.reads_the_past.get() {
+                continue;
+            }
             let deleted_below = self.model.borrow_mut().partition(partition).deleted_below;
             let Ok(state) = link.locate((TOPIC, partition)).await else { continue };
             let node =

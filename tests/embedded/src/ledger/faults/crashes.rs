@@ -37,6 +37,7 @@ impl Run {
                 cluster.set_disk_full(node, true);
                 sleep_ms(random.between(500, 3_000)).await;
                 cluster.kill(&down).await;
+                self.forget_unsaved_event_ids();
             }
             Fault::FailedSync => {
                 cluster.fail_next_sync(node, random.pick::<&str>(&["", TOPIC, "hanzo-journal", "hanzo-metadata"]));

@@ -7,6 +7,7 @@ use super::for_at_most;
 use crate::disk::Operation;
 use crate::ledger::operator::Action;
 use crate::ledger::{PARTITIONS, Run, TOPIC, log_name, sleep_ms};
+use crate::requests::describe;
 use crate::virtual_host::is_virtual;
 use crate::{Cluster, retry};
 
@@ -88,7 +89,13 @@ impl Run {
         });
         sleep_ms(QUORUM_OUTAGE_MS).await;
         cluster.start(self.plan.voters).await;
-        cluster.wait_for_partition(TOPIC, partition, |it| it.leader == follower || !it.isr.contains(&follower)).await;
+        // The follower's own metadata stands still if it has to create a log meanwhile.
+        let client = cluster.client_of(state.leader);
+        retry("rule 4: the follower leaves the ISR", async || match describe(&client, TOPIC, partition).await {
+            Ok(it) if it.leader == follower || !it.isr.contains(&follower) => Ok(()),
+            other => Err(other),
+        })
+        .await;
     }
 
     /// A broker of the standby is down during `outage`. It must report the records that its source has deleted before it had them.

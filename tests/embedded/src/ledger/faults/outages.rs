@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{Fault, for_at_most};
 use crate::disk::Operation;
-use crate::ledger::{PARTITIONS, Run, TOPIC, sleep_ms};
+use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, sleep_ms};
 use crate::retry;
 
 /// Longer than a broker's session.
@@ -110,6 +110,14 @@ impl Run {
         self.cluster.set_disk_full(broker, true);
         sleep_ms(millis).await;
         self.cluster.set_disk_full(broker, false);
+        self.forget_unsaved_event_ids();
+    }
+
+    /// Tiering frees a full disk even though the event ids of the deleted segments cannot be saved.
+    pub(super) fn forget_unsaved_event_ids(&self) {
+        if self.plan.has(Feature::Tiering) {
+            self.model.borrow_mut().forget_event_ids();
+        }
     }
 
     async fn set_clock_ahead(&self, node: i32, lead_ms: u64, millis: u64) {

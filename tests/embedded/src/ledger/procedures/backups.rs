@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use stream_client::OffsetSpec;
-use stream_mirror::api::{Change, ChangeRequest, StartOptions};
+use stream_mirror::api::{Change, StartOptions};
 use stream_sim::random::Random;
 use stream_types::WallMillis;
 
@@ -150,7 +150,7 @@ impl Run {
             let status = self.cluster.mirror_status().await?;
             let partition = format!("{TOPIC}-");
             if status.problems.iter().any(|it| it.kind == "mirror-incomplete" && it.message.starts_with(&partition)) {
-                let start = ChangeRequest::new(Some(vec![TOPIC.to_owned()]), Change::Start(StartOptions::default()));
+                let start = super::by_name(Change::Start(StartOptions::default()));
                 return self.cluster.try_to_change_mirrors(&start).await.map(drop);
             }
             self.audit_records(&self.cluster).await

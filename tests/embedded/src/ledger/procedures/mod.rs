@@ -10,7 +10,7 @@ mod rollbacks;
 use std::collections::BTreeSet;
 
 use stream_client::ConfigResource;
-use stream_mirror::api::Change;
+use stream_mirror::api::{Change, ChangeRequest};
 use stream_sim::random::Random;
 use stream_types::ErrorCode;
 
@@ -110,6 +110,32 @@ impl Run {
         delete_topic(standby).await;
     }
 
+    /// A retention group keeps a standby that has missed tombstones from starting over. It must say so, and the operator names the topic.
+    pub(super) async fn restart_held_mirror(&self, standby: &Cluster) {
+        if !(self.plan.has(Feature::Holds) && self.plan.has(Feature::Compaction)) {
+            return;
+        }
+        let topics = standby.mirror_status().await.map(|status| status.topics).unwrap_or_default();
+        if topics.iter().filter_map(|it| it.reason.as_ref()).any(|reason| reason.contains("holds its records")) {
+            let _ = standby.try_to_change_mirrors(&by_name(Change::Start(Default::default()))).await;
+        }
+    }
+
+    /// A standby that has lagged by more than `delete.retention.ms` may be copying the topic again when its source dies. `--force` must
+    /// then refuse it until the operator names it, and none of its records is safe. Returns the ends that are.
+    async fn force_second_copy(&self, safe_ends: [i64; 2]) -> [i64; 2] {
+        let Some(standby) = self.standby.as_ref().filter(|_| self.plan.has(Feature::Compaction)) else {
+            return safe_ends;
+        };
+        let preview = ChangeRequest { is_dry_run: true, ..ChangeRequest::new(None, Change::Force) };
+        if !standby.try_to_change_mirrors(&preview).await.is_err_and(|error| error.contains("is being copied again")) {
+            return safe_ends;
+        }
+        retry("rule 4: the topic is promoted", async || standby.try_to_change_mirrors(&by_name(Change::Force)).await)
+            .await;
+        [0; 2]
+    }
+
     /// The planned switch, which loses nothing.
     async fn switch_over(&mut self) {
         self.cluster.change_mirrors(Change::Demote).await;
@@ -129,6 +155,7 @@ impl Run {
         let safe_ends = self.ends();
         self.load_until_disaster(random, async {}).await;
         drop(lag);
+        let safe_ends = self.force_second_copy(safe_ends).await;
         self.promote_standby(Change::Force).await;
         let lost = self.take_stock(safe_ends, false).await;
         let old_primary = self.old_primary();
@@ -221,11 +248,16 @@ impl Run {
     fn swap_clusters(&mut self) {
         std::mem::swap(self.standby.as_mut().expect("there are two clusters"), &mut self.cluster);
         self.names.reverse();
+        self.model.borrow_mut().swap_clusters();
     }
 
     fn old_primary(&self) -> &Cluster {
         self.standby.as_ref().expect("the clusters have changed places")
     }
+}
+
+fn by_name(change: Change) -> ChangeRequest {
+    ChangeRequest::new(Some(vec![TOPIC.to_owned()]), change)
 }
 
 async fn delete_topic(cluster: &Cluster) {
