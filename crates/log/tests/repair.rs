@@ -12,7 +12,7 @@ use stream_log::{
     AbortedTransaction, FillError, Isolation, Log, LogConfig, LogError, LogReader, ReadBound, Recovery, RepairPlan,
     SetAsideReason, TransactionFate,
 };
-use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMillis};
+use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use support::transactional::{Record, Workload, consume, end, write};
 use support::*;
 
@@ -337,6 +337,23 @@ fn no_flipped_bit_in_a_marker_makes_it_that_of_another_transaction() {
         replica.restart(recovery).expect("opens");
         assert_eq!(keys(&consume(&replica.log.reader(), Offset::ZERO, 1)), ["spanning", "second"]);
     }
+}
+
+#[test]
+fn a_producer_continues_after_its_lost_batches_also_after_a_crash() {
+    let mut replica = Replica::new(1);
+    write(&mut replica.log, 1, "lost", None).expect("appends");
+    replica.log.roll_now(WallMillis(0)).expect("rolls");
+    end(&mut replica.log, 1, true).expect("appends");
+    replica.commit();
+    replica.flip(0, 1);
+    replica.isolate().expect("isolates");
+    let hole = replica.log.reader().holes().pop().expect("the batch is missing");
+    assert!(replica.log.accept_loss(&hole, &[], WallMillis(0)).expect("accepts"));
+    replica.commit();
+    replica.memory.crash(Loss::Everything);
+    replica.restart(replica.recovery(true)).expect("opens");
+    assert_eq!(replica.log.reader().next_sequence(ProducerId(1), ProducerEpoch(0)), Some(Sequence(1)));
 }
 
 #[test]

@@ -59,6 +59,10 @@ impl Log {
                     rest = Some(base);
                     break;
                 }
+                // If a loss was accepted, only the stored snapshot knows the sequences of the lost batches.
+                if let Some(stored) = snapshots.producers_at(base)? {
+                    replay.producers.adopt(&stored, Offset::ZERO..end, false);
+                }
                 new_snapshots.push((base, replay.to_snapshot()));
                 // The state behind a bad batch would be wrong.
                 if !replay.walk_intact(segment).unwrap_or(false) {
