@@ -61,7 +61,8 @@ impl FollowError {
 impl<Token> Replica<Token> {
     /// The next position to fetch; `None` if this replica does not follow, has to sync first, or is being reset or recovered.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
-        let log_start = self.saved_log_start();
+        // A reset can move the start below the saved one. With that, the replica would join the ISR and still have deleted records.
+        let log_start = self.saved_log_start().min(self.reader()?.log_start());
         let state = self.state.lock();
         match &state.role {
             Role::Following(_) if state.is_resetting || state.pauses_fetch() => None,

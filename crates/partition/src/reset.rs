@@ -121,6 +121,14 @@ mod tests {
     }
 
     #[test]
+    fn a_fetch_does_not_report_the_log_start_from_before_a_reset() {
+        let replica = follower();
+        replica.set_saved_log_start(Offset(1));
+        assert!(repair(&replica, &|_| Ok(())));
+        assert_eq!(replica.next_fetch().map(|position| position.log_start), Some(Offset::ZERO));
+    }
+
+    #[test]
     fn after_a_failed_reset_no_fetch_is_sent_until_one_succeeds() {
         for (reset, _) in RESETS {
             let replica = follower();
