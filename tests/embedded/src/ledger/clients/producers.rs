@@ -202,7 +202,8 @@ impl Run {
             for response in join_all(calls).await {
                 let response = response.inspect_err(|error| link.fail(error))?;
                 let result = &response.responses[0].partition_responses[0];
-                let _ = tolerate("Produce", link.classify(result.error_code)?, &[]);
+                let what = format!("Produce to partition {partition} ({:?})", result.error_message);
+                let _ = tolerate(&what, link.classify(result.error_code)?, &[]);
                 self.acknowledge(partition, &mut window[done], result.base_offset);
                 done += 1;
             }

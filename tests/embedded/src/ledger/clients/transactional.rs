@@ -106,7 +106,8 @@ impl<'a> Transactional<'a> {
         let version = if self.is_old_protocol { 9 } else { 12 };
         let (error, response) =
             self.link.call(route, version, &request, |it| it.responses[0].partition_responses[0].error_code).await;
-        self.check("Produce", error).map(|()| response.responses[0].partition_responses[0].base_offset)
+        let result = &response.responses[0].partition_responses[0];
+        self.check(&format!("Produce to {route:?} ({:?})", result.error_message), error).map(|()| result.base_offset)
     }
 
     pub(super) async fn send_offset(&mut self, commit: &Commit<'_>) -> Result<(), ErrorCode> {

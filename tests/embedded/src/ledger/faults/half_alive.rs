@@ -19,11 +19,15 @@ impl Run {
     pub(super) async fn stall_replication(&self, fault: Fault, random: &mut Random) {
         let cluster = &self.cluster;
         let partition = *random.pick(&PARTITIONS);
-        self.is_idle.take();
+        // A new replica that fetches one batch at a time can be slower than the producers.
+        self.is_idle.set([true; 2]);
         cluster.wait_until_healthy().await;
         let state = cluster.wait_for_partition(TOPIC, partition, |state| state.isr.len() == 3).await;
+        self.is_idle.take();
+        // An active controller whose disk hangs resigns only after `hanzo.disk.timeout.ms`, which is off here.
+        let spared = if fault == Fault::StalledFollower { Some(self.active_controller().await) } else { None };
         let leader = state.leader;
-        let follower = state.isr.into_iter().find(|replica| *replica != leader).expect("there are three");
+        let follower = state.isr.into_iter().find(|it| *it != leader && Some(*it) != spared).expect("there are three");
         let writes_resume = within(STALL_MAX, WRITES_RESUME, async {
             // For the acknowledgements that are on their way.
             sleep_ms(1_000).await;

@@ -18,8 +18,7 @@ impl Run {
     /// Requests of the lagging broker, such as its transaction markers, go to former leaders. It also refuses those of the others.
     pub(super) async fn outrun_metadata(&self, random: &mut Random) {
         let cluster = &self.cluster;
-        let controller =
-            retry("rule 4: the quorum has a leader", async || cluster.client.describe_quorum().await).await.leader_id;
+        let controller = self.active_controller().await;
         self.is_idle.take();
         for lagging in cluster.brokers().iter().copied().filter(|broker| *broker != controller) {
             let _pause = cluster.pause_disk(lagging, |operation, path, _| {

@@ -16,8 +16,8 @@ use super::operator::Action;
 use super::plan::Step;
 use super::{Feature, Plan, Run, sleep_ms};
 use crate::disk::Jitter;
-use crate::eventually;
 use crate::virtual_host::is_virtual;
+use crate::{eventually, retry};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
@@ -362,6 +362,10 @@ impl Run {
 
     pub(super) fn has_sole_replicas(&self) -> bool {
         self.cluster.brokers().len() == 1 || self.plan.has(Feature::Unreplicated)
+    }
+
+    async fn active_controller(&self) -> i32 {
+        retry("rule 4: the quorum has a leader", async || self.cluster.client.describe_quorum().await).await.leader_id
     }
 
     /// In the partitions that are not idle.

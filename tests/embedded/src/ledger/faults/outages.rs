@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use super::{Fault, for_at_most};
 use crate::disk::Operation;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, sleep_ms};
-use crate::retry;
 
 /// Longer than a broker's session.
 const OUTAGE_MILLIS_MAX: u64 = 5_000;
@@ -68,8 +67,7 @@ impl Run {
     /// Each appends records that the other lacks, at the same offsets. It ends before either leaves the ISR.
     pub(super) async fn alternate_leaders(&self, random: &mut Random) {
         let cluster = &self.cluster;
-        let controller =
-            retry("rule 4: the quorum has a leader", async || cluster.client.describe_quorum().await).await.leader_id;
+        let controller = self.active_controller().await;
         let partition = *random.pick(&PARTITIONS);
         let state = cluster.wait_for_partition(TOPIC, partition, |_| true).await;
         let mut rivals: Vec<i32> = state.replicas.into_iter().filter(|broker| *broker != controller).take(2).collect();
