@@ -90,6 +90,8 @@ impl Cluster {
         let disk = self.disk(node);
         let dir = self.partition_dir(node, partition);
         let _ = disk.remove_dir_all(&dir);
+        // The disk keeps unsynced removals by path, and would apply them to the next directory of this name.
+        disk.sync_dir(&dir).expect("the disk has power");
         disk.sync_dir(dir.parent().expect("it is in a log directory")).expect("the disk has power");
     }
 }

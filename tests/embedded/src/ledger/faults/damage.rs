@@ -289,12 +289,27 @@ impl Run {
         Some((header.base_offset.get(), content))
     }
 
+    /// A full disk removes `hanzo-extents`. Until the next checkpoint, a log's line in it has only Kafka's offsets, and no checksums.
+    fn has_lost_checksums(&self, broker: i32, dir: &Path, partition: i32) -> bool {
+        const FIELDS_WITHOUT_EXTENT: usize = 7;
+        if ![Fault::FullDisk, Fault::FullDiskCrash, Fault::DamagedReplicas].iter().any(|it| self.plan.meets(*it)) {
+            return false;
+        }
+        let content = self.cluster.disk(broker).read_ignoring_errors(&dir.with_file_name("hanzo-extents"));
+        let text = String::from_utf8_lossy(&content);
+        let line = text.lines().find(|line| line.starts_with(&format!("{TOPIC} {partition} ")));
+        text.is_empty() || line.is_some_and(|line| line.split_whitespace().count() == FIELDS_WITHOUT_EXTENT)
+    }
+
     fn damage_derived_files(&self, broker: i32, partition: i32, spares_epochs: bool, random: &mut Random) {
         let disk = self.cluster.disk(broker);
         let dir = self.cluster.partition_dir(broker, &log_name(partition));
         let mut kinds: Vec<&str> = DERIVED_FILES.into_iter().filter(|_| random.chance(500)).collect();
         let is_removed = random.chance(500);
         kinds.retain(|kind| *kind != EPOCHS || is_removed || !spares_epochs);
+        if self.has_lost_checksums(broker, &dir, partition) {
+            kinds.retain(|kind| ![EPOCHS, ".txnindex"].contains(kind));
+        }
         if self.plan.has(Feature::Tiering) && kinds.contains(&EPOCHS) {
             // The saved ids of tiered records count only with their leader epochs.
             self.model.borrow_mut().forget_event_ids();
