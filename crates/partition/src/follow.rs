@@ -387,8 +387,11 @@ impl<Token> Writer<'_, Token> {
                 let before = end_of(&reader);
                 let election_epoch = self.replica.state.lock().election_epoch();
                 log.truncate_after_election(offset, leader_start, election_epoch, now.wall, note_end)?;
-                if end_of(&reader) == before {
+                if end_of(&reader) == before && planted::is("a-follower-misses-a-repaired-epoch") {
                     return idle();
+                } else if end_of(&reader) == before {
+                    // A repair may have given the log its last epoch. Without that, the leader would repeat this response for ever.
+                    return Ok((NextFetch::AfterBackoff, self.replica.update_follower(log, action, fetched.result)?));
                 }
             }
             FollowerAction::RestartAt(offset) => {

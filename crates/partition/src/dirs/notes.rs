@@ -234,6 +234,12 @@ impl Notes {
         }
         after.generation = self.generation;
         self.write_extents(disk, dir, &after)?;
+        // Retention goes on if the disk is too full for the rest. A later write must not list the deleted segments again.
+        for (id, extent) in self.extents.iter_mut().filter(|_| !planted::is("a-failed-checkpoint-keeps-old-extents")) {
+            if let Some(newer) = after.extents.get(id).filter(|_| self.topic_ids.get(id) == after.topic_ids.get(id)) {
+                *extent = *newer;
+            }
+        }
         if self.topic_ids != after.topic_ids {
             self.write_offsets(disk, dir, &after.before_ids_change(self))?;
         }

@@ -547,3 +547,51 @@ fn retention_on_a_full_disk_is_no_loss_after_two_crashes() {
         assert_eq!(cluster.logged("are missing"), [""; 0]);
     });
 }
+
+#[test]
+fn retention_on_a_full_disk_is_no_loss_after_another_topics_checkpoint() {
+    script_finds(&[("a-failed-checkpoint-keeps-old-extents", "nothing is missing")], async |bugs| {
+        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=600000", bugs).await;
+        write_segments(&cluster, &[1], "").await;
+        cluster.create_topic("other", &[&[1]], "").await;
+        cluster.stop(&[1]).await;
+        cluster.start(&[1]).await;
+        cluster.produce("other", 0, "purged").await;
+        cluster.set_disk_full(1, true);
+        cluster.alter_config(&ConfigResource::topic("orders"), "retention.bytes=1").await;
+        cluster.wait_for_line("the log starts at 12").await;
+        cluster.wait_for_line("cannot write the checkpoint files").await;
+        cluster.set_disk_full(1, false);
+        delete_records(&cluster, 1, "other", 1).await;
+        cluster.kill(&[1]).await;
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.logged("are missing"), [""; 0], "nothing is missing");
+        cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn a_follower_that_has_lost_its_records_and_their_epochs_rejoins_after_an_election() {
+    script_finds(&[("a-follower-misses-a-repaired-epoch", "the partition is as wanted")], async |bugs| {
+        let cluster = crate::acks::with_orders("", &[1, 2, 3], "min.insync.replicas=2", bugs).await;
+        // As the leader it knows that all its records are committed, so it will truncate none.
+        cluster.elect("orders", 0, 3).await;
+        cluster.produce("orders", 0, "second").await;
+        cluster.stop(&[3]).await;
+        cluster.kill(&[1, 2]).await;
+        cluster.start(&[1, 2]).await;
+        cluster.produce("orders", 0, "third").await;
+        let dir = cluster.partition_dir(3, LOG);
+        for path in [
+            cluster.segments(3, LOG).remove(0),
+            dir.join("leader-epoch-checkpoint"),
+            dir.with_file_name("hanzo-extents"),
+        ] {
+            stream_log::disk::Disk::remove(&cluster.disk(3), &path).expect("it exists");
+        }
+        cluster.start(&[3]).await;
+        cluster.wait_for_partition("orders", 0, |state| state.isr.contains(&3)).await;
+        cluster.wait_until_healthy().await;
+        assert_eq!(cluster.stored(3, LOG), cluster.stored(1, LOG));
+    });
+}
