@@ -387,9 +387,7 @@ impl<Token> Writer<'_, Token> {
                 let before = end_of(&reader);
                 let election_epoch = self.replica.state.lock().election_epoch();
                 log.truncate_after_election(offset, leader_start, election_epoch, now.wall, note_end)?;
-                if end_of(&reader) == before && planted::is("a-follower-misses-a-repaired-epoch") {
-                    return idle();
-                } else if end_of(&reader) == before {
+                if end_of(&reader) == before {
                     // A repair may have given the log its last epoch. Without that, the leader would repeat this response for ever.
                     return Ok((NextFetch::AfterBackoff, self.replica.update_follower(log, action, fetched.result)?));
                 }
@@ -421,6 +419,7 @@ impl<Token> Replica<Token> {
                 reader.set_high_watermark(follower.high_watermark());
                 follow_log_start(log, log_start.min(follower.high_watermark()))?;
             }
+            _ if planted::is("a-follower-misses-a-repaired-epoch") && reader.missing_offsets().is_some() => {}
             _ => follower.truncated(end_of(&reader)),
         }
         (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
