@@ -115,7 +115,9 @@ public final class LogViews {
             }
 
             Option<UnifiedLog> localLog(TopicPartition name) {
-                return Option.apply(log(node, name).orElse(null));
+                // The directory exists a moment before the replica serves.
+                return Option.apply(log(node, name).filter(log -> listOffset(node, name, ListOffsetsRequest.DEBUGGING_REPLICA_ID,
+                        ListOffsetsRequest.EARLIEST_TIMESTAMP).errorCode() == 0).orElse(null));
             }
 
             LogManager logManager() {
