@@ -21,7 +21,12 @@ import scala.Option;
 public final class LogViews {
     private LogViews() {}
 
+    /** One search can miss a log that moves meanwhile to a directory which it has passed. */
     private static Optional<File> directory(Node node, TopicPartition name) {
+        return findDirectory(node, name).or(() -> findDirectory(node, name));
+    }
+
+    private static Optional<File> findDirectory(Node node, TopicPartition name) {
         return node.config.logDirs().stream().map(parent -> new File(parent, name.toString()).getAbsoluteFile())
                 .filter(File::isDirectory).findFirst();
     }
