@@ -13,14 +13,16 @@ import pytest
 from confluent_kafka import Producer
 
 from lib import mirror as m
+from lib.batch import Batch
 from lib.broker import REPOSITORY, release_binary, wait_for
 from lib.mirror import SECONDS, mirror
+from lib.produce import produce
 from lib.production import OneNode, deployed
 from lib.rest import Rest
 
 # Longer than the quiet time of a migration from Apache Kafka.
 LULL_MS = 11_000
-NO_RETRIES = {"retries": 0, "enable.idempotence": False}
+NOT_LEADER_OR_FOLLOWER = 6
 
 
 @pytest.fixture
@@ -53,17 +55,23 @@ def run(command: str, a: OneNode, b: OneNode, status: int = 0) -> str:
 
 
 class Writes:
-    """Records for one cluster, and which of them it has acknowledged."""
+    """Records for one cluster, and its response to each. They are sent without librdkafka, which retries NOT_LEADER_OR_FOLLOWER even
+    with `retries=0`, and reports only the last error."""
 
     def __init__(self, cluster: OneNode):
         self.acknowledged: list[str] = []
+        self.not_leader: list[str] = []
         self._numbers = itertools.count()
-        self._producer = Producer({**cluster.client(), **NO_RETRIES, "linger.ms": 0, "log_level": 0})
+        self._cluster = cluster
 
     def send(self) -> None:
         value = f"record-{next(self._numbers)}"
-        self._producer.produce("orders", value, on_delivery=lambda error, _: error or self.acknowledged.append(value))
-        assert self._producer.flush(SECONDS) == 0
+        with self._cluster.connect() as connection:
+            error = produce(connection, "orders", Batch([value.encode()]).encode()).error_code
+        if not error:
+            self.acknowledged.append(value)
+        elif error == NOT_LEADER_OR_FOLLOWER:
+            self.not_leader.append(value)
 
     @contextmanager
     def continuously(self, is_busy: bool) -> Iterator[None]:
@@ -169,7 +177,9 @@ def test_a_failover_and_the_pipe_bring_every_committed_record_to_the_new_primary
     [pipe] = [command for command in commands("storage", "## Records that were set aside") if "| hanzo-stream produce" in command]
     output = run(f"cd {copy['path']}/.. && " + re.sub(r"orders-0\.\S+/", f"{copy['name']}/", pipe) + " -b b:9092", a, b)
     assert "transactions that have no marker in these files (1)" in output
-    assert sorted(m.values(b, "orders")) == sorted(["first", "torn", "late", *writes.acknowledged])
+    expected = ["first", "torn", "late", *writes.acknowledged]
+    # The leader resigns for the rejoin. As in Kafka, a record that it has appended but not yet acknowledged then gets this error.
+    assert sorted(m.values(b, "orders")) in (sorted(expected), sorted(expected + writes.not_leader[:1]))
     [torn] = [record for record in m.records(b, "orders") if record[3] == b"torn"]
     assert (torn[2], torn[4], torn[5][1]) == (fields["key"], fields["headers"], fields["timestamp"])
 
