@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use stream_client::{Client, ClientError, Target};
+use stream_client::{Client, ClientError, Partition, Target};
 use stream_types::Uuid;
 use stream_wire::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
@@ -13,7 +13,7 @@ use stream_wire::share_group_heartbeat::ShareGroupHeartbeatRequest;
 use super::link::Link;
 use crate::ledger::model::Read;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC};
-use crate::requests::{BYTES_MAX, Values, batches, values_of};
+use crate::requests::{BYTES_MAX, Values, batches, describe, values_of};
 use crate::retry;
 
 pub(in crate::ledger) const WORKERS: &str = "workers";
@@ -87,7 +87,7 @@ impl Run {
     async fn poll(&self, worker: &mut Worker<'_>, partition_index: i32, habit: Habit) -> Result<(), ClientError> {
         let requested = Instant::now();
         worker.link.forget_former_leaders();
-        let leader = worker.link.locate((TOPIC, partition_index)).await?.leader;
+        let Partition { leader, leader_epoch, .. } = worker.link.locate((TOPIC, partition_index)).await?;
         let topic_id = worker.topic_id;
         let fetch = ShareFetchRequest {
             group_id: Some(WORKERS.into()),
@@ -108,7 +108,18 @@ impl Run {
         let Some(data) = response.responses.iter().flat_map(|topic| &topic.partitions).next() else { return Ok(()) };
         worker.link.classify(data.error_code)?;
         ClientError::check("ShareFetch", data.error_code, data.error_message.as_deref())?;
-        let acknowledgements = self.receive(data, requested, matches!(habit, Habit::Releases | Habit::Crashes));
+        let repeated = self.accepted_before(data, requested);
+        if let Some(offset) = repeated {
+            // A ShareFetch has no leader epoch. So a broker that is elected again, and has missed the leaders in between, still serves it
+            // as the former leader that it was.
+            let own_view = describe(&self.cluster.client_of(leader), TOPIC, partition_index).await;
+            assert!(
+                own_view.is_ok_and(|it| it.leader == leader && it.leader_epoch < leader_epoch),
+                "rule 3: an accepted record of partition {partition_index} is delivered again: offset {offset}"
+            );
+            self.cluster.note(format!("{leader} delivers offset {offset} again, as a former leader"));
+        }
+        let acknowledgements = self.receive(data, matches!(habit, Habit::Releases | Habit::Crashes));
         match habit {
             Habit::Crashes if data.acquired_records.iter().all(|acquired| acquired.delivery_count == 1) => {
                 return Ok(());
@@ -127,6 +138,7 @@ impl Run {
         };
         let response = worker.link.connect(leader).await?.call(&acknowledge, 1, ACKNOWLEDGE_TIMEOUT).await?;
         if response.responses.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.error_code == 0) {
+            assert_eq!(repeated, None, "rule 3: a former leader confirms an acknowledgement");
             let accepted = acknowledgements.iter().filter(|batch| batch.acknowledge_types == [ACCEPT]);
             for offset in accepted.flat_map(|batch| batch.first_offset..=batch.last_offset) {
                 self.model.borrow_mut().partition(partition_index).accepted.entry(offset).or_insert_with(Instant::now);
@@ -135,22 +147,21 @@ impl Run {
         Ok(())
     }
 
+    /// A delivered offset whose acceptance was confirmed before the request.
+    fn accepted_before(&self, data: &PartitionData, requested: Instant) -> Option<i64> {
+        let mut model = self.model.borrow_mut();
+        let accepted = &model.partition(data.partition_index).accepted;
+        let mut delivered =
+            data.acquired_records.iter().flat_map(|it| accepted.range(it.first_offset..=it.last_offset));
+        delivered.find(|(_, time)| **time < requested).map(|(offset, _)| *offset)
+    }
+
     /// A released record does not count as delivered, so it has to come again.
-    fn receive(&self, data: &PartitionData, requested: Instant, releases: bool) -> Vec<AcknowledgementBatch> {
+    fn receive(&self, data: &PartitionData, releases: bool) -> Vec<AcknowledgementBatch> {
         let mut model = self.model.borrow_mut();
         let mut acknowledgements = Vec::new();
         for acquired in &data.acquired_records {
             let offsets = acquired.first_offset..=acquired.last_offset;
-            let repeated = model
-                .partition(data.partition_index)
-                .accepted
-                .range(offsets.clone())
-                .find(|(_, time)| **time < requested);
-            assert_eq!(
-                repeated, None,
-                "rule 3: an accepted record of partition {} is delivered again",
-                data.partition_index
-            );
             if acquired.delivery_count > 1 {
                 self.reach("redelivered");
             }
