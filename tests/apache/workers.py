@@ -57,6 +57,8 @@ class Jvm:
             "log4j2.configurationFile": TOOLS / "kafka" / "log4j2.properties", "java.net.preferIPv4Stack": "true",
         }  # fmt: skip
         command = [*UNSHARE, sys.executable, HERE / "isolate.py", scratch, *JAVA, "-ea"]
+        # The stand-in's views have another mock maker than the tests. With two, an internal assertion of Mockito fails in some JVMs.
+        command += ["-da:org.mockito.internal.util.MockUtil"]
         command += ["-XX:TieredStopAtLevel=4"] if is_optimised else []
         # The verifier would load a Kerberos server, which is not installed, for every test of SASL.
         command += ["-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
