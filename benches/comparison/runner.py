@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from . import baseline, page, report, security
+from . import baseline, dist, page, report, security
 from .brokers import CPUS, Brokers
 from .clients import Generator, rdkafka_versions
 from .contestants import Contestants, turns
@@ -152,16 +152,33 @@ class Runner:
             return {"": {"start_ms": start_ms, "private_mib": brokers.private_mib(), "idle_mib": brokers.resident_mib()}}
 
 
+def timestamp(seconds: float) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
+
+
+def resumable(directory: Path) -> list[Result]:
+    """What the last run of --write has measured. A load that succeeded is never repeated, so nobody can choose its figures."""
+    saved = Result.saved(directory)
+    if not (began := max((result.published_run for result in saved), default="")):
+        raise SystemExit("compare: there is no run of --write to resume")
+    if not dist.STATIC.exists() or timestamp(dist.STATIC.stat().st_mtime) > began:
+        raise SystemExit(f"compare: the binary has changed since the run of {began}: start again without --resume")
+    return [result for result in saved if result.published_run == began]
+
+
 def main(contestants: Contestants) -> None:
-    options, failed, results = contestants.options, [], []
-    published_run = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) if options.write else ""
+    options, failed = contestants.options, []
+    results = resumable(options.results) if options.resume else []
+    published_run = results[0].published_run if results else timestamp(time.time()) if options.write else ""
+    missing = [name for name in options.loads if all(result.name != name for result in results)]
     with closing(Runner(contestants)) as runner:
-        for name in [] if options.report else options.loads:
+        for name in [] if options.report else missing:
             load, started = LOADS[name], time.monotonic()
             if not (names := [one for one in contestants.names if one != "kafka" or load.has_kafka]):
                 continue
             try:
-                result = Result(name, contestants.conditions(names, rdkafka_versions()), runner.run(load, names), published_run)
+                measured_with = results[0].conditions if options.resume else contestants.conditions(names, rdkafka_versions())
+                result = Result(name, measured_with, runner.run(load, names), published_run)
             except (RuntimeError, OSError) as error:
                 say(f"{name} failed: {error}")
                 failed.append(name)
@@ -172,10 +189,12 @@ def main(contestants: Contestants) -> None:
             say(f"{name} took {time.monotonic() - started:.0f} s\n{report.details(result)}")
     if options.report:
         results = [result for result in Result.saved(options.results) if result.name in options.loads]
+    results.sort(key=lambda result: list(LOADS).index(result.name))
     rivals = [name for name in report.NAMES if name != "hanzo" and any(name in result.runs for result in results)]
     conditions = dict.fromkeys(result.conditions for result in results)
     print(report.tables(results, rivals), *baseline.tables(results), *conditions, sep="\n\n")
     if failed:
-        raise SystemExit(f"compare: no results for {', '.join(failed)}; the other loads are saved")
+        advice = ", and --write --resume completes the run" if options.write else ""
+        raise SystemExit(f"compare: no results for {', '.join(failed)}; the other loads are saved{advice}")
     if options.write:
         page.write(results)

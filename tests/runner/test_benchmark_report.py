@@ -1,6 +1,8 @@
 """`benches/compare --write` publishes one complete run, without its baseline, and nothing else."""
 
 import json
+import os
+import platform
 import shutil
 import subprocess
 import sys
@@ -76,3 +78,16 @@ def test_write_refuses_options_that_change_the_run(checkout, flags):
     done = checkout.write(*flags)
     assert done.returncode == 2 and f"cannot be used with {flags[0]}" in done.stderr
     assert checkout.page.read_text() == PAGE
+
+
+def test_a_run_is_resumed_only_with_the_binary_that_began_it(checkout, monkeypatch):
+    monkeypatch.delenv("CARGO_TARGET_DIR", raising=False)
+    binary = checkout.path / "target" / f"{platform.machine()}-unknown-linux-gnu" / "dist" / "hanzo-stream"
+    binary.parent.mkdir(parents=True)
+    binary.touch()
+    os.utime(binary, (2_000_000_000, 2_000_000_000))
+    done = checkout.write("--resume")
+    assert done.returncode == 1 and "the binary has changed" in done.stderr
+    assert checkout.page.read_text() == PAGE
+    os.utime(binary, (0, 0))
+    assert checkout.write("--resume").returncode == 0
