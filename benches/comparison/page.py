@@ -3,7 +3,7 @@
 from . import chart, report
 from .clients import ROOT
 from .loads import PUBLISHED
-from .results import Result
+from .results import Result, last_published
 
 PATH = ROOT / "docs" / "benchmarks.md"
 BEGIN, END = "<!-- written by benches/compare -->\n", "<!-- end -->\n"
@@ -11,8 +11,7 @@ BEGIN, END = "<!-- written by benches/compare -->\n", "<!-- end -->\n"
 
 def write(measured: list[Result]) -> None:
     results = [result for result in measured if result.name in PUBLISHED]
-    latest = max((result.published_run for result in results), default="")
-    present = {result.name for result in results if latest and result.published_run == latest}
+    present = {result.name for result in last_published(results)}
     if missing := [name for name in PUBLISHED if name not in present]:
         raise SystemExit(f"compare: {PATH.name} is unchanged, because the last run of --write did not measure {', '.join(missing)}")
     image = PATH.with_suffix(".svg")

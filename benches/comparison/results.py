@@ -34,3 +34,9 @@ class Result:
 
     def values(self, contestant: str, row: str, figure: str) -> list[float]:
         return [run[row][figure] for run in self.runs.get(contestant, []) if figure in run.get(row, {})]
+
+
+def last_published(results: list[Result]) -> list[Result]:
+    """Those of the last run with --write."""
+    latest = max((result.published_run for result in results), default="")
+    return [result for result in results if latest and result.published_run == latest]

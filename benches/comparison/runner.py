@@ -14,7 +14,7 @@ from .brokers import CPUS, Brokers
 from .clients import Generator, rdkafka_versions
 from .contestants import Contestants, turns
 from .loads import LOADS, Load, produce
-from .results import Result, Runs
+from .results import Result, Runs, last_published
 from .target import Client, Rows, Target
 
 STOLEN_SHARE_MAX, ATTEMPTS = 0.05, 3
@@ -158,12 +158,12 @@ def timestamp(seconds: float) -> str:
 
 def resumable(directory: Path) -> list[Result]:
     """What the last run of --write has measured. A load that succeeded is never repeated, so nobody can choose its figures."""
-    saved = Result.saved(directory)
-    if not (began := max((result.published_run for result in saved), default="")):
+    if not (saved := last_published(Result.saved(directory))):
         raise SystemExit("compare: there is no run of --write to resume")
+    began = saved[0].published_run
     if not dist.STATIC.exists() or timestamp(dist.STATIC.stat().st_mtime) > began:
         raise SystemExit(f"compare: the binary has changed since the run of {began}: start again without --resume")
-    return [result for result in saved if result.published_run == began]
+    return saved
 
 
 def main(contestants: Contestants) -> None:
