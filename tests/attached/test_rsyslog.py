@@ -2,6 +2,7 @@
 
 import os
 import socket
+from datetime import UTC, datetime
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
@@ -40,11 +41,13 @@ def test_log_lines_reach_a_topic(bootstrap, topic, tmp_path):
     sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused"})
     consumer.assign([TopicPartition(topic, 0, 0)])
+    # It becomes the record's timestamp, and the broker rejects one in the future.
+    now = datetime.now(UTC).isoformat()
 
     def is_heard() -> bool:
         """A datagram to a port that nobody has opened yet is lost, or refused."""
         try:
-            sender.send(b"<13>Oct 11 22:14:15 host probe: are you there")
+            sender.send(f"<13>{now} host probe: are you there".encode())
         except ConnectionRefusedError:
             return False
         return any(message.error() is None for message in consumer.consume(1, timeout=0.5))
@@ -54,7 +57,7 @@ def test_log_lines_reach_a_topic(bootstrap, topic, tmp_path):
         wait_for(is_heard, 30, lambda: f"the first line\n{rsyslog.tail()}")
         lines = [f"request {number} took {number * 7 % 90} ms" for number in range(COUNT)]
         for line in lines:
-            sender.send(f"<13>Oct 11 22:14:15 host billing[42]: {line}".encode())
+            sender.send(f"<13>{now} host billing[42]: {line}".encode())
         messages = []
 
         def all_there() -> bool:
