@@ -23,7 +23,7 @@ version = "0.1.0"
 edition = "2024"
 
 [dependencies]
-third-party = { path = "../third-party" }
+upstream = { path = "../upstream" }
 
 [workspace.dependencies]
 """
@@ -87,18 +87,19 @@ def test_only_entries_that_are_not_used_are_pruned(checkout, tmp_path):
 
 
 def test_another_checkout_compiles_only_its_own_crates(checkout, tmp_path):
-    (tmp_path / "third-party/src").mkdir(parents=True)
-    (tmp_path / "third-party/Cargo.toml").write_text('[package]\nname = "third-party"\nversion = "1.0.0"\nedition = "2024"\n')
-    (tmp_path / "third-party/src/lib.rs").write_text("pub const ONE: u8 = 1;\n")
+    """The dependency's name ends as the names of our own crates begin."""
+    (tmp_path / "upstream/src").mkdir(parents=True)
+    (tmp_path / "upstream/Cargo.toml").write_text('[package]\nname = "upstream"\nversion = "1.0.0"\nedition = "2024"\n')
+    (tmp_path / "upstream/src/lib.rs").write_text("pub const ONE: u8 = 1;\n")
     checkouts = [checkout(name) for name in ("first", "second")]
     # The second checkout's source is older than the first one's build, and differs.
     for each in checkouts:
         (each / "src").mkdir()
-        (each / "src/main.rs").write_text(f'fn main() {{ println!("{each.name} {{}}", third_party::ONE); }}\n')
+        (each / "src/main.rs").write_text(f'fn main() {{ println!("{each.name} {{}}", upstream::ONE); }}\n')
         (each / "Cargo.toml").write_text(MANIFEST)
         subprocess.run(["cargo", "generate-lockfile", "--offline", "--quiet"], cwd=each, check=True)
     for each, compiles_dependency in zip(checkouts, (True, False), strict=True):
         setup(each, "dependencies", "restore")
         status, output = run("cargo", "run", "--offline", cwd=each, CARGO_TARGET_DIR="target")
-        assert status == 0 and f"{each.name} 1" in output and ("Compiling third-party" in output) == compiles_dependency, output
+        assert status == 0 and f"{each.name} 1" in output and ("Compiling upstream" in output) == compiles_dependency, output
         setup(each, "dependencies", "save")
