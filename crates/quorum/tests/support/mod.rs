@@ -38,6 +38,8 @@ pub(crate) struct Member {
     pub(crate) leading: Option<LeaderEpoch>,
     pub(crate) snapshots_installed: usize,
     applied: u64,
+    /// The number of committed entries when `state` was last compared with them.
+    compared_with: usize,
     isolated_until: u64,
     pub(crate) down_until: u64,
 }
@@ -95,6 +97,7 @@ impl Cluster {
             leading: None,
             snapshots_installed: 0,
             applied: 0,
+            compared_with: 0,
             isolated_until: 0,
             down_until: 0,
         };
@@ -168,10 +171,15 @@ impl Cluster {
             );
         }
         // Everything that was committed up to where this node is must be there.
-        let expected: Vec<_> =
-            self.committed.range(..=member.applied).map(|(index, (_, data))| (*index, data)).collect();
-        let found: Vec<_> = member.state.iter().map(|(index, data)| (*index, data)).collect();
-        assert!(self.has_forked || found == expected, "node {id} has another history: {found:?}, not {expected:?}");
+        // Committed entries are only added, so most steps change neither side.
+        let has_applied = effects.installed_snapshot.is_some() || !effects.committed.is_empty();
+        if has_applied || member.compared_with != self.committed.len() {
+            member.compared_with = self.committed.len();
+            let expected: Vec<_> =
+                self.committed.range(..=member.applied).map(|(index, (_, data))| (*index, data)).collect();
+            let found: Vec<_> = member.state.iter().map(|(index, data)| (*index, data)).collect();
+            assert!(self.has_forked || found == expected, "node {id} has another history: {found:?}, not {expected:?}");
+        }
         if let Some(leadership) = effects.leadership {
             member.leading = match leadership {
                 Leadership::Leading { epoch } => Some(epoch),

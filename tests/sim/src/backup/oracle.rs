@@ -5,7 +5,9 @@
 //! - A broker that has completed two backups has two intact ones, and every backup within the retention is intact.
 //! - Once faults and writes stop, the backup is current, and the store has nothing but the last two manifests and their objects.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
@@ -28,6 +30,14 @@ pub(super) struct Oracle {
     pub(super) sent: BTreeSet<Key>,
     /// The keys at the last check, unless a backup has completed since.
     checked: Vec<String>,
+    /// By key and content. Decoding every manifest at every check would take most of a run.
+    decoded: RefCell<BTreeMap<(Key, Bytes), Option<Decoded>>>,
+}
+
+#[derive(Debug)]
+struct Decoded {
+    manifest: Rc<Manifest>,
+    keys: Vec<String>,
 }
 
 impl Oracle {
@@ -50,11 +60,12 @@ impl Oracle {
 
     /// The objects of each broker's newest intact backup, among those whose cuts this cluster has taken.
     pub(super) fn needed(&self, objects: &Objects) -> BTreeSet<String> {
-        let own = intact_manifests(objects)
+        let own = self
+            .intact_manifests(objects)
             .into_iter()
             .filter(|manifest| self.sent.contains(&Key::Manifest(manifest.writer, manifest.id)));
-        let newest: BTreeMap<Writer, Manifest> = own.map(|manifest| (manifest.writer, manifest)).collect();
-        newest.values().flat_map(Manifest::keys).map(|key| key.to_string()).collect()
+        let newest: BTreeMap<Writer, Rc<Manifest>> = own.map(|manifest| (manifest.writer, manifest)).collect();
+        newest.values().flat_map(|manifest| manifest.keys()).map(|key| key.to_string()).collect()
     }
 
     pub(super) fn check(&mut self, objects: &Objects, partitions: &[Partition], retained_from: WallMillis) -> Checked {
@@ -62,7 +73,7 @@ impl Oracle {
             return Ok(());
         }
         self.checked = objects.keys().cloned().collect();
-        let intact = intact_manifests(objects);
+        let intact = self.intact_manifests(objects);
         for (writer, written) in &self.manifests {
             let count = intact.iter().filter(|manifest| manifest.writer == *writer).count();
             promise!(count >= written.len().min(2), "{writer:?} has {count} intact backups of {}", written.len());
@@ -73,7 +84,8 @@ impl Oracle {
                 );
             }
         }
-        let newest: BTreeMap<Writer, &Manifest> = intact.iter().map(|manifest| (manifest.writer, manifest)).collect();
+        let newest: BTreeMap<Writer, &Manifest> =
+            intact.iter().map(|manifest| (manifest.writer, &**manifest)).collect();
         let Some(selection) = select(&newest.into_values().collect::<Vec<_>>()) else { return Ok(()) };
         let image = read(objects, selection.metadata.writer, &selection.metadata.image)?;
         let image = decompress_image(&image).map_err(broken)?;
@@ -91,15 +103,16 @@ impl Oracle {
     }
 
     pub(super) fn check_settled(&self, objects: &Objects, partitions: &[Partition]) -> Checked {
-        let intact = intact_manifests(objects);
-        let newest: BTreeMap<Writer, &Manifest> = intact.iter().map(|manifest| (manifest.writer, manifest)).collect();
+        let intact = self.intact_manifests(objects);
+        let newest: BTreeMap<Writer, &Manifest> =
+            intact.iter().map(|manifest| (manifest.writer, &**manifest)).collect();
         let entries = newest.values().flat_map(|manifest| &manifest.partitions);
         let mut stored: Vec<Position> = entries.map(|entry| (entry.id, entry.leader_epoch, entry.end)).collect();
         stored.sort();
         let current: Vec<Position> = partitions.iter().map(|one| (one.id, one.epoch, one.end())).collect();
         promise!(stored == current, "the backups have {stored:?}, and the partitions are at {current:?}");
         promise!(intact.len() == 2 * newest.len(), "{} brokers have {} manifests", newest.len(), intact.len());
-        let named = intact.iter().flat_map(Manifest::keys).chain(newest.into_keys().map(Key::Latest));
+        let named = intact.iter().flat_map(|manifest| manifest.keys()).chain(newest.into_keys().map(Key::Latest));
         let named: BTreeSet<String> = named.map(|key| key.to_string()).collect();
         let left: Vec<&String> = objects.keys().filter(|key| !named.contains(*key)).collect();
         promise!(left.is_empty(), "no manifest names {left:?}");
@@ -122,16 +135,21 @@ impl Oracle {
         promise!(restored == written, "{position:?} is restored as {restored:?}, and had {written:?}");
         Ok(())
     }
-}
 
-/// The manifests whose objects are all there, oldest first for each broker.
-fn intact_manifests(objects: &Objects) -> Vec<Manifest> {
-    let decode = |(key, bytes): (&String, &Bytes)| match Key::parse(key)? {
-        Key::Manifest(writer, id) => Manifest::decode(bytes, writer, id).ok(),
-        _ => None,
-    };
-    let is_intact = |manifest: &Manifest| manifest.keys().iter().all(|key| objects.contains_key(&key.to_string()));
-    objects.iter().filter_map(decode).filter(is_intact).collect()
+    /// The manifests whose objects are all there, oldest first for each broker.
+    fn intact_manifests(&self, objects: &Objects) -> Vec<Rc<Manifest>> {
+        let mut decoded = self.decoded.borrow_mut();
+        let if_intact = |(key, bytes): (&String, &Bytes)| {
+            let key @ Key::Manifest(writer, id) = Key::parse(key)? else { return None };
+            let decode = || {
+                let manifest = Rc::new(Manifest::decode(bytes, writer, id).ok()?);
+                Some(Decoded { keys: manifest.keys().iter().map(Key::to_string).collect(), manifest })
+            };
+            let Decoded { manifest, keys } = decoded.entry((key, bytes.clone())).or_insert_with(decode).as_ref()?;
+            keys.iter().all(|key| objects.contains_key(key)).then(|| Rc::clone(manifest))
+        };
+        objects.iter().filter_map(if_intact).collect()
+    }
 }
 
 fn read(objects: &Objects, writer: Writer, blob: &Blob) -> Result<Bytes, Violation> {

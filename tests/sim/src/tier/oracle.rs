@@ -31,8 +31,12 @@ impl World<'_> {
         }
         let mut backups = self.backups.clone();
         backups.sort_unstable();
+        let mut verified = Vec::from_iter(self.committed());
         for image in backups.iter().rev().take(2).chain(&self.oldest_backup()) {
-            if let Some(range) = self.images[*image].tiered(KEY.topic_id, KEY.partition) {
+            if let Some(range) = self.images[*image].tiered(KEY.topic_id, KEY.partition)
+                && !verified.contains(&range)
+            {
+                verified.push(range);
                 self.remote_batches(range).map_err(|violation| Violation(format!("in a backup, {violation}")))?;
             }
         }
