@@ -20,8 +20,9 @@ module(load="imudp")
 module(load="omkafka")
 input(type="imudp" address="127.0.0.1" port="{port}" rcvbufSize="1m")
 template(name="line" type="string" string="%programname%: %msg:2:$%")
+template(name="program" type="string" string="%programname%")
 action(
-  type="omkafka" broker=["{bootstrap}"] topic="{topic}" template="line" key="%programname%" confParam=["acks=all", "linger.ms=20"]
+  type="omkafka" broker=["{bootstrap}"] topic="{topic}" template="line" dynaKey="on" key="program" confParam=["acks=all", "linger.ms=20"]
   resubmitOnFailure="on" errorFile="{directory}/errors" action.resumeRetryCount="-1"
 )
 """
@@ -66,4 +67,5 @@ def test_log_lines_reach_a_topic(bootstrap, topic, tmp_path):
 
         wait_for(all_there, 30, lambda: f"{len(messages)} of {COUNT} lines\n{rsyslog.tail()}")
     assert [message.value().decode() for message in messages] == [f"billing: {line}" for line in lines]
+    assert {message.key() for message in messages} == {b"billing"}
     consumer.close()
