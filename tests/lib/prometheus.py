@@ -15,7 +15,8 @@ PROMETHEUS = TOOLS / "prometheus"
 
 
 def promtool(*arguments: str | Path, stdin: str | None = None) -> subprocess.CompletedProcess:
-    return subprocess.run([PROMETHEUS / "promtool", *arguments], input=stdin, capture_output=True, text=True, timeout=60)
+    # The tests of the alerts compute for 20 CPU seconds, beside the other lanes.
+    return subprocess.run([PROMETHEUS / "promtool", *arguments], input=stdin, capture_output=True, text=True, timeout=300)
 
 
 def scrape(http_port: int) -> str:
