@@ -20,6 +20,7 @@ from lib.console import console_of
 from lib.console_cluster import degrade
 from lib.object_store import Minio
 from lib.production import Deployment, OneNode, ProductionCluster, deployed
+from lib.tool_server import stop_shared_server
 
 _topic_numbers = itertools.count(1)
 
@@ -44,6 +45,12 @@ def pytest_configure():
 def pytest_collection():
     """Before test files are imported, and after the lanes have started: each needs the shell's variables for `for_downloads`."""
     environment.isolate()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _tool_server_per_file():
+    yield
+    stop_shared_server()
 
 
 class _RunningElsewhere:

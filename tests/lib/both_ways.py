@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from lib.broker import TOOLS, release_binary
+from lib.broker import release_binary
+from lib.tool_server import shared_server
 
 SECONDS = 180
 
@@ -79,11 +80,11 @@ def _words(line: str) -> tuple[str, ...]:
 
 
 def all_pairs(directory: Path, commands: list[tuple[str, list[str], list[str], bytes]]) -> list[Pair]:
-    """Runs commands (tool, arguments for Kafka's, arguments for ours, stdin), two at a time, because a JVM takes its time."""
-
-    def pair(command: tuple[str, list[str], list[str], bytes]) -> Pair:
-        name, kafka, ours, stdin = command
-        return Pair(run(TOOLS / "kafka" / "bin" / f"kafka-{name}.sh", kafka, stdin), run(directory / f"kafka-{name}.sh", ours, stdin))
-
-    with ThreadPoolExecutor(2) as pool:
-        return list(pool.map(pair, commands))
+    """Runs commands (tool, arguments for Kafka's, arguments for ours, stdin). Both sides run at once, because some wait for a timeout."""
+    pairs = []
+    with ThreadPoolExecutor(1) as pool:
+        for name, kafka, ours, stdin in commands:
+            answer = pool.submit(run, directory / f"kafka-{name}.sh", ours, stdin)
+            ran = shared_server().run(f"kafka-{name}", *kafka, stdin=stdin.decode())
+            pairs.append(Pair(Answer(ran.status, ran.output, ran.errors), answer.result()))
+    return pairs

@@ -1,5 +1,7 @@
 """Kafka's own tools without a JVM each: `ToolServer` keeps one running and hands it a command at a time (java/ToolServer.java)."""
 
+import functools
+import select
 import struct
 import subprocess
 from dataclasses import dataclass
@@ -9,6 +11,7 @@ from lib.broker import REPOSITORY, TOOLS
 from lib.process import JAVA
 
 CLASSES = TOOLS / "java" / "classes"
+SECONDS = 180
 
 
 @dataclass(frozen=True)
@@ -36,11 +39,16 @@ class ToolServer:
         )  # fmt: skip
 
     def run(self, tool: str, *arguments: str, stdin: str = "") -> Ran:
-        """`run("kafka-topics", "--list", ...)`. A tool that hangs is ended by the test's own limit."""
+        """`run("kafka-topics", "--list", ...)`. A tool that hangs ends the JVM."""
         fields = [text.encode() for text in (self.classes[tool], stdin, *arguments)]
         request = struct.pack(">i", len(fields)) + b"".join(struct.pack(">i", len(field)) + field for field in fields)
         self.process.stdin.write(request)
         self.process.stdin.flush()
+        response = select.poll()
+        response.register(self.process.stdout, select.POLLIN)
+        if not response.poll(SECONDS * 1000):
+            self.stop()
+            raise TimeoutError(f"{tool} {' '.join(arguments)}: not done after {SECONDS} s")
         status = self._integer()
         return Ran(status, self._text(), self._text())
 
@@ -59,3 +67,16 @@ class ToolServer:
         read = self.process.stdout.read(count)
         assert len(read) == count, f"the JVM of the tools ended with {self.process.wait(10)}"
         return read
+
+
+@functools.cache
+def shared_server() -> ToolServer:
+    """The JVM of the running test file, started at its first use."""
+    return ToolServer()
+
+
+def stop_shared_server() -> None:
+    """Call it after each test file: a client that a tool left open would connect to the next file's brokers."""
+    if shared_server.cache_info().currsize:
+        shared_server().stop()
+        shared_server.cache_clear()

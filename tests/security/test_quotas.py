@@ -1,7 +1,5 @@
 """Client quotas: set by Kafka's own tool, kept by real clients. Times are compared with each other and with ten times the goal."""
 
-import atexit
-import functools
 import time
 
 import pytest
@@ -13,7 +11,7 @@ from lib.batch import Batch
 from lib.broker import wait_for
 from lib.commands import CommandFailed
 from lib.produce import produce as produce_batch
-from lib.tool_server import ToolServer
+from lib.tool_server import shared_server
 from lib.wire import MESSAGES, Connection, build
 
 # Three seconds' worth at once instead of Kafka's eleven: tests wait for what is above it.
@@ -32,16 +30,8 @@ def shared_broker(request, tmp_path_factory):
     broker.stop()
 
 
-@functools.cache
-def tools() -> ToolServer:
-    """One JVM for all the calls of Kafka's tool."""
-    server = ToolServer()
-    atexit.register(server.stop)
-    return server
-
-
 def quota(bootstrap: str, *arguments: str) -> str:
-    ran = tools().run("kafka-configs", "--bootstrap-server", bootstrap, *arguments)
+    ran = shared_server().run("kafka-configs", "--bootstrap-server", bootstrap, *arguments)
     if ran.status != 0:
         raise CommandFailed(f"{arguments}: exit status {ran.status}\n{ran.output}\n{ran.errors}")
     return ran.output

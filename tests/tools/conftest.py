@@ -1,11 +1,9 @@
 import pytest
 
-from lib.tool_server import ToolServer
+from lib.tool_server import shared_server
 
 
 @pytest.fixture(scope="module")
 def tools():
     """One JVM for all the calls of Kafka's tools."""
-    server = ToolServer()
-    yield server
-    server.stop()
+    return shared_server()
