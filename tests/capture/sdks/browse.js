@@ -22,7 +22,7 @@ const args = ["--disable-gpu", "--disable-background-networking", "--disable-com
   });
   await new Promise((resolve) => site.listen(0, "127.0.0.1", resolve));
   const origin = `http://127.0.0.1:${site.address().port}`;
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium", args });
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium-headless-shell", args });
   const page = await browser.newPage();
   page.setDefaultTimeout(120_000);
   page.on("response", (response) => response.url().startsWith(host) && console.log(new URL(response.url()).pathname, response.status()));

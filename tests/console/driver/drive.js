@@ -10,9 +10,10 @@ const readline = require("node:readline");
 const quiet = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 
 (async () => {
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium", args: quiet });
-  // The brokers of a test have certificates of its own authority.
-  const page = await browser.newPage({ ignoreHTTPSErrors: true });
+  // The same engine without the browser's own interface, which takes half of the CPU time.
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || "/usr/bin/chromium-headless-shell", args: quiet });
+  // The brokers of a test have certificates of its own authority. A desktop browser grants this permission without asking.
+  const page = await browser.newPage({ ignoreHTTPSErrors: true, permissions: ["clipboard-write"] });
   page.setDefaultTimeout(60_000);
   let complaints = [];
   page.on("console", (message) => {
