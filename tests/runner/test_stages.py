@@ -149,6 +149,7 @@ def test_the_shell_configures_no_broker_or_client(start):
 def test_long_includes_all(start):
     done = start("--long", FAILS="*--example*")
     assert done.matching("cargo clippy") and done.matching("pytest .* wire planted upgrade") and done.matching("--example stream-sim")
+    assert done.matching("--test embedded planted::")
 
 
 def test_setup_runs_no_test(start):
