@@ -9,9 +9,8 @@ from conftest import broker_class
 from lib.admin import create_topic
 from lib.batch import Batch
 from lib.broker import wait_for
-from lib.commands import CommandFailed
+from lib.commands import CommandFailed, kafka_tool
 from lib.produce import produce as produce_batch
-from lib.tool_server import shared_server
 from lib.wire import MESSAGES, Connection, build
 
 # Three seconds' worth at once instead of Kafka's eleven: tests wait for what is above it.
@@ -31,10 +30,7 @@ def shared_broker(request, tmp_path_factory):
 
 
 def quota(bootstrap: str, *arguments: str) -> str:
-    ran = shared_server().run("kafka-configs", "--bootstrap-server", bootstrap, *arguments)
-    if ran.status != 0:
-        raise CommandFailed(f"{arguments}: exit status {ran.status}\n{ran.output}\n{ran.errors}")
-    return ran.output
+    return kafka_tool("configs", "--bootstrap-server", bootstrap, *arguments)
 
 
 def set_quota(bootstrap: str, kind: str, name: str, value: str) -> None:
