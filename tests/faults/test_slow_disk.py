@@ -250,3 +250,32 @@ def test_the_metadata_log_on_a_disk_that_fails(broker, topic_name, tmp_path):
     broker.start()
     with Connection(broker.bootstrap, 30) as connection:
         assert end_offset(connection, topic) == 1
+
+
+CREATING_REQUESTS = {
+    "__consumer_offsets": ("FindCoordinator", 3, {"key": "readers", "key_type": 0}),
+    "__transaction_state": ("FindCoordinator", 3, {"key": "writer", "key_type": 1}),
+    "first-use": ("Metadata", 9, {"topics": [{"name": "first-use"}], "allow_auto_topic_creation": True}),
+}
+
+
+@pytest.mark.parametrize("topic", CREATING_REQUESTS)
+def test_a_clean_stop_during_an_automatic_creation_is_no_failure(own_broker, tmp_path, topic):
+    broker = own_broker({"auto.create.topics.enable": "true"})
+    broker.start()
+    api, version, fields = CREATING_REQUESTS[topic]
+    files = list((broker.data / "hanzo-metadata").iterdir())
+    with Connection(broker.bootstrap) as creating, Connection(broker.bootstrap) as idle:
+        create_topic(idle, "after-the-writes-of-the-start")
+        # The fsync returns when strace detaches.
+        with strace.Injected(broker.pid, tmp_path, "fdatasync,fsync:delay_enter=120s", path=files):
+            creating.send(api, version, **fields)
+            wait_for(lambda: any(topic.encode() in file.read_bytes() for file in files), 60, "the topic in the metadata log")
+            broker.process.terminate()
+            assert idle.is_closed_by_peer(60), "the broker has not begun to stop"
+        assert broker.process.wait(60) == 0, broker.log_tail()
+    broker.start()
+    with Connection(broker.bootstrap) as connection:
+        (described,) = connection.ask("Metadata", 9, topics=[{"name": topic}], allow_auto_topic_creation=False).topics
+    assert described.error_code == 0
+    assert not broker.unexpected_complaints()

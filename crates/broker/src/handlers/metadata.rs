@@ -139,8 +139,10 @@ async fn create(broker: &Broker, names: Vec<Str>) {
     };
     let topics = names.iter().map(topic).collect();
     let command = Command::CreateTopics(CreateTopics { topics, validate_only: false });
-    // Whatever it says, the description that follows tells what exists.
-    if let Err(error) = broker.controller.submit_within(command, LEADERLESS_MAX).await {
+    // Whatever it says, the description that follows tells what exists. A stopping broker gets no reply, even after a success.
+    if let Err(error) = broker.controller.submit_within(command, LEADERLESS_MAX).await
+        && !broker.stopping.is_requested()
+    {
         tracing::warn!("automatic creation of {names:?} failed: {error}");
     }
 }

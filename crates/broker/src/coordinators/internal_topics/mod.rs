@@ -120,7 +120,10 @@ impl<'a> InternalTopic<'a> {
 
     /// As [`InternalTopic::ensure`], for callers that look at the metadata afterwards.
     pub(crate) async fn ensure_or_warn(self, context: &Context) {
-        if let Err(error) = self.ensure(context).await {
+        // A stopping broker gets no reply from the controller, even if the topic was created.
+        if let Err(error) = self.ensure(context).await
+            && !context.stopping.is_requested()
+        {
             tracing::warn!("{} cannot be created: {error}", self.name());
         }
     }
