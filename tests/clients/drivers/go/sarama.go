@@ -131,7 +131,8 @@ func (library saramaGo) member(bootstrap, topic, group string, commands <-chan s
 				continue
 			}
 			cancel()
-			if err := <-done; err != nil {
+			// During a rebalance, Consume returns the cancellation as its error.
+			if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
 				return err
 			}
 			return client.Close()
