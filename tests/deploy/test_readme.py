@@ -100,8 +100,6 @@ def test_every_command_runs_as_it_stands(readme, tmp_path):
     # The copy has to be on another file system than what it is a copy of.
     outside = f"""
         set -e
-        # This mount namespace must not keep the disks of other tests mounted: they lose power and are mounted again.
-        findmnt --raw --noheadings --output SOURCE,TARGET | sed -n 's|^/dev/loop[0-9]* \\({tmp_path.parents[1]}/\\)|\\1|p' | xargs -r umount --lazy || true
         mount -t tmpfs none {tmp_path}/changes && mkdir {tmp_path}/changes/new {tmp_path}/changes/work
         cp {tmp_path}/script {tmp_path}/changes/new/script-of-readme
         mount -t overlay none -o lowerdir=/,upperdir={tmp_path}/changes/new,workdir={tmp_path}/changes/work {root}

@@ -59,6 +59,9 @@ class PowerCutDisk:
         """The machine comes back: the file system's own recovery runs. Nobody may hold files open."""
         self._unmount()
         # A mount namespace that another test made meanwhile holds the old file system, and `mount` would attach that one again.
+        # Removing the mount point detaches it in every namespace.
+        self.mountpoint.rmdir()
+        self.mountpoint.mkdir()
         wait_for(lambda: not _run("losetup", "--associated", self._image), 150, f"nothing else has {self._image} mounted")
         self._mount()
 

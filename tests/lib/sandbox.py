@@ -11,8 +11,6 @@ from lib.process import Process
 ADDRESS = "10.244.0.1"
 # Process 1. When its input closes it ends, and with it every process inside.
 _INIT = f"""
-# This namespace must not keep the disks of other tests mounted: they lose power and are mounted again.
-findmnt -rn -o SOURCE,TARGET | grep '^/dev/loop.*/pytest-' | cut -d' ' -f2 | xargs -r umount --lazy || true
 for place in /run /dev/shm; do mount -t tmpfs none $place; done
 for place in $(findmnt -ln -t cgroup,cgroup2 -o TARGET); do mount -o remount,bind,ro $place; done
 ip link set lo up
