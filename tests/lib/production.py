@@ -234,6 +234,8 @@ class ProductionCluster(Deployment):
         self.certificates = Certificates(directory / "certificates")
         self.ca_file = str(self.certificates.authority.pem_file)
         self.tls = ssl.create_default_context(cafile=self.ca_file)
+        # Tests open thousands of connections, and some machines prefer P-384, which costs several times the CPU.
+        self.tls.set_ecdh_curve("prime256v1")
         self._spare_users = iter(_SPARE_USERS)
         self._startup_complaints: set[str] = set()
         super().__init__(directory, 4, self._settings() | (settings or {}), _SecuredNode)
