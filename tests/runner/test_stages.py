@@ -99,6 +99,7 @@ def test_the_default_run_has_no_timing_test():
         (["--all"], "cargo build*", "build", "0 passed, 1 failed"),
         (["--all"], "cargo clippy*", "clippy", "489 passed, 1 failed"),
         (["--all"], "*virtual_time*", "ledger", "489 passed, 2 failed"),
+        (["--all"], "*stream-sim/planted --no-run*", "compile-sim", "489 passed, 1 failed"),
         (["--all"], "*seeds=all", "sim", "489 passed, 2 failed"),
         (["--all"], "*pytest*", "suites smoke timing", "489 passed, 3 failed"),
     ],
@@ -121,7 +122,7 @@ def test_all_includes_the_default_run_and_repeats_nothing(start):
     assert unoptimised == done.matching(TEST_FEATURES)
     assert [call.replace(TEST_FEATURES, "") for call in unoptimised] == default.matching("^cargo test")
     assert len(done.matching("smoke/bin/python")) == 1 and len(set(done.calls)) == len(done.calls)
-    assert done.matching("seeds=all") == done.matching("stream-sim/planted") != []
+    assert done.matching("seeds=all") == done.matching("stream-sim/planted(?! --no-run)") != []
     assert "--timing=only" in done.matching("^cargo|pytest")[-1]
     assert (done.status, done.lines[-1]) == (0, "489 passed, 0 failed")
 
