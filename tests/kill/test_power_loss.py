@@ -6,6 +6,7 @@ disk really forgets. With `flush.messages=1` Kafka passes.
 
 import os
 import random
+import subprocess
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -138,3 +139,16 @@ def test_the_disk_forgets_what_was_not_synced(disk):
     disk.power_on()
     assert synced.read_bytes() == b"kept"
     assert not unsynced.exists() or unsynced.read_bytes() == b""
+
+
+def test_the_power_returns_while_another_mount_namespace_has_the_disk(disk):
+    """Tests in other lanes create such namespaces."""
+    command = ["unshare", "--mount", "sh", "-c", "echo ready; cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        assert other.stdout.readline() == b"ready\n"
+        with open(disk.mountpoint / "file", "wb", buffering=0) as file:
+            file.write(b"synced")
+            os.fsync(file.fileno())
+        disk.cut()
+        disk.power_on()
+        assert (disk.mountpoint / "file").read_bytes() == b"synced"
