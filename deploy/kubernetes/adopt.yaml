@@ -23,7 +23,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: adopt
-          image: hanzoai/stream:0.6.0
+          image: hanzoai/stream:0.7.0
           args: [adopt, --dry-run, /bitnami/kafka/data]
           securityContext:
             allowPrivilegeEscalation: false
