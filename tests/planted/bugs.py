@@ -1,6 +1,7 @@
 """The bugs that are planted in the broker's own code, and the test that has to find each.
 
-To add one: ask `stream_types::planted::is("name")` where the bug would be, add a row here, and see it found:
+They calibrate the suites, and tests/tidy holds the total of their sites. Do not add one for a regression test: see the test fail
+before its fix, or revert the fix once. To see one of these found:
 
     cd tests && ../.tools/python/bin/pytest planted -k name
 """

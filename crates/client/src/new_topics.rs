@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_types::{ErrorCode, Uuid, planted};
+use stream_types::{ErrorCode, Uuid};
 use stream_wire::ApiKey;
 use stream_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponseTopic};
 use tokio::time::Instant;
@@ -73,7 +73,7 @@ impl NewTopics {
             .filter(|(_, expected)| !expected.confirmed_by.contains(address))
             .map(|(name, _)| MetadataRequestTopic { name: Some(name.as_str().into()), ..Default::default() })
             .collect();
-        if topics.is_empty() || planted::is("a-client-does-not-wait-for-its-topic") {
+        if topics.is_empty() {
             return None;
         }
         Some(MetadataRequest { topics: Some(topics), allow_auto_topic_creation: false, ..Default::default() })

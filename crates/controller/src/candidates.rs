@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use stream_metadata::Command;
 use stream_metadata::controller::{Candidates, Obstacle, StepAside};
-use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid, planted};
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 
 use crate::QuorumController;
 
@@ -31,7 +31,6 @@ impl<Token> QuorumController<Token> {
         if let Command::StepAside(StepAside { broker_id, broker_epoch, partitions, unserved: Some(unserved), .. }) =
             command
             && self.speculative.broker(*broker_id).is_some_and(|broker| broker.epoch == *broker_epoch)
-            && !planted::is("the-controller-forgets-obstacles")
         {
             let report = Report { received: now, obstacle: unserved.obstacle, partitions: partitions.clone() };
             self.reports.insert((*broker_id, report.obstacle == Obstacle::FailingReads), report);
@@ -45,9 +44,7 @@ impl<Token> QuorumController<Token> {
             return candidates;
         }
         let brokers = self.speculative.unfenced_brokers().map(|broker| broker.id);
-        let is_responsive =
-            |id: &NodeId| self.is_responsive(now, *id) || planted::is("a-leader-yields-to-any-follower");
-        candidates.responsive.extend(brokers.filter(is_responsive));
+        candidates.responsive.extend(brokers.filter(|id| self.is_responsive(now, *id)));
         for ((broker, _), report) in &self.reports {
             candidates
                 .obstructed

@@ -131,9 +131,7 @@ impl<Token> QuorumController<Token> {
                 contact.heard = heard;
                 contact.stalled = Duration::ZERO;
             }
-            if !planted::is("a-controllers-stall-counts-against-brokers") {
-                contact.stalled += stall.min(now.since(heard));
-            }
+            contact.stalled += stall.min(now.since(heard));
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A *held* segment is one that retention would delete, and that some named group has not read. The hold only ever keeps more.
 
-use stream_types::{Offset, WallMillis, planted};
+use stream_types::{Offset, WallMillis};
 
 use crate::error::{Context, LogError};
 use crate::log::Log;
@@ -37,7 +37,6 @@ impl LogReader {
     pub fn read_by(&self, position: GroupPosition) -> Offset {
         let offset = match position {
             GroupPosition::At(offset) if offset <= self.log_end() => offset.max(self.log_start()),
-            _ if planted::is("an-unknown-position-is-the-log-end") => return self.log_end(),
             _ => return self.log_start(),
         };
         // Consumers do not commit the markers, gaps and aborted batches behind their last record.

@@ -5,8 +5,6 @@
 
 use std::path::{Path, PathBuf};
 
-use stream_types::planted;
-
 use crate::delete::remove_auxiliary;
 use crate::disk::Disk;
 use crate::error::{Context, DiskError};
@@ -26,9 +24,6 @@ impl<'a> StagedFiles<'a> {
 
     /// Prepares one call of [`StagedFiles::replace`]. After an error, the caller must not go on.
     pub(crate) fn stage(&mut self, name: &str, content: &[u8]) -> Result<(), DiskError> {
-        if planted::is("a-truncation-needs-space-halfway") {
-            return Ok(());
-        }
         let path = self.temporary(self.files.len());
         let file = self.disk.create(&path).context("create", &path)?;
         // First, so that the file is also removed after an error.

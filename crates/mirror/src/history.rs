@@ -3,7 +3,7 @@
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::SKIPPED_EPOCHS;
 use stream_types::mirror::MirrorState;
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{LeaderEpoch, Offset};
 
 use crate::BatchSummary;
 use crate::api::RESTORED;
@@ -18,7 +18,7 @@ const SINGLE_STEPS: i64 = 16;
 /// from a restored leader before it has seen the new one. Half the distance allows for a backup that is many elections old.
 pub fn was_restored(known: LeaderEpoch, found: LeaderEpoch, promoted: Option<LeaderEpoch>) -> bool {
     let skips_from = |earlier: LeaderEpoch| found.get().saturating_sub(earlier.get()) >= SKIPPED_EPOCHS / 2;
-    skips_from(known) && promoted.is_none_or(skips_from) && !planted::is("a-mirror-follows-a-restored-source")
+    skips_from(known) && promoted.is_none_or(skips_from)
 }
 
 /// Whether a mirror has stopped for that. The source's ACLs and quotas may then be older than the copies.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use stream_metadata::MetadataImage;
 use stream_metadata::image::{HistoryPosition, MarkKey};
 use stream_types::mirror::MirrorState;
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, planted};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 /// A cluster's part in a pair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -90,9 +90,7 @@ pub struct Peer {
 
 /// Whether a source has gone on from the `known` position, with which `peer` was requested. A source that tells nothing has not.
 pub fn continues(peer: Option<&Peer>, known: Option<HistoryPosition>) -> bool {
-    known.is_none()
-        || peer.is_some_and(|peer| peer.has_known_history)
-        || planted::is("a-mirror-follows-a-restored-source")
+    known.is_none() || peer.is_some_and(|peer| peer.has_known_history)
 }
 
 impl Peer {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use stream_metadata::controller::mirror::{TopicTransition, Transition};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::MirrorState;
-use stream_types::{Monotonic, Offset, TopicPartition, Uuid, WallMillis, planted};
+use stream_types::{Monotonic, Offset, TopicPartition, Uuid, WallMillis};
 
 use crate::api::NOT_DEMOTED;
 use crate::status::STALLED_MILLIS;
@@ -54,7 +54,7 @@ impl PromotionGate {
             match survey.ends.get(&topic.id) {
                 Some(ends) => {
                     let recent_writes = self.recent_writes(now, survey, topic.id, ends);
-                    let is_writable = survey.awaits_demotion(topic.id) && !planted::is("quiet-counts-as-demoted");
+                    let is_writable = survey.awaits_demotion(topic.id);
                     obstacles.extend(if is_writable { Some(NOT_DEMOTED.to_owned()) } else { recent_writes });
                     obstacles.extend(record_obstacle(topic, ends, progress, is_expected_to_move(survey, topic.id)));
                 }

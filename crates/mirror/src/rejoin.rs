@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use stream_metadata::controller::mirror::{RejoinPoint, TopicTransition, Transition};
 use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
 use stream_types::mirror::{GroupOffset, LocalGroup, OffsetChange, OffsetCopy};
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis, planted};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 
 use crate::history::{self, Evidence};
 
@@ -100,9 +100,6 @@ impl PromotedTopic {
         }
         if is_doubtful {
             point.common_end = own_start;
-        }
-        if planted::is("a-rejoin-trusts-log-starts") {
-            return Ok((point, own_start));
         }
         if is_doubtful || logs.unexpired_start.max(source.start) < own_start {
             point.offset = Offset::ZERO;

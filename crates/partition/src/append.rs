@@ -168,10 +168,8 @@ impl<Token: Appender> Writer<'_, Token> {
             };
             token.placed(&appended);
             let end = appended.last_offset.plus(1);
-            let is_early = planted::is("a-repeat-is-acknowledged-before-its-original-commits")
-                && matches!(reader.first_record(appended.first_offset..end), Ok(None));
             // A batch that reaches `flush.messages` is acknowledged only after its sync, whatever its acks.
-            if (acks == Acks::All && !is_early) || (acks == Acks::Leader && leader.owes_sync(end)) {
+            if acks == Acks::All || (acks == Acks::Leader && leader.owes_sync(end)) {
                 committed.extend(leader.wait(end, PendingAppend { token, header, appended }));
             } else {
                 self.replica.acknowledge_early(end);

@@ -8,7 +8,7 @@ use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SampleAge
 use stream_replica::{
     ClockCheck, EpochEnd, FetchOrigin, FetchPosition, FetchResult, FollowerAction, IsrDecision, NotAReplica, diverging,
 };
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset};
 
 use crate::replica::{Effects, Replica, Writer};
 use crate::role::{Role, end_of};
@@ -382,7 +382,6 @@ impl<Token> Writer<'_, Token> {
             FollowerAction::BackOff => return idle(),
             // What a sync under way covers would no longer be known.
             _ if log.is_syncing() => return idle(),
-            FollowerAction::TruncateTo(_) if planted::is("a-follower-keeps-what-its-leader-lacks") => return idle(),
             FollowerAction::TruncateTo(offset) => {
                 let before = end_of(&reader);
                 let election_epoch = self.replica.state.lock().election_epoch();
@@ -419,7 +418,6 @@ impl<Token> Replica<Token> {
                 reader.set_high_watermark(follower.high_watermark());
                 follow_log_start(log, log_start.min(follower.high_watermark()))?;
             }
-            _ if planted::is("a-follower-misses-a-repaired-epoch") && reader.missing_offsets().is_some() => {}
             _ => follower.truncated(end_of(&reader)),
         }
         (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
@@ -437,9 +435,7 @@ fn reason_to_copy_again(
 ) -> Option<SetAsideReason> {
     match action {
         FollowerAction::Append => {
-            let is_stale =
-                log.has_missed_tombstones(horizon, leader_start) && !planted::is("missed-tombstones-go-unnoticed");
-            is_stale.then_some(SetAsideReason::MissedTombstones)
+            log.has_missed_tombstones(horizon, leader_start).then_some(SetAsideReason::MissedTombstones)
         }
         // After an unclean election. The records that go have replaced earlier values here, which the leader still serves.
         FollowerAction::TruncateTo(offset) if leader_start < offset && offset < log.reader().log_end() => {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use stream_codec::batch::BatchHeader;
 use stream_log::AppendError;
-use stream_types::{ErrorCode, Monotonic, ProducerEpoch, ProducerId, Sequence, planted};
+use stream_types::{ErrorCode, Monotonic, ProducerEpoch, ProducerId, Sequence};
 
 use crate::append::Refusal;
 
@@ -81,7 +81,7 @@ impl Gaps {
 
     /// Adds a gap of the producer of `header`.
     pub(crate) fn insert(&mut self, now: Monotonic, header: &BatchHeader, gap: Gap) {
-        if !header.has_producer_id() || header.attributes.is_control() || planted::is("a-refused-batch-is-not-missed") {
+        if !header.has_producer_id() || header.attributes.is_control() {
             return;
         }
         self.sweep(now);

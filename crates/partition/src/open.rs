@@ -8,7 +8,7 @@ use stream_log::disk::Disk;
 use stream_log::journal::Journal;
 use stream_log::{Cut, DirHealth, Log, LogConfig, LogError, MemoryBudget, Recovery, SyncWork};
 use stream_replica::FlushPolicy;
-use stream_types::{Monotonic, NodeId, Now, Offset, planted};
+use stream_types::{Monotonic, NodeId, Now, Offset};
 
 use crate::replica::Replica;
 use crate::role::ReplicaConfig;
@@ -99,10 +99,6 @@ impl<Token> Replica<Token> {
                 plan.health.fail(&error.to_string());
             }
         })?;
-        let lacks_some = log.reader().log_end() < plan.high_watermark;
-        if lacks_some && planted::is("a-checkpointed-high-watermark-is-believed") {
-            log.truncate_fully(plan.high_watermark, now.wall)?;
-        }
         log.share_health(plan.health);
         log.share_journal(plan.journal, self.id.partition);
         log.share_memory(Arc::clone(&shared.memory));

@@ -3,7 +3,7 @@
 use stream_log::{LogError, LogReader, SetAsideReason};
 use stream_replica::{Phase, RecoveryState};
 use stream_types::recovery::AcceptedLoss;
-use stream_types::{LeaderEpoch, Monotonic, Now, Offset, planted};
+use stream_types::{LeaderEpoch, Monotonic, Now, Offset};
 
 use crate::replica::{Effects, Replica, Writer};
 use crate::role::{ReplicaState, Role, end_of};
@@ -34,8 +34,7 @@ impl<Token> ReplicaState<Token> {
         // Only restored metadata is behind a log. The epochs of a damaged log may be wrong.
         let is_untrusted =
             last_epoch > Some(leader_epoch) || self.recovery.reported().is_some() || log.missing_offsets().is_some();
-        if offset >= log.high_watermark() || has_cause || is_untrusted || planted::is("a-follower-believes-any-leader")
-        {
+        if offset >= log.high_watermark() || has_cause || is_untrusted {
             return true;
         }
         self.recovery.advance(Phase::Serving, Phase::Diverged { offset, leader_epoch });

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use stream_codec::batch::BatchHeader;
-use stream_types::{ErrorCode, Monotonic, PartitionIndex, ProducerEpoch, ProducerId, Uuid, limits, planted};
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, ProducerEpoch, ProducerId, Uuid, limits};
 
 use crate::append::Refusal;
 use crate::gap::{GAPS_MAX, Gap, SWEEP_INTERVAL};
@@ -121,8 +121,7 @@ impl Table {
 
 /// The header is not validated yet.
 fn is_tracked(header: &BatchHeader) -> bool {
-    let is_numbered = header.has_producer_id() && header.base_sequence.0 >= 0 && header.last_offset_delta >= 0;
-    is_numbered && !planted::is("a-rejection-bypasses-the-partition")
+    header.has_producer_id() && header.base_sequence.0 >= 0 && header.last_offset_delta >= 0
 }
 
 /// Whether producers do not send the batch again. A code that is missing here counts as retriable, which is the safe side.

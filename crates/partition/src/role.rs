@@ -9,7 +9,7 @@ use stream_log::{LogReader, RemoteRange};
 use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, RecoveryState, SyncNeed};
 use stream_types::mirror::MirrorRole;
 use stream_types::recovery::{AcceptedLoss, Election, TruncationCauses};
-use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
+use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
 
 use crate::append::{PendingAppend, Refusal};
 use crate::gap::Gaps;
@@ -246,7 +246,7 @@ impl<Token> ReplicaState<Token> {
                 reader.set_high_watermark(leader.high_watermark());
             }
             Role::Following(follower) => {
-                let is_adding = self.assignment.adding.contains(&node) && !planted::is("a-move-ends-before-the-sync");
+                let is_adding = self.assignment.adding.contains(&node);
                 follower.set_adding(is_adding);
                 // It may have written records before it knew.
                 effects.syncs_soon = is_adding && follower.next_fetch().is_none();

@@ -1,6 +1,6 @@
 //! Leader epochs: who may fetch, and where two logs part (KIP-320, KIP-595's diverging epoch).
 
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{LeaderEpoch, Offset};
 
 /// How far one epoch reaches in a log: the offset after its last record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,9 +52,6 @@ pub fn diverging(last_fetched: LeaderEpoch, fetch_offset: Offset, known: Option<
 /// again: the next answer finds the next common point.
 pub fn truncation_offset(leader: EpochEnd, local: Option<EpochEnd>, log_end: Offset, high_watermark: Offset) -> Offset {
     if leader.epoch == LeaderEpoch::NONE {
-        return high_watermark.min(log_end);
-    }
-    if planted::is("truncation-to-the-high-watermark") {
         return high_watermark.min(log_end);
     }
     match local {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_types::{LeaderEpoch, Monotonic, NodeId, planted};
+use stream_types::{LeaderEpoch, Monotonic, NodeId};
 
 use crate::PartitionKey;
 
@@ -96,9 +96,7 @@ impl FetchWatch {
     /// `replica.lag.time.max.ms` must not remove all that could replace it.
     pub fn keeps_isr(&self, key: PartitionKey) -> bool {
         self.unfetched.get(&key).is_some_and(|(partition, elapsed)| {
-            partition.others_in_sync > 1
-                && *elapsed <= self.session + ELECTION_WAIT
-                && !planted::is("a-silent-leader-expels-its-followers")
+            partition.others_in_sync > 1 && *elapsed <= self.session + ELECTION_WAIT
         })
     }
 }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch, planted};
+use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
 
 use crate::leader::{FlushPolicy, Leader};
 use crate::progress::Progress;
@@ -206,9 +206,6 @@ impl<Token> Leader<Token> {
     /// this epoch left: it could otherwise be elected without.
     fn may_join(&self, node: NodeId) -> bool {
         let Some(progress) = self.followers.get(&node) else { return false };
-        if planted::is("joining-needs-no-records") {
-            return !self.isr.contains(&node);
-        }
         !self.isr.contains(&node)
             && progress.starts_at_or_after(self.log_start)
             && progress.log_end.is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start)
@@ -216,12 +213,8 @@ impl<Token> Leader<Token> {
 
     /// The largest offset below which everybody who may be in sync has everything.
     pub(crate) fn replicated(&self) -> Offset {
-        let proposed =
-            self.proposed.as_deref().filter(|_| !planted::is("a-proposal-does-not-count")).unwrap_or_default();
+        let proposed = self.proposed.as_deref().unwrap_or_default();
         let mut committed = self.own_offset();
-        if planted::is("committed-by-the-leader-alone") {
-            return committed;
-        }
         for node in self.isr.iter().chain(proposed).filter(|node| **node != self.node) {
             let end = self.followers.get(node).and_then(|progress| progress.log_end);
             // Before its first fetch in this epoch nothing is known beyond what was committed.

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, planted};
+use stream_types::{LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 use crate::progress::Progress;
 use crate::purgatory::Purgatory;
@@ -193,9 +193,7 @@ impl<Token> Leader<Token> {
 
     /// Whether everything that earlier leaders left is committed: until then the high watermark may be lower than theirs.
     pub fn is_settled(&self) -> bool {
-        self.high_watermark >= self.epoch_start
-            || self.followers.is_empty()
-            || planted::is("a-new-leader-is-settled-at-once")
+        self.high_watermark >= self.epoch_start || self.followers.is_empty()
     }
 
     /// How many appends wait to be committed.
@@ -237,7 +235,7 @@ impl<Token> Leader<Token> {
     }
 
     pub(crate) fn advance(&mut self) -> Vec<Token> {
-        if !self.has_enough_replicas() && !planted::is("committed-by-too-few") {
+        if !self.has_enough_replicas() {
             return Vec::new();
         }
         let committed = self.replicated();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use stream_types::{Monotonic, NodeId, Offset, planted};
+use stream_types::{Monotonic, NodeId, Offset};
 
 use crate::leader::Leader;
 use crate::progress::Progress;
@@ -27,7 +27,7 @@ impl<Token> Leader<Token> {
 
     /// Whether no election can bring back records below `offset`. Eligible leader replicas are waited for until they rejoin the ISR.
     pub fn is_log_start_replicated(&self, offset: Offset) -> bool {
-        if offset <= Offset::ZERO || planted::is("delete-records-ignores-followers") {
+        if offset <= Offset::ZERO {
             return true;
         }
         let mut electable = self.isr.iter().chain(self.proposed.iter().flatten()).filter(|node| **node != self.node);

@@ -1,6 +1,6 @@
 //! When a damaged replica may be discarded: only when the controller cannot elect it, and another replica leads.
 
-use stream_types::{LeaderEpoch, NodeId, planted};
+use stream_types::{LeaderEpoch, NodeId};
 
 /// The next step for a damaged replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,8 +27,7 @@ pub struct Repair {
 impl Repair {
     /// Begins in `leader_epoch`. Only with `is_recovery_enabled` (`hanzo.version` 1) does stepping aside end that epoch.
     pub fn new(node: NodeId, leader_epoch: LeaderEpoch, is_recovery_enabled: bool) -> Repair {
-        let awaits_epoch = is_recovery_enabled && !planted::is("a-discarded-replica-rejoins-the-isr");
-        Repair { node, last_fetch_epoch: awaits_epoch.then_some(leader_epoch) }
+        Repair { node, last_fetch_epoch: is_recovery_enabled.then_some(leader_epoch) }
     }
 
     /// Decides from the partition's leader, its epoch, the ISR and the eligible leader replicas.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_types::{NodeId, Now, WallMillis, planted};
+use stream_types::{NodeId, Now, WallMillis};
 
 /// How far a clock may be ahead of another.
 pub const CLOCK_LEAD_MAX_MS: i64 = 60 * 60 * 1000;
@@ -47,7 +47,6 @@ impl VoterClocks {
         let (ahead, agreeing): (Vec<i64>, Vec<i64>) =
             voters.iter().filter_map(lead).partition(|lead| *lead > CLOCK_LEAD_MAX_MS);
         match ahead.iter().min() {
-            _ if planted::is("any-clock-expires-records") => ClockCheck::Agrees,
             Some(lead_ms) if 2 * ahead.len() > voters.len() => ClockCheck::Ahead { lead_ms: *lead_ms },
             _ if !voters.is_empty() && 2 * agreeing.len() >= voters.len() => ClockCheck::Agrees,
             _ => ClockCheck::Unknown,

@@ -4,8 +4,11 @@
 //! constant `false` in every profile. With it, a test can turn bugs on for a thread. Only with the server's feature of the same name does
 //! the variable `HANZO_STREAM_PLANTED` name one for a whole broker.
 //!
-//! `tests/planted/bugs.py` lists every bug that a test of the binary has to find, and `tests/sim/tests/found.rs` those for the simulator.
-//! In `tests/embedded`, each script names its own, and `planted.rs` those for the ledger.
+//! They calibrate the checkers: `tests/planted` names those for the tests of the binary, `found.rs` in `tests/sim` those for the simulator,
+//! and `planted.rs` in `tests/embedded` those for the ledger. A few set a test's scene, such as a panic in a certain task.
+//!
+//! Do not plant a bug for a regression test: see the test fail before its fix, or revert the fix once. Every reader of the code has to
+//! subtract each site, so `tests/tidy` holds their total.
 
 use std::cell::RefCell;
 use std::sync::OnceLock;

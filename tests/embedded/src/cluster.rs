@@ -54,23 +54,28 @@ struct Machine {
 }
 
 impl Cluster {
-    /// Starts three nodes that are brokers and controllers. `settings` are `key=value`, separated by white space. `bugs` are planted.
-    pub async fn of_three(settings: &str, bugs: &'static str) -> Cluster {
-        let cluster = Cluster::new(&[1, 2, 3], &[1, 2, 3], settings, bugs);
+    /// Starts three nodes that are brokers and controllers. `settings` are `key=value`, separated by white space.
+    pub async fn of_three(settings: &str) -> Cluster {
+        let cluster = Cluster::new(&[1, 2, 3], &[1, 2, 3], settings);
         cluster.start_all().await;
         cluster
     }
 
     /// Starts three brokers and a dedicated controller, node 4. Any number of the brokers can then fail.
-    pub async fn with_controller(settings: &str, bugs: &'static str) -> Cluster {
-        let cluster = Cluster::new(&[1, 2, 3], &[4], settings, bugs);
+    pub async fn with_controller(settings: &str) -> Cluster {
+        let cluster = Cluster::new(&[1, 2, 3], &[4], settings);
         cluster.start_all().await;
         cluster
     }
 
     /// Machines with empty disks. In `settings`, `{id}` is the node's id, `{address}` the cluster's IP address, and `{dir}` the
     /// parent for several `log.dirs`.
-    pub fn new(brokers: &[i32], voters: &[i32], settings: &str, bugs: &'static str) -> Cluster {
+    pub fn new(brokers: &[i32], voters: &[i32], settings: &str) -> Cluster {
+        Cluster::with_bugs(brokers, voters, settings, "")
+    }
+
+    /// The same with planted bugs on the nodes' threads, separated by commas.
+    pub fn with_bugs(brokers: &[i32], voters: &[i32], settings: &str, bugs: &'static str) -> Cluster {
         let reserve = |address| Some((address, TcpListener::bind(format!("{address}:{FIRST_PORT}")).ok()?));
         let (address, _reservation) = (1..=254)
             .map(|last| Ipv4Addr::new(127, 57, 0, last))

@@ -96,13 +96,13 @@ pub fn on_both_hosts(script: impl AsyncFn() + Sync) {
 
 /// For a script that needs the virtual host's faults, or waits for long. It is skipped where the C library is not glibc.
 pub fn on_virtual_host(script: impl AsyncFnOnce() + Send) {
-    script_finds(&[], async move |_| script().await);
+    script_finds(&[], script);
 }
 
-/// The same for a script that takes the bugs to plant. In a build that has them, it must also fail with each of `bugs`, which are
+/// The same, but in a build that has planted bugs the script must also fail with each of `bugs`, which are
 /// pairs of a bug and a part of the failure's message.
-pub fn script_finds(bugs: &[(&str, &str)], script: impl AsyncFnOnce(&'static str) + Send) {
-    let host = VirtualHost::new(async move |_, bugs| script(bugs).await);
+pub fn script_finds(bugs: &[(&str, &str)], script: impl AsyncFnOnce() + Send) {
+    let host = VirtualHost::new(async move |_, _| script().await);
     if !stream_scheduler::IS_SUPPORTED {
         return;
     }
@@ -132,7 +132,7 @@ pub(crate) fn is_virtual() -> bool {
 
 fn run_here(seed: u64, bugs: &'static str, script: impl AsyncFnOnce(u64, &'static str) + Send) -> ! {
     println!();
-    // Also for the object store's threads, which belong to no node.
+    // For every thread of the run, including the object store's, which belong to no node.
     stream_types::planted::choose(bugs.to_owned());
     stream_scheduler::run(seed, move || {
         let script = std::panic::AssertUnwindSafe(|| on_threaded_host(script(seed, bugs)));

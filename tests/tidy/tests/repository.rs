@@ -4,8 +4,8 @@ use std::process::Command;
 
 use stream_tidy::repository::{Offence, Repository, root};
 use stream_tidy::rules::{
-    deletions, dependencies, documentation, handlers, links, machine_paths, modules, names, purity, size, structure,
-    todo, traps, unused, unwrap,
+    deletions, dependencies, documentation, handlers, links, machine_paths, modules, names, planted, purity, size,
+    structure, todo, traps, unused, unwrap,
 };
 
 fn assert_none(rule: &str, mut offences: Vec<Offence>) {
@@ -63,6 +63,11 @@ fn names_say_something() {
 #[test]
 fn only_one_module_deletes_segment_data() {
     assert_none("deletions", deletions::check(&Repository::load()));
+}
+
+#[test]
+fn the_total_of_planted_bugs_is_held() {
+    assert_none("planted", planted::check(&Repository::load()));
 }
 
 #[test]

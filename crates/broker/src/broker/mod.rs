@@ -128,9 +128,7 @@ impl Broker {
     /// brokers, and an admin client waits for a controller that is not listed.
     pub(crate) fn controller_id(&self) -> NodeId {
         let Some(leader) = self.controller.status().leader else { return NodeId(-1) };
-        let is_listed =
-            |is_fenced: bool| !is_fenced || stream_types::planted::is("a-fenced-broker-is-named-as-the-controller");
-        if self.image().broker(leader).is_some_and(|broker| is_listed(broker.fenced)) { leader } else { self.node_id() }
+        if self.image().broker(leader).is_some_and(|broker| !broker.fenced) { leader } else { self.node_id() }
     }
 
     /// The epoch of this broker's registration; -1 before it.

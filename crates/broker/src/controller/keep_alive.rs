@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_types::{Monotonic, NodeId, planted};
+use stream_types::{Monotonic, NodeId};
 use tokio::sync::Notify;
 
 use super::driver::ControllerHandle;
@@ -26,7 +26,7 @@ pub(super) struct KeepAlive {
 
 impl KeepAlive {
     pub(super) fn begin(&self, now: Monotonic, messages: Messages) {
-        if !messages.is_empty() && !planted::is("a-syncing-node-is-silent") {
+        if !messages.is_empty() {
             *self.busy.lock() = Some((now, messages));
             self.begun.notify_one();
         }

@@ -11,7 +11,6 @@ use stream_metadata::controller::{
 };
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_rpc::join_address;
-use stream_types::planted;
 
 use crate::broker::Broker;
 
@@ -124,7 +123,7 @@ pub(super) async fn controlled_shutdown(broker: &Broker) -> bool {
 
 /// Waits until this node knows the next active controller, to which [`unlist`] goes. Once its listeners are closed it would not hear of it.
 async fn wait_for_successor(broker: &Broker) {
-    if broker.controller.status().voters.len() == 1 || planted::is("a-controller-stops-before-it-knows-its-successor") {
+    if broker.controller.status().voters.len() == 1 {
         return;
     }
     let deadline = broker.clock.deadline(SUCCESSOR_TIMEOUT);

@@ -13,7 +13,7 @@ use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::has_version_4;
 use stream_metadata::image::grows_with_cluster;
 use stream_replica::Phase;
-use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex, planted};
+use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex};
 use tokio::sync::oneshot;
 
 use super::fill_holes::Search;
@@ -35,7 +35,7 @@ impl Broker {
         let replica = Arc::clone(partition);
         let found = partition.with_writer(move |log| Ok(lost_beginning(&replica, log))).await;
         let Some(lost) = found.map_err(|error| error.to_string())? else { return Ok(()) };
-        if has_version_4(&self.image()) && !planted::is("a-lost-beginning-counts-as-deleted") {
+        if has_version_4(&self.image()) {
             // First: a standby that sees the new log start has to find out that no deletion has set it.
             let report = ReplicaReport::LosesBeginning(lost.clone());
             report_replica::send(self, partition, partition.leader_epoch(), report).await?;
@@ -137,7 +137,7 @@ impl Broker {
 
     /// Has the controller record that these replicas may have records which are about to be given up.
     async fn record_loss(&self, partition: &Partition, replicas: BTreeSet<NodeId>) -> Result<(), String> {
-        let is_recorded = has_version_4(&self.image()) && !planted::is("an-accepted-loss-is-not-recorded");
+        let is_recorded = has_version_4(&self.image());
         let hole = partition.reader().and_then(|reader| reader.missing_offsets());
         let Some(hole) = hole.filter(|_| is_recorded && !replicas.is_empty()) else { return Ok(()) };
         let report = ReplicaReport::AcceptsLoss { offset: hole.start, replicas: replicas.into_iter().collect() };

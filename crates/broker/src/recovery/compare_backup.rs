@@ -15,7 +15,7 @@ use stream_replica::Phase;
 use stream_store::backup::Backups;
 use stream_store::read::{Stored, StoredBatches};
 use stream_store::tier::Manifests;
-use stream_types::{Offset, planted};
+use stream_types::Offset;
 
 use super::{advance, has_lost_disk, key_of, write_held};
 use crate::broker::Broker;
@@ -25,7 +25,7 @@ use crate::storage::partitions::{Partition, blocking};
 
 /// Keeps a sole replica from leading until it is compared with its backup. It has no role now.
 pub(crate) fn await_backup(broker: &Broker, image: &MetadataImage, partition: &Partition) {
-    if is_only_backed_up(broker, image, partition) && !planted::is("the-backup-is-no-replica") {
+    if is_only_backed_up(broker, image, partition) {
         partition.recovery(|state| state.advance(Phase::Serving, Phase::AwaitsBackup));
     }
 }

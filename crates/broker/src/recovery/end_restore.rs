@@ -7,7 +7,7 @@ use stream_log::{Log, LogError, OpenTransaction, TransactionFate};
 use stream_remote::backup::{AppendTimes, LastTransaction, Outcome};
 use stream_replica::Phase;
 use stream_store::tier::Manifests;
-use stream_types::{Now, ProducerId, WallMillis, planted};
+use stream_types::{Now, ProducerId, WallMillis};
 
 use super::{advance, has_lost_disk, key_of, write_held};
 use crate::broker::Broker;
@@ -96,9 +96,7 @@ async fn gather(broker: &Broker, partition: &Partition) -> Result<Evidence, Rest
         evidence.tiered =
             broker.store.request(|store, _| TieredOutcomes::load(Manifests::new(store), key, range)).await?;
     }
-    if !planted::is("a-restored-log-aborts-every-open-transaction") {
-        let producer_ids = open.iter().map(|open| open.producer_id).collect();
-        evidence.last = broker.transactions.last_transactions(producer_ids).await.map_err(RestoreError::Write)?;
-    }
+    let producer_ids = open.iter().map(|open| open.producer_id).collect();
+    evidence.last = broker.transactions.last_transactions(producer_ids).await.map_err(RestoreError::Write)?;
     Ok(evidence)
 }

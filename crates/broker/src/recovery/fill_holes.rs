@@ -12,7 +12,7 @@ use stream_metadata::PartitionImage;
 use stream_replica::{Phase, RecoveryState};
 use stream_rpc::CallError;
 use stream_store::read::{Stored, StoredBatches};
-use stream_types::{NodeId, Offset, planted};
+use stream_types::{NodeId, Offset};
 
 use super::key_of;
 use crate::broker::Broker;
@@ -83,8 +83,7 @@ impl Broker {
             return Search { obstacles: vec!["the log is offline".to_owned()], ..Search::default() };
         };
         let others = assigned.replicas.iter().copied().filter(|replica| *replica != self.node_id());
-        let store = (!planted::is("a-repair-ignores-the-store")).then_some(Source::Store);
-        let sources = others.map(Source::Replica).chain(store).collect();
+        let sources = others.map(Source::Replica).chain([Source::Store]).collect();
         let search = Search::default();
         let mut pass = Pass {
             broker: self,
@@ -134,7 +133,7 @@ impl Pass<'_> {
         let may_be_late = partition.recovery(|state| state.was_repaired_within(now.monotonic, LATE_REPORTS_END));
         let mut plan = self.survey(LogReader::survey_suspects).await?;
         // Retention or DeleteRecords came first. That explains the report as a repair would, also in the next pass.
-        let was_deleted = plan.has_deleted_suspect && !planted::is("deleted-damage-stays-reported");
+        let was_deleted = plan.has_deleted_suspect;
         if was_deleted {
             partition.recovery(|state| {
                 state.note_repair(now.monotonic);

@@ -198,7 +198,7 @@ impl Repairer {
         self.note_first_lost(was_damaged && search.has_filled && !has_lost_disk);
         search.is_worth_repeating |= has_yielded;
         let may_copy = matches!(self.partition.phase(), Phase::Serving | Phase::AwaitsCopy);
-        if may_copy && ((search.needs_copy && self.partition.is_damaged()) || self.is_planted()) {
+        if may_copy && search.needs_copy && self.partition.is_damaged() {
             if self.copy(&mut search).await {
                 self.first_lost = None;
             }
@@ -258,10 +258,6 @@ impl Repairer {
         super::assigned(&self.broker, &self.partition)
     }
 
-    fn is_planted(&self) -> bool {
-        planted::is("a-damaged-log-is-discarded-for-any-leader") && self.partition.is_damaged()
-    }
-
     /// Whether it has asked the controller for another leader.
     async fn yield_leadership(&self, assigned: &PartitionImage) -> bool {
         let candidates = assigned.isr.iter().chain(&assigned.eligible_leader_replicas);
@@ -283,9 +279,6 @@ impl Repairer {
     async fn search(&mut self) -> Search {
         let partition = Arc::clone(&self.partition);
         let _turn = partition.turn_to_repair().await;
-        if self.is_planted() {
-            return Search::default();
-        }
         if partition.reader().is_none() && !partition.is_damaged() {
             // It is being opened again, and its files may come back.
             return Search { is_worth_repeating: true, ..Search::default() };
@@ -357,7 +350,7 @@ impl Repairer {
 
     /// Stages the leader's log, unless that is of no use or impossible. `false` if the repair has to wait.
     async fn stage(&mut self, leader: Option<NodeId>, search: &mut Search) -> bool {
-        let is_skipped = search.is_unusable || self.is_planted() || planted::is("a-whole-copy-is-not-staged");
+        let is_skipped = search.is_unusable || planted::is("a-whole-copy-is-not-staged");
         let Some(leader) = leader.filter(|_| !is_skipped) else { return true };
         match StagedCopy::complete(&self.broker, &self.partition, leader, self.staged.take()).await {
             Ok(staged) => self.staged = Some(staged),
@@ -401,9 +394,8 @@ impl Repairer {
 
     async fn is_leader_intact(&self, leader: Option<NodeId>, surveys: bool) -> bool {
         let (broker, partition) = (&self.broker, &self.partition);
-        let Some(leader) = leader.filter(|leader| *leader != broker.node_id()) else { return self.is_planted() };
+        let Some(leader) = leader.filter(|leader| *leader != broker.node_id()) else { return false };
         match log_ranges::is_intact(broker, leader, partition, surveys).await {
-            _ if self.is_planted() => true,
             Err(CallError::Unsupported) => {
                 // Release 0.4.0 answers this only with a log that it takes for intact.
                 let query = leader_logs::Query::new(&broker.image(), partition.topic_id, partition.id.partition, None);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stream_log::{FillError, LogError, SampleAge, StagedLog};
 use stream_rpc::CallError;
-use stream_types::{Monotonic, NodeId, Offset, planted};
+use stream_types::{Monotonic, NodeId, Offset};
 
 use crate::context::Context;
 use crate::replication::log_ranges::{self, Holding};
@@ -31,8 +31,10 @@ struct AppendTimes {
 impl AppendTimes {
     fn samples(&self, now: Monotonic) -> Vec<SampleAge> {
         let elapsed_ms = now.since(self.received).as_millis() as i64;
-        let ages_ms = self.ages_ms.iter().filter(|_| !planted::is("a-whole-copy-has-no-append-times"));
-        ages_ms.map(|&(offset, age_ms)| SampleAge { offset, age_ms: age_ms.saturating_add(elapsed_ms) }).collect()
+        self.ages_ms
+            .iter()
+            .map(|&(offset, age_ms)| SampleAge { offset, age_ms: age_ms.saturating_add(elapsed_ms) })
+            .collect()
     }
 }
 

@@ -12,7 +12,6 @@ use stream_remote::backup::{Comparison, Contents};
 use stream_replica::Phase;
 use stream_store::backoff;
 use stream_store::backup::Backups;
-use stream_types::planted;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -101,10 +100,10 @@ async fn compare_all(
         let _ = is_released.await;
     }
     let mut evidence = rollback(&broker, &sole, &backups);
-    for partition in sole.iter().filter(|_| !planted::is("a-late-answer-of-the-store-is-ignored")) {
+    for partition in &sole {
         evidence = evidence.or(Box::pin(compare_serving(&broker, partition, &backups)).await);
     }
-    if let Some(evidence) = evidence.filter(|_| !planted::is("the-backup-follows-a-rollback")) {
+    if let Some(evidence) = evidence {
         // A repair reads only a store that the cluster owns.
         while sole.iter().any(|partition| partition.phase().delays_leadership() && !partition.is_deleted()) {
             tokio::time::sleep(backoff(1)).await;

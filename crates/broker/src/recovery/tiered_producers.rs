@@ -6,7 +6,6 @@ use std::sync::Arc;
 use stream_log::LogState;
 use stream_store::backoff;
 use stream_store::tier::Manifests;
-use stream_types::planted;
 
 use super::key_of;
 use crate::broker::Broker;
@@ -17,7 +16,7 @@ use crate::storage::partitions::{Partition, blocking};
 pub(super) async fn restore_all(broker: &Broker) {
     let (image, mut partitions) = (broker.image(), broker.partitions.all());
     partitions.retain(|partition| image.tiered(partition.topic_id, partition.id.partition).is_some());
-    if partitions.is_empty() || broker.store.client.is_none() || planted::is("tiered-producers-stay-lost") {
+    if partitions.is_empty() || broker.store.client.is_none() {
         return;
     }
     let lacks = |partition: &Arc<Partition>| partition.writer().log().is_some_and(|log| log.lacks_tiered_producers());

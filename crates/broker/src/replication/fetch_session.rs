@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_replica::FetchPosition;
-use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid, planted};
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 
 use super::{FetchSettings, Key};
@@ -71,7 +71,7 @@ impl FetchSession {
 
     /// A request was not sent. If the session was to forget partitions, the next request replaces it.
     pub(super) fn not_sent(&mut self, request: &FetchRequest, partitions: &BTreeMap<Key, Arc<Partition>>) {
-        if !request.forgotten_topics_data.is_empty() && !planted::is("a-dropped-response-is-not-repeated") {
+        if !request.forgotten_topics_data.is_empty() {
             *self = FetchSession {
                 session_id: self.session_id,
                 backoffs: std::mem::take(&mut self.backoffs),

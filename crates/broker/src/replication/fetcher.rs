@@ -180,9 +180,6 @@ impl Fetcher {
 
     /// Sends a Fetch without partitions, outside the fetch session.
     async fn keep_alive(&self, connection: &Connection) -> Result<(), ClientError> {
-        if planted::is("a-follower-sends-no-empty-fetch") {
-            return Ok(());
-        }
         let replica_epoch = self.settings.broker_epoch.load(Ordering::Acquire);
         let request = FetchRequest {
             max_wait_ms: KEEP_ALIVE_WAIT_MS,

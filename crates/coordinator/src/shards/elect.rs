@@ -1,6 +1,6 @@
 //! Election and resignation.
 
-use stream_types::{Now, planted};
+use stream_types::Now;
 
 use super::{Leadership, LedShard, Loading, Phase, Shards, State};
 use crate::{LoadId, Machine};
@@ -19,12 +19,7 @@ impl<M: Machine> Shards<M> {
 
     /// This broker does not lead the shard's partition. A load in progress is cancelled.
     pub fn resigned(&mut self, shard: i32) {
-        let state = self.led.remove(&shard).map(|led| led.state);
-        if let Some(State::Loading(Loading { phase: Phase::AwaitingCommit(end), .. })) = state
-            && planted::is("a-load-outlives-its-leadership")
-        {
-            self.abandoned_wait.get_or_insert((shard, end));
-        }
+        self.led.remove(&shard);
     }
 
     /// The directory of the shard's log has failed.

@@ -39,9 +39,7 @@ impl<M: Machine> Shards<M> {
         if self.is_stopping {
             return reads;
         }
-        self.abandoned_wait
-            .take_if(|(shard, end)| matches!(log_state(*shard), LogState::Open(log) if log.high_watermark >= *end));
-        let is_busy = self.abandoned_wait.is_some() || self.led.values().any(LedShard::is_reading);
+        let is_busy = self.led.values().any(LedShard::is_reading);
         for led in self.led.values_mut() {
             let State::Loading(loading) = &mut led.state else { continue };
             let state = log_state(led.id.shard);
@@ -52,7 +50,7 @@ impl<M: Machine> Shards<M> {
                 continue;
             }
             if log.high_watermark < log.log_end {
-                loading.phase = Phase::AwaitingCommit(log.log_end);
+                loading.phase = Phase::AwaitingCommit;
                 continue;
             }
             let mut load = match std::mem::replace(&mut loading.phase, Phase::Reading) {

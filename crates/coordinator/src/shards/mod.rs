@@ -105,8 +105,6 @@ pub struct Shards<M: Machine> {
     is_stopping: bool,
     replies: Replies<M>,
     notices: Vec<(i32, Notice)>,
-    /// Set only by a planted bug: a wait for a high watermark that was not cancelled, and blocks all reads.
-    abandoned_wait: Option<(i32, Offset)>,
 }
 
 struct LedShard<M: Machine> {
@@ -135,8 +133,8 @@ enum Phase<M> {
     Backoff(Monotonic),
     /// Waits for the log to open and to lead.
     AwaitingLog,
-    /// Waits for the high watermark to reach this log end offset: no reply may depend on records that can still be truncated.
-    AwaitingCommit(Offset),
+    /// Waits for the high watermark to reach the log end offset: no reply may depend on records that can still be truncated.
+    AwaitingCommit,
     /// The caller has the [`Load`].
     Reading,
     /// Waits for its turn to read the next chunk.
@@ -153,7 +151,6 @@ impl<M: Machine> Shards<M> {
             is_stopping: false,
             replies: Vec::new(),
             notices: Vec::new(),
-            abandoned_wait: None,
         }
     }
 

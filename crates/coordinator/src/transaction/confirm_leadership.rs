@@ -4,7 +4,7 @@
 //! before such a response. Only the leader can commit that record, and any other broker then responds with an error that clients retry.
 
 use stream_codec::Str;
-use stream_types::{ErrorCode, limits, planted};
+use stream_types::{ErrorCode, limits};
 
 use super::{Transactions, TxnCommand, TxnReply, record};
 use crate::{CoordinatorRecord, TxnProducer};
@@ -16,7 +16,7 @@ impl<Token> Transactions<Token> {
         command: &TxnCommand,
         reply: &Result<TxnReply, ErrorCode>,
     ) -> Option<CoordinatorRecord> {
-        if !is_fatal(reply) || planted::is("a-former-coordinator-ends-a-producer") {
+        if !is_fatal(reply) {
             return None;
         }
         let (id, sender) = sender(command)?;

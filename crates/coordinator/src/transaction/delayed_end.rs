@@ -8,7 +8,7 @@
 //! A new coordinator suspects every open connection. It exempts a client that never repeats an EndTxn: that one cannot begin another
 //! transaction in its epoch without the response, so it has no delayed request.
 
-use stream_types::{Monotonic, limits, planted};
+use stream_types::{Monotonic, limits};
 
 use super::{ClientConnection, EndTxn};
 
@@ -49,7 +49,6 @@ impl EndGuard {
     pub(super) fn admit(&mut self, &EndTxn { connection, is_sent_once, .. }: &EndTxn) -> bool {
         // A large pool may never come back to the same connection.
         let is_admitted = !self.is_armed
-            || planted::is("a-delayed-end-txn-is-believed")
             || (self.is_inherited && is_sent_once)
             || connection.opened > self.began
             || self.trusted.contains(&connection.id)

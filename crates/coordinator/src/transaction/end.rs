@@ -1,7 +1,7 @@
 //! EndTxn, and the aborts that the coordinator decides itself.
 
 use stream_codec::Str;
-use stream_types::{ErrorCode, Now, ProducerEpoch, planted};
+use stream_types::{ErrorCode, Now, ProducerEpoch};
 
 use super::{EndGuard, EndTxn, LAST_CLIENT_EPOCH, Rejection, TimerKey, Transaction, Transactions, TxnState, TxnStep};
 use crate::TxnProducer;
@@ -130,8 +130,7 @@ impl Transaction {
 
     fn prepared(&self, now: Now, is_commit: bool, bumps_epoch: bool) -> Transaction {
         // Only a log that Kafka wrote can have an open transaction in the last epoch.
-        let bumped =
-            self.producer.epoch.get().checked_add(1).filter(|_| bumps_epoch && !planted::is("an-epoch-is-not-bumped"));
+        let bumped = self.producer.epoch.get().checked_add(1).filter(|_| bumps_epoch);
         Transaction {
             producer: TxnProducer { epoch: bumped.map_or(self.producer.epoch, ProducerEpoch), ..self.producer },
             state: if is_commit { TxnState::PrepareCommit } else { TxnState::PrepareAbort },

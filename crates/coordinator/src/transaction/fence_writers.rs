@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stream_types::{ErrorCode, Now, planted};
+use stream_types::{ErrorCode, Now};
 
 use super::{Transaction, Transactions, TxnState, TxnStep};
 use crate::event::{CoordinatorEvent, bounded};
@@ -21,7 +21,6 @@ impl<Token> Transactions<Token> {
         let writes = |transaction: &Transaction| {
             transaction.state == TxnState::Ongoing
                 && transaction.partitions.iter().any(|partition| topics.contains(&partition.topic))
-                && !planted::is("a-rejoin-leaves-transactions-open")
         };
         let open = self.ids.iter().filter(|(_, entry)| writes(&entry.transaction)).take(ABORTS_MAX);
         let open: Vec<_> = open.map(|(id, entry)| (id.clone(), entry.transaction.producer)).collect();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::Str;
-use stream_types::{ErrorCode, Monotonic, Now, Offset, planted};
+use stream_types::{ErrorCode, Monotonic, Now, Offset};
 
 use super::{TimerKey, TransactionConfig, Transactions, TxnCommand, TxnReply, TxnState, TxnStep, WriteMarkers};
 use crate::timers::Timers;
@@ -125,7 +125,7 @@ impl<Token: fmt::Debug> Machine for Transactions<Token> {
         self.record_bytes_max = bytes;
     }
 
-    fn can_reply_before_commit(reply: &TxnReply) -> bool {
-        planted::is("a-transaction-ends-before-its-prepare-record-commits") && matches!(reply, TxnReply::Ended(_))
+    fn can_reply_before_commit(_: &TxnReply) -> bool {
+        false
     }
 }

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use stream_codec::batch::{Batch, BatchError, BatchHeader, Marker};
-use stream_types::{Offset, ProducerId, planted};
+use stream_types::{Offset, ProducerId};
 
 use super::filter::{Filter, Kept, with_delete_horizon};
 use super::plan::CompactionPlan;
@@ -76,7 +76,6 @@ impl Progress {
             return Ok(if is_needed { Kept::Whole } else { Kept::Nothing });
         }
         let has_kept_batch = self.is_kept.remove(&header.producer_id);
-        let has_kept_batch = has_kept_batch.filter(|_| !planted::is("a-marker-is-compacted-before-its-records"));
         if has_kept_batch == Some(true) || plan.producers.is_last_marker(header) {
             return Ok(Kept::Whole);
         }

@@ -16,7 +16,7 @@ pub(crate) mod snapshot;
 
 use std::sync::Arc;
 
-use stream_types::{Monotonic, Now, Offset, planted};
+use stream_types::{Monotonic, Now, Offset};
 
 use self::index::Index;
 use self::sample_file::SampleFile;
@@ -111,10 +111,6 @@ impl Dedup {
 
     /// The log was truncated to `end`.
     pub(crate) fn truncate(&mut self, end: Offset) {
-        if planted::is("an-id-is-remembered-across-a-truncation") {
-            self.indexed_to = self.indexed_to.min(end);
-            return;
-        }
         self.rewind(end);
         self.file.is_stale |= self.samples.truncate(end);
     }

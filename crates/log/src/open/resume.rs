@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use stream_types::{Offset, planted};
+use stream_types::Offset;
 
 use super::Opening;
 use crate::error::LogError;
@@ -34,9 +34,7 @@ impl Opening<'_> {
         };
         self.replay = replay;
         self.load_aborted(segment.base_offset)?;
-        if !planted::is("a-resumed-recovery-forgets-aborts") {
-            decode(&checkpoint.aborted).for_each(|entry| self.replay.transactions.aborted.push(entry));
-        }
+        decode(&checkpoint.aborted).for_each(|entry| self.replay.transactions.aborted.push(entry));
         for entry in &checkpoint.epochs {
             self.epochs.assign(entry.epoch, entry.start_offset);
         }

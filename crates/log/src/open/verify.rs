@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use stream_types::{Offset, planted};
+use stream_types::Offset;
 
 use super::Opening;
 use crate::delete;
@@ -31,7 +31,7 @@ impl Opening<'_> {
     pub(super) fn verify(&mut self, log_end: Offset) -> Result<Continuity, LogError> {
         let HolesFile { holes: mut missing, lost } = self.listed.clone();
         missing.retain(|hole| hole.offsets.end <= log_end);
-        let Some(extent) = self.recovery.extent.filter(|_| !planted::is("a-log-starts-at-its-first-segment")) else {
+        let Some(extent) = self.recovery.extent else {
             let gaps_end = self.gaps(Offset::ZERO..log_end)?.last().map_or(Offset::ZERO, |gap| gap.end);
             return Ok(Continuity { missing, lost, gaps_end, ..Continuity::default() });
         };
@@ -40,11 +40,10 @@ impl Opening<'_> {
         for hole in &mut missing {
             hole.lacks_epochs |= !has_same_epochs || hole.offsets.end > extent.end;
         }
-        let is_skipped = !missing.is_empty() && planted::is("a-log-with-a-hole-is-not-verified");
-        if !has_same_epochs && !is_skipped {
+        if !has_same_epochs {
             self.rebuild_epochs(&extent, log_end, &missing)?;
         }
-        if extent.crc_of_aborted(&self.replay.transactions.aborted) != extent.aborted_crc && !is_skipped {
+        if extent.crc_of_aborted(&self.replay.transactions.aborted) != extent.aborted_crc {
             self.rebuild_aborted(log_end, &missing)?;
         }
         Ok(Continuity { missing, lost, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
@@ -52,7 +51,7 @@ impl Opening<'_> {
 
     /// Adds the gaps that the extent contradicts, and that begin below `end`.
     pub(super) fn add_unlisted_holes(&self, holes: &mut Vec<Hole>, end: Offset) -> Result<(), LogError> {
-        let Some(extent) = self.recovery.extent.filter(|_| !planted::is("a-log-starts-at-its-first-segment")) else {
+        let Some(extent) = self.recovery.extent else {
             return Ok(());
         };
         let is_same = extent.crc_of_segments(&self.segments) == extent.segments_crc;

@@ -4,7 +4,7 @@
 //! and would win an election. So a single batch, or the file alone, is not believed against the other batches.
 
 use stream_codec::batch::BatchHeader;
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{LeaderEpoch, Offset};
 
 use crate::epoch::{EpochStart, Epochs};
 use crate::error::LogError;
@@ -66,10 +66,10 @@ impl WalkedEpochs {
                 entry.start_offset < verified_end || is_attested || is_in_hole
             });
         }
-        let (mut unconfirmed, is_doubted) = (None, !planted::is("every-recovered-epoch-is-believed"));
+        let mut unconfirmed = None;
         for (index, Run { start, batches }) in self.runs.iter().enumerate() {
             let next = self.runs.get(index + 1);
-            let is_single = *batches == 1 && is_doubted;
+            let is_single = *batches == 1;
             // A Fetch reports that batch.
             if is_single && next.is_some_and(|next| next.start.epoch < start.epoch) {
                 continue;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
-use stream_types::{Offset, WallMillis, planted};
+use stream_types::{Offset, WallMillis};
 
 use super::Producers;
 use super::snapshot::Snapshot;
@@ -168,9 +168,6 @@ impl Replay {
 
     /// Forgets the transactions that may have ended in the hole. Otherwise their producers' next markers would decide them.
     pub(crate) fn cross(&mut self, hole: &Hole) {
-        if planted::is("a-lost-marker-is-not-replaced") {
-            return;
-        }
         for transaction in hole.may_end(self.producers.open_transactions(false)) {
             self.producers.forget_transaction(transaction.producer_id);
         }

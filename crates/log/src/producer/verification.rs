@@ -5,7 +5,7 @@
 //! producer has a later marker. It is only an offset, so the log keeps nothing for verifications that are never completed.
 
 use stream_codec::batch::BatchHeader;
-use stream_types::{LeaderEpoch, Offset, ProducerId, planted};
+use stream_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::Producers;
 use crate::error::AppendError;
@@ -57,6 +57,6 @@ impl Producers {
 
     pub(super) fn is_guard_valid(&self, producer_id: ProducerId, guard: VerificationGuard) -> bool {
         let last_marker = self.get(producer_id).map_or(self.last_expired_marker, |entry| entry.last_marker);
-        last_marker < guard.log_end || planted::is("a-marker-does-not-end-a-verification")
+        last_marker < guard.log_end
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchBuilder, BatchHeader, HEADER_BYTES, Marker};
-use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis, planted};
+use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
 
 use super::survey::RepairPlan;
 use super::{FillError, Hole};
@@ -65,7 +65,7 @@ pub(super) fn lost_transactions(
     snapshots: Snapshots<'_>,
 ) -> Result<Vec<LostTransaction>, LogError> {
     let candidates = hole.may_end(open);
-    if candidates.is_empty() || planted::is("a-lost-marker-is-not-replaced") {
+    if candidates.is_empty() {
         return Ok(Vec::new());
     }
     let next_snapshot = snapshots.offsets.iter().find(|offset| **offset >= hole.offsets.end);

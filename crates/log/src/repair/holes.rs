@@ -13,7 +13,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use stream_types::{Offset, ProducerId, planted};
+use stream_types::{Offset, ProducerId};
 
 use crate::delete::remove_auxiliary;
 use crate::disk::Disk;
@@ -175,7 +175,7 @@ impl LogReader {
 
     /// Suspects the segments that end within a batch where a hole begins. No read gets there, and those bytes would keep a repair out.
     pub(crate) fn suspect_cut_segments(&self) {
-        for hole in self.holes().into_iter().filter(|_| !planted::is("a-cut-segment-is-not-suspected")) {
+        for hole in self.holes() {
             let before = self.view.read().segments.iter().rfind(|it| it.base_offset <= hole.offsets.start).cloned();
             if let Some(segment) = before.filter(|segment| segment.scan_end().is_ok_and(|(_, is_whole)| !is_whole)) {
                 self.suspect(segment.base_offset);

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::EPOCH_AT;
-use stream_types::{Offset, Uuid, WallMillis, planted};
+use stream_types::{Offset, Uuid, WallMillis};
 
 use super::room::check_room;
 use super::survey::{IntactBatches, Loss, RepairPlan, WrongEpoch};
@@ -339,7 +339,7 @@ impl Log {
             base
         };
         // An id must not outlive its record, or the event would be dropped when it is sent again.
-        if let Some(dedup) = self.dedup.as_mut().filter(|_| !planted::is("ids-outlive-their-records")) {
+        if let Some(dedup) = &mut self.dedup {
             dedup.rewind(base);
         }
         self.reader.forget_hints();

@@ -15,7 +15,7 @@ mod write;
 use std::io;
 use std::path::Path;
 
-use stream_types::{Offset, planted};
+use stream_types::Offset;
 
 use crate::config::LogConfig;
 use crate::delete::remove_auxiliary;
@@ -90,9 +90,6 @@ impl LogReader {
 impl Log {
     /// Comes before any change to batches that are written already, or to the state that is derived from them. Needs no space.
     pub(crate) fn discard_checkpoint(&mut self) -> Result<(), LogError> {
-        if planted::is("a-segment-checkpoint-outlives-its-batches") {
-            return Ok(());
-        }
         self.reader.checkpoint.lock().reset();
         remove(&**self.disk(), self.dir()).map_err(|error| self.storage_failed(error))
     }

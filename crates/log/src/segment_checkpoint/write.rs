@@ -9,7 +9,7 @@
 
 use std::sync::{Arc, Weak};
 
-use stream_types::{Offset, planted};
+use stream_types::Offset;
 
 use super::{Installed, SegmentCheckpoint};
 use crate::dir_health::DirHealth;
@@ -139,10 +139,7 @@ impl CheckpointWork {
 impl StagedCheckpoint {
     /// A failure takes the log directory offline.
     pub fn sync(self) -> Option<SyncedCheckpoint> {
-        let StagedCheckpoint { mut work, file } = self;
-        if planted::is("a-segment-checkpoint-names-unsynced-entries") {
-            work.unsynced_indexes.clear();
-        }
+        let StagedCheckpoint { work, file } = self;
         for file in work.unsynced_indexes.iter().chain([&file]) {
             work.unless_failed(file.sync_data().context("sync a file in", &work.dir.path("")))?;
         }

@@ -3,7 +3,7 @@
 //! Their records stay in the log, where no `read_committed` consumer gets them any more. So they are set aside with their markers.
 
 use stream_codec::batch::Batch;
-use stream_types::{Offset, WallMillis, planted};
+use stream_types::{Offset, WallMillis};
 
 use super::SetAsideWriter;
 use crate::error::LogError;
@@ -33,9 +33,7 @@ impl Log {
     }
 
     fn torn_transactions(&self, end: Offset) -> Result<Vec<OpenTransaction>, LogError> {
-        if !(self.reader.local_start()..self.log_end()).contains(&end)
-            || planted::is("a-rejoin-sets-only-the-marker-aside")
-        {
+        if !(self.reader.local_start()..self.log_end()).contains(&end) {
             return Ok(Vec::new());
         }
         let segments = self.reader.view.read().segments.clone();

@@ -18,7 +18,7 @@ mod rebuild;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis, planted};
+use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis};
 
 pub use aborted::AbortedTransaction;
 pub(crate) use aborted::{AbortedIndex, IndexEntry};
@@ -66,7 +66,7 @@ impl Transactions {
         if ended.is_aborted {
             self.aborted.push(ended.entry);
         }
-        if !ended.was_abandoned && !planted::is("a-marker-counts-before-it-is-replicated") {
+        if !ended.was_abandoned {
             self.hold_back(first_offset..last_offset);
         }
     }

@@ -10,7 +10,7 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid, planted};
+use stream_types::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid};
 
 use super::leadership::{RECOVERED, change_of};
 use super::{ApiError, Controller, Decision};
@@ -104,7 +104,7 @@ impl Controller {
             record.leader = broker.get();
             return Ok(record.into());
         }
-        if partition.partition_epoch != *partition_epoch && !planted::is("an-isr-change-rests-on-nothing") {
+        if partition.partition_epoch != *partition_epoch {
             let known = partition.partition_epoch;
             let message = format!("{name} has changed since: its partition epoch is {known}, not {partition_epoch}");
             return refused(ErrorCode::InvalidUpdateVersion, message);

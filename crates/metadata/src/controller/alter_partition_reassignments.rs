@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::PartitionChangeRecord;
-use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid, planted};
+use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{ApiError, Controller, Decision};
@@ -155,12 +155,9 @@ impl Controller {
     /// factor goes down), and one of them can lead.
     fn settled(&self, target: &[NodeId], isr: &[NodeId], adding: &[NodeId], removing: &[NodeId]) -> Option<Settled> {
         let isr: Vec<NodeId> = isr.iter().copied().filter(|member| target.contains(member)).collect();
-        let lowers_factor = removing.len() > adding.len() && !planted::is("reassignment-drops-in-sync-replicas");
+        let lowers_factor = removing.len() > adding.len();
         let required = if lowers_factor { target } else { adding };
-        let is_unverified = lowers_factor
-            && (target.len(), adding.len()) == (1, 0)
-            && has_version_4(&self.image)
-            && !planted::is("the-last-replica-is-not-verified");
+        let is_unverified = lowers_factor && (target.len(), adding.len()) == (1, 0) && has_version_4(&self.image);
         let is_safe = required.iter().all(|replica| isr.contains(replica))
             && isr.iter().any(|member| self.is_active(*member))
             && !is_unverified;

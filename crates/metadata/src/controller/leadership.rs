@@ -1,6 +1,6 @@
 //! How partitions answer to brokers that come and go.
 
-use stream_types::{NodeId, PartitionIndex, Uuid, planted};
+use stream_types::{NodeId, PartitionIndex, Uuid};
 
 use super::Controller;
 use crate::config_def::effective_topic_config;
@@ -137,7 +137,7 @@ impl Controller {
 
     /// Whether a partition without a complete replica gets its leader by log comparison.
     pub(super) fn compares_logs(&self) -> bool {
-        is_recovery_enabled(&self.image) && !planted::is("the-last-replica-to-return-leads")
+        is_recovery_enabled(&self.image)
     }
 
     /// Whether a topic wants a leader at any price (`unclean.leader.election.enable`). `broker` is the one that comes or goes: nothing is

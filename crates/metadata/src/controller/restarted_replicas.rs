@@ -1,6 +1,6 @@
 //! What a broker's restart means for its replicas: those whose disk is not provably current leave the ISR and the ELR.
 
-use stream_types::{NodeId, PartitionIndex, Uuid, planted};
+use stream_types::{NodeId, PartitionIndex, Uuid};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{Controller, RegisterBroker};
@@ -19,7 +19,6 @@ impl Controller {
     /// The changes to partitions when a new process registers. A single node registers unfenced, and leads at once.
     pub(super) fn restart_replicas(&self, command: &RegisterBroker) -> Vec<MetadataRecord> {
         let broker = command.broker_id;
-        let is_fenced = command.fenced && !planted::is("a-new-start-stays-in-sync");
         let is_restored = command.disks.iter().flat_map(|claim| &claim.directories).any(|directory| directory.is_copy);
         let mut records = Vec::new();
         for (topic, index, partition) in self.partitions().filter(|(_, _, one)| one.replicas.contains(&broker)) {
@@ -29,7 +28,7 @@ impl Controller {
                 let mut recovery = partition.recovery.clone();
                 recovery.update(broker, |evidence| {
                     (evidence.has_reported, evidence.position) = (false, None);
-                    evidence.bound = evidence.bound.filter(|_| is_fenced);
+                    evidence.bound = evidence.bound.filter(|_| command.fenced);
                     // A later clean restart does not bring back what an earlier one lacked.
                     let leaves_now = partition.has_all(broker) && !is_trusted;
                     if leaves_now || !partition.has_all(broker) && restarted.disk < evidence.disk {
@@ -53,7 +52,7 @@ impl Controller {
                 (change.leader, change.isr) = (NO_LEADER, Some(Vec::new()));
                 change.last_known_elr = Some(vec![broker.get()]);
                 records.push(change.into());
-            } else if !is_fenced && (is_trusted || !self.compares_logs()) {
+            } else if !command.fenced && (is_trusted || !self.compares_logs()) {
                 records.extend(self.lead_partition_again(broker, &command.log_dirs, topic, index, partition));
             } else if self.step_down(broker, is_trusted, topic, partition, &mut change) {
                 records.push(change.into());
@@ -104,10 +103,6 @@ impl Controller {
         partition: &PartitionImage,
         Restarted { disk, has_log }: Restarted,
     ) -> bool {
-        let bug = if has_log { "a-power-loss-keeps-everything" } else { "any-disk-has-the-records" };
-        if planted::is(bug) || planted::is("a-new-start-stays-in-sync") {
-            return true;
-        }
         let has_own_log = has_log && disk > DiskState::Stale;
         if !self.compares_logs() {
             return command.is_whole && has_own_log;

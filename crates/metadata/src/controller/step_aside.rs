@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::{LeaderEpoch, NodeId, PartitionIndex, Uuid, planted};
+use stream_types::{LeaderEpoch, NodeId, PartitionIndex, Uuid};
 
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
@@ -95,7 +95,6 @@ impl Controller {
             if let Some(leader) = partition.leader.filter(|leader| *leader != before.id)
                 && !command.has_records
                 && is_recovery_enabled(&self.image)
-                && !planted::is("a-discarded-replica-rejoins-the-isr")
             {
                 // A new leader epoch voids the follower's earlier fetches, which could put it back into the ISR with an empty log.
                 record.leader = leader.get();

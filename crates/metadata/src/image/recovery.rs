@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
 use stream_types::recovery::{AcceptedLoss, Election, LogPosition, TruncationCauses};
-use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis, planted};
+use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::{ArchiveGap, MetadataImage, PartitionImage, TopicImage};
 use crate::error::MetadataError;
@@ -231,7 +231,6 @@ impl MetadataImage {
         partition.isr.contains(&follower)
             || self.offline_replicas(partition).all(|offline| offline != follower)
             || !is_recovery_enabled(self)
-            || planted::is("a-fenced-follower-gets-records")
     }
 
     /// Why `replica` may truncate committed records.

@@ -1,7 +1,7 @@
 //! Checks a registering broker's claims about its disks against the metadata.
 
 use stream_types::recovery::{DirectoryClaim, DiskClaim, Shutdown};
-use stream_types::{PartitionIndex, Uuid, planted};
+use stream_types::{PartitionIndex, Uuid};
 
 use crate::image::{BrokerRegistration, DiskState};
 
@@ -18,9 +18,6 @@ pub(crate) fn directory_claim<'a>(
 
 /// How far the logs in a directory are trusted. `previous` is the registration of the broker's previous process.
 pub(crate) fn disk_state(directory: &DirectoryClaim, previous: Option<&BrokerRegistration>) -> DiskState {
-    if directory.shutdown == Shutdown::Clean && planted::is("an-old-clean-shutdown-is-trusted") {
-        return DiskState::Current;
-    }
     let (Some(epoch), Some(previous)) = (directory.broker_epoch, previous) else { return DiskState::Unverified };
     if epoch != previous.epoch {
         // A directory that was offline has missed an epoch but no write. One that is ahead means that the metadata was restored.

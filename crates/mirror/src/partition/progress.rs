@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use stream_metadata::image::SourceObservation;
-use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis, planted};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::PartitionMirror;
 
@@ -84,7 +84,6 @@ impl PartitionMirror {
     fn missing(&self) -> Option<(Offset, Offset)> {
         let beginning = self.is_verified().then(|| Offset::ZERO..self.log.log_start());
         let holes = self.log.holes().into_iter().map(|hole| hole.offsets);
-        let holes = holes.filter(|_| !planted::is("a-mirror-ignores-its-holes"));
         // A log that was filled from a backup skips what that lacked.
         let lacking = beginning.into_iter().chain(holes).chain(self.log.unacknowledged_losses());
         lacking.map(|offsets| (offsets.start.max(self.source_start), offsets.end)).find(|(start, end)| start < end)

@@ -155,7 +155,7 @@ impl PartitionMirror {
         let Some(retention_ms) = self.tombstone_retention_ms.filter(|_| self.overlaps_source()) else { return false };
         match self.copy_began {
             // Replicas compact independently: this leader may have removed the tombstone of a value that the last one served.
-            Some(_) if self.source_epoch > self.copy_epoch && !planted::is("a-copy-mixes-compacted-replicas") => true,
+            Some(_) if self.source_epoch > self.copy_epoch => true,
             Some(began) => now.0 - began.0 > retention_ms.max(self.stored.copy_window_ms).max(COPY_WINDOW_MILLIS_MIN),
             None => self.observed.complete.is_none_or(|(at, _)| now.0 - at.0 > retention_ms),
         }

@@ -1,7 +1,6 @@
 //! Checkpointing the log starts of followers.
 
 use stream_log::LogError;
-use stream_types::planted;
 
 use super::LogDirs;
 use crate::Replica;
@@ -29,7 +28,7 @@ impl LogDirs {
                 continue;
             }
             let mut after = before.clone();
-            for (replica, start) in starts.iter().filter(|_| !planted::is("a-follower-does-not-save-its-log-start")) {
+            for (replica, start) in &starts {
                 after.replace_log_start(&replica.id, replica.topic_id, *start);
             }
             match self.write_notes(dir, before, after) {

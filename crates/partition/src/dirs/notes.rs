@@ -235,7 +235,7 @@ impl Notes {
         after.generation = self.generation;
         self.write_extents(disk, dir, &after)?;
         // Retention goes on if the disk is too full for the rest. A later write must not list the deleted segments again.
-        for (id, extent) in self.extents.iter_mut().filter(|_| !planted::is("a-failed-checkpoint-keeps-old-extents")) {
+        for (id, extent) in &mut self.extents {
             if let Some(newer) = after.extents.get(id).filter(|_| self.topic_ids.get(id) == after.topic_ids.get(id)) {
                 *extent = *newer;
             }
@@ -367,7 +367,7 @@ pub(super) fn load_notes(
     let mut left = notes.clone();
     let gone = notes.topic_ids.iter().filter(|(id, _)| !there.contains(id));
     let removed_logs = gone.map(|(id, topic_id)| (*topic_id, id.partition)).collect();
-    left.retain(|id| there.contains(id) || planted::is("a-checkpointed-high-watermark-is-believed"));
+    left.retain(|id| there.contains(id));
     match notes.write(disk, path, left) {
         // They are tidied up when there is room.
         Err(error) if !error.is_no_space() => Err(error),

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use stream_log::delete::{self, Cause, Mark};
 use stream_log::{BatchMatch, LastBatch, Log, LogError, log_dir, read_topic_id};
-use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, planted};
+use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
 
 use super::LogDirs;
 use crate::Replica;
@@ -135,7 +135,7 @@ impl LogDirs {
         let last_batch = LastBatch::of_dir(&self.disk, &log.dir, log.uncommitted_from)?;
         self.update(log, Some(ReassignedLog { last_batch, ..log.clone() }));
         let has_no_records = || LastBatch::has_no_bytes_below(&*self.disk, &log.dir, log.uncommitted_from);
-        if (last_batch.is_none() && has_no_records()?) || planted::is("a-reassigned-log-is-deleted-unconfirmed") {
+        if last_batch.is_none() && has_no_records()? {
             self.delete_reassigned(log, Cause::Copied)?;
             return Ok(None);
         }

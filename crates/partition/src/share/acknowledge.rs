@@ -66,7 +66,7 @@ impl AcknowledgeError {
 }
 
 impl SharePartition {
-    /// Applies disjoint acknowledgements. Returns the version for [`SharePartition::may_confirm`].
+    /// Applies disjoint acknowledgements. They may be confirmed once the returned version [is stored](SharePartition::is_stored).
     ///
     /// # Errors
     /// If one of them is illegal.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use stream_types::share::{DeliveryState, StateRange, StateWrite, StoredState};
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{LeaderEpoch, Offset};
 
 use super::unfinished::{Span, State, Unfinished};
 use super::{Cause, ShareConfig, SharePartition, count};
@@ -52,14 +52,11 @@ impl SharePartition {
             if offsets.is_empty() {
                 continue;
             }
-            if !planted::is("a-gap-is-skipped-after-a-leader-change") {
-                unfinished.insert(Span::undelivered(end..offsets.start));
-            }
+            unfinished.insert(Span::undelivered(end..offsets.start));
             end = offsets.end;
             let StateRange { delivery_count, .. } = *range;
             let state = match range.state {
                 DeliveryState::Acknowledged | DeliveryState::Archived => continue,
-                DeliveryState::Archiving if planted::is("a-dead-letter-is-lost") => continue,
                 DeliveryState::Available => State::Available,
                 DeliveryState::Archiving => {
                     // The cause is not stored.
@@ -84,11 +81,6 @@ impl SharePartition {
     /// Whether the share coordinator has committed it.
     pub fn is_stored(&self, version: Version) -> bool {
         version <= self.changes.stored
-    }
-
-    /// Whether an acknowledgement with this version may be confirmed.
-    pub fn may_confirm(&self, version: Version) -> bool {
-        self.is_stored(version) || planted::is("an-acknowledgement-is-confirmed-before-its-commit")
     }
 
     /// Whether the last write has failed. Nothing is acquired until one succeeds.

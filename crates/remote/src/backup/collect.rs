@@ -313,7 +313,6 @@ impl Round {
             // The chain of an earlier process has ended by itself.
             (range, _) => range,
         };
-        let tail = tail.filter(|_| !planted::is("a-checkpoint-drops-the-tail-of-a-partition"));
         Some(Entry { as_of: entry.as_of.or(previous.completed_at), tail, ..entry.clone() })
     }
 
@@ -321,7 +320,7 @@ impl Round {
     /// and a manifest that did not name those objects would hide them from a repair and from a restore.
     fn only_in_tail(&self, id: PartitionId, previous: Previous<'_>) -> Option<Entry> {
         let entry = self.frozen(Some(&Entry::placeholder(id)), previous)?;
-        (entry.tail.is_some() && !planted::is("a-checkpoint-drops-a-new-partition")).then_some(entry)
+        entry.tail.is_some().then_some(entry)
     }
 }
 

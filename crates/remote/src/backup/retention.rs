@@ -94,7 +94,7 @@ impl Backup {
         for (index, (id, backup)) in
             all.iter().enumerate().filter(|(index, _)| is_within(times[*index].1.0, now, retention_ms))
         {
-            if backup.has_undo && !planted::is("an-undo-expires-like-any-backup") {
+            if backup.has_undo {
                 // The metadata of the one before keeps the topic's tiered segments.
                 kept.extend([*id, all[index.saturating_sub(1)].0]);
             }
@@ -184,8 +184,8 @@ impl Backup {
                 Key::Heartbeat(_) | Key::Data(..) => {}
             }
         }
-        let reads = oldest.into_iter().filter(|_| !planted::is("expiry-ignores-what-others-have-inherited"));
-        let reads: Option<Vec<Step>> = reads.map(|(writer, id)| Some(Step::GetInheritor(writer, id?))).collect();
+        let reads: Option<Vec<Step>> =
+            oldest.into_iter().map(|(writer, id)| Some(Step::GetInheritor(writer, id?))).collect();
         self.steps.extend(reads.into_iter().flat_map(|reads| reads.into_iter().chain([Step::DeleteEarlier])));
     }
 

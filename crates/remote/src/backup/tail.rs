@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{LeaderEpoch, Offset};
 
 use super::Limits;
 use super::cut::{Chunk, Cut, LogCut, State, TailCut};
@@ -290,8 +290,7 @@ impl Tail {
                 (None, log.read(log.from, self.limits.piece_bytes, None)?, position.base, position.since_cut)
             }
             Some(Position { end, base, since_cut, .. }) => {
-                let from = if planted::is("the-tail-skips-an-offset") { end.plus(1).min(log.end) } else { end };
-                (Some(end), log.read(from, self.limits.piece_bytes, None)?, base, since_cut)
+                (Some(end), log.read(end, self.limits.piece_bytes, None)?, base, since_cut)
             }
             None => {
                 self.positions.remove(&id);

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::keys::{BackupId, Key};
 use super::manifest::{AppendTimes, Blob, Entry, FormatError, Manifest, PartitionId, Piece, decode, encode};
@@ -194,7 +194,7 @@ impl Manifest {
         if is_newer {
             (self.time, self.is_consistent) = (last.time, last.is_consistent);
             self.metadata_offset = last.metadata_offset;
-            self.image = last.image.filter(|_| !planted::is("the-tail-has-no-metadata")).unwrap_or(self.image);
+            self.image = last.image.unwrap_or(self.image);
         }
     }
 

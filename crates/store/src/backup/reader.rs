@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_codec::batch::{Batch, BatchIter};
 use stream_remote::backup::{BackupId, Entry, Key, Manifest, PartitionId, Piece, Writer};
-use stream_types::{Offset, WallMillis, planted};
+use stream_types::{Offset, WallMillis};
 use tokio::sync::OnceCell;
 
 use super::find::{manifest_keys, read_manifest};
@@ -97,9 +97,7 @@ impl PieceReader {
         };
         let mut found = by_offset(BatchIter::new(own.bytes.clone()).flatten());
         for manifest in others.get_or_try_init(|| self.read_others(generation, backup)).await? {
-            let Some(entry) = manifest.entry(id).filter(|_| !planted::is("only-one-object-has-a-piece")) else {
-                continue;
-            };
+            let Some(entry) = manifest.entry(id) else { continue };
             // They take the place of its own, whose offsets and leader epochs no checksum covers.
             found.append(&mut self.read_same_offsets(manifest.writer, entry, piece).await?);
             if let Some(bytes) = assemble(&found, piece) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_remote::backup::{Key, Manifest, PartitionId};
-use stream_types::{WallMillis, planted};
+use stream_types::WallMillis;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -120,7 +120,7 @@ impl BackupStatus {
         let Some(checked) = key().filter(|_| self.0.lock().lost_at.is_none()) else { return };
         // Other errors are reported where an upload meets them. An older manifest may have expired during the request.
         let is_gone = matches!(store.size(&checked.to_string()).await, Err(StoreError::NotFound { .. }));
-        if is_gone && key() == Some(checked) && !planted::is("an-emptied-store-goes-unnoticed") {
+        if is_gone && key() == Some(checked) {
             tracing::warn!(
                 "the object store has lost the backup {checked}; whatever else is missing is uploaded again"
             );

@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::iter;
 use parking_lot::Mutex;
 use stream_remote::tier::PartitionKey;
-use stream_types::{Offset, planted};
+use stream_types::Offset;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -180,7 +180,7 @@ impl Scrubber {
                 break;
             }
             let verified = self.scrub.0.state.lock().verified.get(&key).cloned().filter(|range| range.contains(&end));
-            let is_known = verified.is_some() || planted::is("local-retention-trusts-the-store");
+            let is_known = verified.is_some();
             if let Err(failure) =
                 self.verify(key, segment, if is_known { Sample::None } else { Sample::From(end) }).await
             {

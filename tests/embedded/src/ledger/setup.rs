@@ -132,7 +132,7 @@ pub(super) async fn create_topic(cluster: &Cluster, plan: &Plan) {
 fn new_cluster(plan: &Plan, name: &str, scratch: &Scratch, bugs: &'static str) -> Cluster {
     let settings =
         format!("hanzo.cluster.id={name} {} {}", drawn_settings(plan), feature_settings(plan, name, scratch));
-    let cluster = Cluster::new(plan.brokers, plan.voters, &settings, bugs);
+    let cluster = Cluster::with_bugs(plan.brokers, plan.voters, &settings, bugs);
     for node in cluster.nodes() {
         cluster.set_sync_latency(node, Duration::from_millis(plan.settings.sync_ms_max));
     }

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{OffsetSpec, Target};
-use stream_embedded::{
-    Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record, script_finds,
-};
+use stream_embedded::{Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record};
 use stream_log::disk::memory::Loss;
 use stream_types::ErrorCode;
 use stream_wire::metadata::{MetadataRequest, MetadataResponsePartition};
@@ -15,8 +13,8 @@ use tokio::time::sleep;
 pub(crate) const NO_TIMEOUTS: &str = "replica.lag.time.max.ms=600000 broker.session.timeout.ms=600000";
 
 /// Three brokers and a controller, with one committed record in `orders-0`.
-pub(crate) async fn with_orders(settings: &str, replicas: &[i32], config: &str, bugs: &'static str) -> Cluster {
-    let cluster = Cluster::with_controller(settings, bugs).await;
+pub(crate) async fn with_orders(settings: &str, replicas: &[i32], config: &str) -> Cluster {
+    let cluster = Cluster::with_controller(settings).await;
     cluster.create_topic("orders", &[replicas], config).await;
     cluster.produce("orders", 0, "first").await;
     cluster
@@ -56,8 +54,8 @@ pub(crate) async fn metadata_on(cluster: &Cluster, node: i32, topic: &str) -> Me
 
 #[test]
 fn acks_all_waits_for_every_in_sync_replica() {
-    script_finds(&[("committed-by-the-leader-alone", "an acknowledgement")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "").await;
         cluster.freeze(3);
         let mut produced = Box::pin(cluster.produce("orders", 0, "second"));
         never("an acknowledgement", &mut produced).await;
@@ -68,8 +66,8 @@ fn acks_all_waits_for_every_in_sync_replica() {
 
 #[test]
 fn nothing_is_committed_below_min_insync_replicas() {
-    script_finds(&[("committed-by-too-few", "a commit")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
         cluster.stop(&[2]).await;
         cluster.append(1, "orders", &record(None, Some("second"))).await;
         let is_committed = async || high_watermark(&cluster, 1).await == 2;
@@ -82,7 +80,7 @@ fn nothing_is_committed_below_min_insync_replicas() {
 #[test]
 fn a_producer_learns_whether_the_isr_shrank_before_or_after_its_append() {
     on_virtual_host(async || {
-        let cluster = with_orders("", &[1, 2, 3], "min.insync.replicas=3", "").await;
+        let cluster = with_orders("", &[1, 2, 3], "min.insync.replicas=3").await;
         let send = async |value| {
             let request = produce_request("orders", 0, &record(None, Some(value)));
             cluster.try_to_produce(1, 12, &request).await.map_err(|error| error.code())
@@ -103,8 +101,8 @@ fn a_producer_learns_whether_the_isr_shrank_before_or_after_its_append() {
 
 #[test]
 fn a_follower_joins_the_isr_only_with_every_committed_record() {
-    script_finds(&[("joining-needs-no-records", "it joins")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=1", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=1").await;
         cluster.stop(&[2]).await;
         cluster.produce("orders", 0, "second").await;
         let pause = cluster.pause_disk(2, |operation, path, _| {
@@ -121,9 +119,9 @@ fn a_follower_joins_the_isr_only_with_every_committed_record() {
 
 #[test]
 fn a_leader_waits_for_a_follower_that_it_has_proposed() {
-    script_finds(&[("a-proposal-does-not-count", "an acknowledgement")], async |bugs| {
+    on_virtual_host(async || {
         let settings = "replica.lag.time.max.ms=2000 broker.session.timeout.ms=600000";
-        let cluster = with_orders(settings, &[3, 2], "min.insync.replicas=1", bugs).await;
+        let cluster = with_orders(settings, &[3, 2], "min.insync.replicas=1").await;
         cluster.cut(&[2], &[3]);
         cluster.append(3, "orders", &record(None, Some("lagging"))).await;
         cluster.wait_for_line("node 3 INFO ISR shrinks").await;
@@ -141,9 +139,9 @@ fn a_leader_waits_for_a_follower_that_it_has_proposed() {
 
 #[test]
 fn a_leader_that_has_missed_a_change_cannot_alter_the_isr() {
-    script_finds(&[("an-isr-change-rests-on-nothing", "the ISR shrinks")], async |bugs| {
+    on_virtual_host(async || {
         let settings = "replica.lag.time.max.ms=1000 broker.session.timeout.ms=600000";
-        let cluster = with_orders(settings, &[3, 2], "min.insync.replicas=1", bugs).await;
+        let cluster = with_orders(settings, &[3, 2], "min.insync.replicas=1").await;
         cluster.cut(&[4], &[3]);
         cluster.reassign("orders", 0, &[3, 2, 1]).await;
         cluster.cut(&[2], &[3]);
@@ -161,8 +159,8 @@ fn a_leader_that_has_missed_a_change_cannot_alter_the_isr() {
 
 #[test]
 fn the_latest_offset_does_not_go_back_after_a_failover() {
-    script_finds(&[("a-new-leader-is-settled-at-once", "the latest offset")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "").await;
         commit_behind_the_followers_backs(&cluster).await;
         cluster.cut(&[3], &[2]);
         cluster.kill(&[1]).await;
@@ -181,8 +179,8 @@ fn the_latest_offset_does_not_go_back_after_a_failover() {
 
 #[test]
 fn a_fenced_follower_gets_no_records() {
-    script_finds(&[("a-fenced-follower-gets-records", "it gets the record")], async |bugs| {
-        let cluster = with_orders("broker.session.timeout.ms=3000", &[1, 2], "min.insync.replicas=1", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("broker.session.timeout.ms=3000", &[1, 2], "min.insync.replicas=1").await;
         cluster.cut(&[2], &[4]);
         cluster.wait_for_line("node 4 INFO fencing broker 2: it has not responded for 3000 ms").await;
         cluster.wait_for_line("node 1 INFO ISR shrinks").await;
@@ -196,7 +194,7 @@ fn a_fenced_follower_gets_no_records() {
 #[test]
 fn a_busy_segment_is_synced_before_the_checkpoint_and_delays_no_acknowledgement() {
     on_virtual_host(async || {
-        let cluster = Cluster::new(&[1], &[1], "hanzo.journal.bytes=67108864", "");
+        let cluster = Cluster::new(&[1], &[1], "hanzo.journal.bytes=67108864");
         cluster.start_all().await;
         cluster.create_topic("orders", &[&[1]], "").await;
         let produce = async |count, bytes| {
@@ -221,7 +219,7 @@ fn a_busy_segment_is_synced_before_the_checkpoint_and_delays_no_acknowledgement(
 #[test]
 fn a_log_directory_with_new_parents_survives_a_power_loss() {
     on_virtual_host(async || {
-        let cluster = crate::repair::one_node("log.dirs={dir}/kafka/data", "").await;
+        let cluster = crate::repair::one_node("log.dirs={dir}/kafka/data").await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.produce("orders", 0, "acknowledged").await;
         cluster.lose_power_on(&[1], Loss::Everything).await;

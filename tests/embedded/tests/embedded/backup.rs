@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{Batch, BatchBuilder, Marker};
-use stream_embedded::{Cluster, Scratch, eventually, fetch_request, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, Scratch, eventually, fetch_request, on_virtual_host, retry};
 
 use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node};
 
@@ -55,10 +55,9 @@ pub(crate) async fn lose_volume(cluster: &Cluster, scratch: &Scratch) {
 
 #[test]
 fn the_tail_has_records_commits_transactions_and_metadata() {
-    let bugs = [("the-tail-skips-an-offset", "records"), ("the-tail-has-no-metadata", "configuration")];
-    script_finds(&bugs, async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.create_topic("cache", &[&[1]], "hanzo.backup.enable=false").await;
         let (mut whole, open) = (Producer::new(&cluster, "whole").await, Producer::new(&cluster, "open").await);
@@ -91,7 +90,7 @@ fn the_tail_has_records_commits_transactions_and_metadata() {
 fn an_absent_store_blocks_no_producer_and_is_reported() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.wait_for_tail(&[1]).await;
         set_store_down(&scratch, "store", true);
@@ -110,13 +109,13 @@ fn an_absent_store_blocks_no_producer_and_is_reported() {
 
 #[test]
 fn a_former_leader_keeps_its_tail_until_the_new_one_has_a_backup() {
-    script_finds(&[("a-checkpoint-drops-the-tail-of-a-partition", "the tail is lost")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let store = scratch.store("store");
         for node in [1, 2] {
             symlink(scratch.path("store"), scratch.path(&format!("store{node}"))).expect("it is writable");
         }
-        let cluster = Cluster::new(&[1, 2], &[1], &format!("{CONTINUOUS} {store}{{id}}"), bugs);
+        let cluster = Cluster::new(&[1, 2], &[1], &format!("{CONTINUOUS} {store}{{id}}"));
         cluster.start_all().await;
         cluster.create_topic("orders", &[&[1, 2]], "").await;
         cluster.back_up(&[1, 2]).await;
@@ -128,7 +127,7 @@ fn a_former_leader_keeps_its_tail_until_the_new_one_has_a_backup() {
         cluster.elect("orders", 0, 2).await;
         cluster.back_up(&[1]).await;
         cluster.kill(&[1, 2]).await;
-        let restored = Cluster::new(&[1], &[1], &format!("{CONTINUOUS} {store}"), "");
+        let restored = Cluster::new(&[1], &[1], &format!("{CONTINUOUS} {store}"));
         restored.start_from_store(&scratch).await;
         assert_eq!(values(&restored, "orders").await, at(&[(0, "in the tail")]), "the tail is lost");
     });
@@ -136,10 +135,10 @@ fn a_former_leader_keeps_its_tail_until_the_new_one_has_a_backup() {
 
 #[test]
 fn a_tiered_transaction_stays_committed_without_its_marker() {
-    script_finds(&[("a-restore-aborts-a-tiered-transaction", "it is aborted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let settings = format!("{TIERING} hanzo.backup.interval.ms=3600000000 {}", scratch.store("store"));
-        let cluster = one_node(&settings, bugs).await;
+        let cluster = one_node(&settings).await;
         cluster.create_topic("orders", &[&[1]], "remote.storage.enable=true segment.ms=300000").await;
         let mut producer = Producer::new(&cluster, "tiered").await;
         cluster.back_up(&[1]).await;
@@ -167,7 +166,7 @@ fn a_tiered_transaction_stays_committed_without_its_marker() {
 
 /// One broker with a continuous backup, whose log starts at `log_start`. Its two segments have one batch of three records each.
 async fn with_deleted_records(scratch: &Scratch, log_start: i64) -> Cluster {
-    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
     cluster.create_topic("orders", &[&[1]], "segment.ms=300000").await;
     for timestamp in [0, SEGMENT_STEP_MS].map(|step| stream_client::wall_millis() + step) {
         let mut batch = BatchBuilder::new();

@@ -3,7 +3,7 @@
 use std::os::unix::fs::symlink;
 use std::time::{Duration, Instant};
 
-use stream_embedded::{Cluster, Operation, Scratch, never, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, Operation, Scratch, never, on_virtual_host, retry};
 use tokio::time::sleep;
 
 use crate::backup::{CONTINUOUS, TIERING, at, lose_volume, set_store_down, values};
@@ -21,7 +21,7 @@ async fn wait_for_note(cluster: &Cluster, text: &str) {
 fn a_checkpoint_without_the_records_does_not_count_when_the_backup_becomes_continuous() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{TIERING} {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{TIERING} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.produce("orders", 0, "old").await;
         cluster.stop(&[1]).await;
@@ -35,11 +35,11 @@ fn a_checkpoint_without_the_records_does_not_count_when_the_backup_becomes_conti
 
 #[test]
 fn an_emptied_store_is_filled_again_at_once() {
-    script_finds(&[("an-emptied-store-goes-unnoticed", "the backup is restored")], async |bugs| {
+    on_virtual_host(async || {
         for interval in ["3600000000", "1000"] {
             let scratch = Scratch::create();
             let settings = format!("{CONTINUOUS} hanzo.backup.interval.ms={interval} {}", scratch.store("store"));
-            let cluster = one_node(&settings, bugs).await;
+            let cluster = one_node(&settings).await;
             cluster.create_topic("orders", &[&[1]], "").await;
             let large = "old".repeat(10_000);
             cluster.produce("orders", 0, &large).await;
@@ -62,7 +62,7 @@ fn an_emptied_store_is_filled_again_at_once() {
 fn a_store_without_its_owner_has_no_lag_until_it_is_filled_again() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.produce("orders", 0, "old").await;
         cluster.wait_for_tail(&[1]).await;
@@ -79,13 +79,13 @@ fn a_store_without_its_owner_has_no_lag_until_it_is_filled_again() {
 
 #[test]
 fn a_new_leader_does_not_vouch_for_the_uploads_of_the_former() {
-    script_finds(&[("a-new-leader-vouches-for-the-former", "not known to be in")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let store = scratch.store("store");
         for node in [1, 2] {
             symlink(scratch.path("store"), scratch.path(&format!("store{node}"))).expect("it is writable");
         }
-        let cluster = Cluster::new(&[1, 2], &[1], &format!("{CONTINUOUS} {store}{{id}}"), bugs);
+        let cluster = Cluster::new(&[1, 2], &[1], &format!("{CONTINUOUS} {store}{{id}}"));
         cluster.start_all().await;
         cluster.create_topic("orders", &[&[2, 1]], "").await;
         cluster.stop(&[2]).await;
@@ -106,7 +106,7 @@ fn a_new_leader_does_not_vouch_for_the_uploads_of_the_former() {
         drop(upload);
         cluster.wait_for_tail(&[1]).await;
         cluster.kill(&[1]).await;
-        let restored = Cluster::new(&[1], &[1], &format!("{CONTINUOUS} {store}"), "");
+        let restored = Cluster::new(&[1], &[1], &format!("{CONTINUOUS} {store}"));
         restored.start_from_store(&scratch).await;
         assert_eq!(restored.read("orders", 0).await.len(), 3);
     });
@@ -123,8 +123,8 @@ enum Rollback {
     Diverging,
 }
 
-async fn roll_back(scratch: &Scratch, rollback: Rollback, bugs: &'static str) -> Cluster {
-    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+async fn roll_back(scratch: &Scratch, rollback: Rollback) -> Cluster {
+    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
     cluster.create_topic("orders", &[&[1]], "").await;
     cluster.produce("orders", 0, "before").await;
     cluster.back_up(&[1]).await;
@@ -153,7 +153,7 @@ async fn roll_back(scratch: &Scratch, rollback: Rollback, bugs: &'static str) ->
 fn a_volume_that_went_back_to_a_prefix_is_repaired() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = roll_back(&scratch, Rollback::Records, "").await;
+        let cluster = roll_back(&scratch, Rollback::Records).await;
         assert_eq!(values(&cluster, "orders").await, at(&[(0, "before"), (1, "after")]));
         cluster.wait_for_tail(&[1]).await;
         cluster.wait_until_healthy().await;
@@ -162,11 +162,11 @@ fn a_volume_that_went_back_to_a_prefix_is_repaired() {
 
 #[test]
 fn the_backup_follows_any_other_rollback_only_after_a_takeover() {
-    script_finds(&[("the-backup-follows-a-rollback", "store-owner")], async |bugs| {
+    on_virtual_host(async || {
         for rollback in [Rollback::RecordsAndTopic, Rollback::Prepared, Rollback::Diverging] {
             for takes_over in [false, true] {
                 let scratch = Scratch::create();
-                let cluster = roll_back(&scratch, rollback, bugs).await;
+                let cluster = roll_back(&scratch, rollback).await;
                 let mut expected = at(&[(0, "before"), (1, "after")]);
                 if takes_over {
                     cluster.take_over_store().await;

@@ -7,7 +7,7 @@ use crate::replication::hold_write;
 #[test]
 fn a_frozen_follower_leaves_and_rejoins_the_isr() {
     on_both_hosts(async || {
-        let cluster = Cluster::of_three("replica.lag.time.max.ms=2000", "").await;
+        let cluster = Cluster::of_three("replica.lag.time.max.ms=2000").await;
         cluster.create_topic("orders", &[&[1, 2]], "min.insync.replicas=2").await;
         cluster.produce("orders", 0, "first").await;
         let pause = hold_write(&cluster, 2, "orders").await;
@@ -21,7 +21,7 @@ fn a_frozen_follower_leaves_and_rejoins_the_isr() {
 #[test]
 fn elections_name_their_cause_and_share_a_line() {
     on_both_hosts(async || {
-        let cluster = Cluster::of_three("", "").await;
+        let cluster = Cluster::of_three("").await;
         cluster.create_topic("orders", &[&[3, 2][..]; 50], "").await;
         cluster.produce("orders", 49, "first").await;
         cluster.kill(&[3]).await;

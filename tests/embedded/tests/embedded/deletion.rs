@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{OffsetSpec, Target};
-use stream_embedded::{Cluster, Operation, Scratch, eventually, never, record, retry, script_finds};
+use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry};
 use stream_mirror::api::{Change, StartOptions};
 use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use tokio::time::sleep;
@@ -29,8 +29,8 @@ async fn log_start(cluster: &Cluster) -> i64 {
 
 #[test]
 fn delete_records_waits_for_the_followers() {
-    script_finds(&[("delete-records-ignores-followers", "a response")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "").await;
         cluster.freeze(2);
         let mut deleted = Box::pin(delete_records(&cluster, 1, "orders", 1));
         never("a response", &mut deleted).await;
@@ -41,8 +41,8 @@ fn delete_records_waits_for_the_followers() {
 
 #[test]
 fn deleted_records_stay_deleted_when_a_killed_follower_leads() {
-    script_finds(&[("a-follower-does-not-save-its-log-start", "it stays deleted")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
         cluster.produce("orders", 0, "second").await;
         delete_records(&cluster, 1, "orders", 1).await;
         cluster.kill(&[1, 2]).await;
@@ -54,8 +54,8 @@ fn deleted_records_stay_deleted_when_a_killed_follower_leads() {
 
 #[test]
 fn a_follower_that_has_missed_a_tombstone_does_not_bring_its_key_back() {
-    script_finds(&[("missed-tombstones-go-unnoticed", "the key stays deleted")], async |bugs| {
-        let cluster = Cluster::with_controller("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller("").await;
         let config = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
         cluster.create_topic("orders", &[&[1, 2]], &format!("{config} min.insync.replicas=1")).await;
         cluster.produce_batch("orders", 0, &record(Some("kept"), Some("first"))).await;
@@ -76,9 +76,9 @@ fn a_follower_that_has_missed_a_tombstone_does_not_bring_its_key_back() {
 
 #[test]
 fn a_mirror_starts_over_if_the_sources_next_leader_has_compacted_further() {
-    script_finds(&[("a-copy-mixes-compacted-replicas", "the key stays deleted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let source = Cluster::with_controller("", bugs).await;
+        let source = Cluster::with_controller("").await;
         source.stop(&[1]).await;
         source.change_settings("log.cleaner.enable=false");
         source.start(&[1]).await;
@@ -96,7 +96,7 @@ fn a_mirror_starts_over_if_the_sources_next_leader_has_compacted_further() {
         .await;
 
         let settings = format!("{} hanzo.mirror.bytes.per.second=1000", scratch.source_file("target"));
-        let target = Cluster::new(&[1], &[1], &settings, bugs);
+        let target = Cluster::new(&[1], &[1], &settings);
         scratch.set_source("target", &source);
         target.start_all().await;
         target.change_mirrors(Change::Start(StartOptions::default())).await;
@@ -110,8 +110,8 @@ fn a_mirror_starts_over_if_the_sources_next_leader_has_compacted_further() {
 
 #[test]
 fn a_clock_that_is_ahead_expires_no_records() {
-    script_finds(&[("any-clock-expires-records", "the records expire")], async |bugs| {
-        let cluster = Cluster::of_three("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::of_three("").await;
         cluster.create_topic("orders", &[&[1, 2, 3]], "").await;
         cluster.produce("orders", 0, "first").await;
         let expired = || eventually("the records expire", async || log_start(&cluster).await == 1);
@@ -124,9 +124,9 @@ fn a_clock_that_is_ahead_expires_no_records() {
 
 #[test]
 fn a_group_that_has_never_committed_holds_every_record() {
-    script_finds(&[("an-unknown-position-is-the-log-end", "the record expires")], async |bugs| {
+    on_virtual_host(async || {
         let config = "retention.ms=1 segment.ms=1 hanzo.retention.groups=readers";
-        let cluster = with_orders("", &[1, 2], config, bugs).await;
+        let cluster = with_orders("", &[1, 2], config).await;
         let read = [(("orders".to_owned(), 0), 1)].into();
         let commit =
             async |group| retry("it commits", async || cluster.client.set_committed_offsets(group, &read).await).await;
@@ -140,8 +140,8 @@ fn a_group_that_has_never_committed_holds_every_record() {
 
 #[test]
 fn a_reassignment_keeps_an_in_sync_replica_until_its_targets_are_in_sync() {
-    script_finds(&[("reassignment-drops-in-sync-replicas", "broker 1 is dropped")], async |bugs| {
-        let cluster = with_orders("", &[1, 2, 3], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2, 3], "").await;
         cluster.stop(&[3]).await;
         cluster.reassign("orders", 0, &[2, 3]).await;
         let ended = || cluster.wait_for_partition("orders", 0, |partition| partition.replicas == [2, 3]);
@@ -153,8 +153,8 @@ fn a_reassignment_keeps_an_in_sync_replica_until_its_targets_are_in_sync() {
 
 #[test]
 fn a_reassignment_ends_only_when_the_new_replica_has_synced() {
-    script_finds(&[("a-move-ends-before-the-sync", "broker 1 is dropped")], async |bugs| {
-        let cluster = with_orders("", &[1], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1], "").await;
         let mut has_written = false;
         let pause = cluster.pause_disk(2, move |operation, path, _| {
             let is_segment = path.ends_with("orders-0/00000000000000000000.log");
@@ -171,8 +171,8 @@ fn a_reassignment_ends_only_when_the_new_replica_has_synced() {
 
 #[test]
 fn a_reassigned_log_is_kept_until_a_leader_confirms_its_records() {
-    script_finds(&[("a-reassigned-log-is-deleted-unconfirmed", "it is deleted")], async |bugs| {
-        let cluster = with_orders("file.delete.delay.ms=100", &[1, 2], "min.insync.replicas=1", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("file.delete.delay.ms=100", &[1, 2], "min.insync.replicas=1").await;
         sleep(Duration::from_secs(1)).await;
         cluster.stop(&[2]).await;
         cluster.reassign("orders", 0, &[1]).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_embedded::{Cluster, Scratch, eventually, fetch_request, never, on_virtual_host, script_finds};
+use stream_embedded::{Cluster, Scratch, eventually, fetch_request, never, on_virtual_host};
 use stream_log::disk::Disk;
 
 use crate::backup::TIERING;
@@ -10,13 +10,12 @@ use crate::repair::{one_node, write_segments};
 
 const LOG: &str = "orders-0";
 const SETTINGS: &str = "hanzo.journal.bytes=0 hanzo.scrub.bytes.per.second=0";
-const BELIEVED_LEADER: &str = "a-follower-believes-any-leader";
 
 type Values = BTreeMap<i64, String>;
 
 /// Broker 1 leads again after a clean stop, and nothing on its disk shows that it lacks offsets 12 to 15. Broker 2 is stopped.
-async fn leader_with_a_shorter_log(min_isr: i32, bugs: &'static str) -> (Cluster, Values) {
-    let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+async fn leader_with_a_shorter_log(min_isr: i32) -> (Cluster, Values) {
+    let cluster = Cluster::with_controller(SETTINGS).await;
     let values = write_segments(&cluster, &[1, 2], &format!("min.insync.replicas={min_isr}")).await;
     let request = fetch_request("orders", 0, 0);
     eventually("the follower knows what is committed", async || {
@@ -47,10 +46,10 @@ async fn assert_replicas_have(cluster: &Cluster, nodes: &[i32], values: &Values,
 
 #[test]
 fn a_leader_that_lacks_committed_records_yields() {
-    script_finds(&[(BELIEVED_LEADER, "records are lost")], async |bugs| {
+    on_virtual_host(async || {
         // With 2, the follower is an eligible leader replica.
         for min_isr in [1, 2] {
-            let (cluster, values) = leader_with_a_shorter_log(min_isr, bugs).await;
+            let (cluster, values) = leader_with_a_shorter_log(min_isr).await;
             cluster.start(&[2]).await;
             cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await;
             assert_replicas_have(&cluster, &[2, 1], &values, "records are lost").await;
@@ -60,8 +59,8 @@ fn a_leader_that_lacks_committed_records_yields() {
 
 #[test]
 fn if_that_leader_has_acknowledged_others_the_operator_decides() {
-    script_finds(&[(BELIEVED_LEADER, "replica-diverged")], async |bugs| {
-        let (cluster, mut values) = leader_with_a_shorter_log(1, bugs).await;
+    on_virtual_host(async || {
+        let (cluster, mut values) = leader_with_a_shorter_log(1).await;
         assert_eq!(cluster.produce("orders", 0, "newer").await, 12);
         cluster.start(&[2]).await;
         cluster.wait_for_problem(&["replica-diverged"]).await;
@@ -80,8 +79,8 @@ fn if_that_leader_has_acknowledged_others_the_operator_decides() {
 
 #[test]
 fn a_replica_that_was_absent_when_a_loss_was_accepted_agrees_with_the_others() {
-    script_finds(&[("an-accepted-loss-is-not-recorded", "the replicas differ")], async |bugs| {
-        let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let mut values = write_segments(&cluster, &[1, 2], "min.insync.replicas=1").await;
         cluster.stop(&[2]).await;
         cluster.stop(&[1]).await;
@@ -102,8 +101,8 @@ fn a_replica_that_was_absent_when_a_loss_was_accepted_agrees_with_the_others() {
 
 #[test]
 fn the_last_replica_is_verified_before_the_others_go() {
-    script_finds(&[("the-last-replica-is-not-verified", "the only copy is damaged")], async |bugs| {
-        let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_segments(&cluster, &[1, 2, 3], "").await;
         cluster.stop(&[3]).await;
         assert!(cluster.flip_bit(3, LOG, 5));
@@ -118,10 +117,9 @@ fn the_last_replica_is_verified_before_the_others_go() {
 
 #[test]
 fn a_tiered_segment_is_verified_before_local_retention_deletes_its_other_copy() {
-    script_finds(&[("local-retention-trusts-the-store", "the only copy is damaged")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster =
-            one_node(&format!("{TIERING} hanzo.scrub.bytes.per.second=0 {}", scratch.store("store")), bugs).await;
+        let cluster = one_node(&format!("{TIERING} hanzo.scrub.bytes.per.second=0 {}", scratch.store("store"))).await;
         let values = write_segments(&cluster, &[1], "remote.storage.enable=true").await;
         eventually("three segments are tiered", async || scratch.tiered_records("store").len() == 12).await;
         let is_log = |path: &std::path::PathBuf| path.extension().is_some_and(|extension| extension == "log");
@@ -140,7 +138,7 @@ fn a_tiered_segment_is_verified_before_local_retention_deletes_its_other_copy() 
 #[test]
 fn committed_records_that_recovery_sets_aside_are_a_problem_without_another_copy() {
     on_virtual_host(async || {
-        let cluster = one_node("", "").await;
+        let cluster = one_node("").await;
         cluster.create_topic("orders", &[&[1]], "").await;
         for _ in 0..3 {
             cluster.produce("orders", 0, "acknowledged").await;

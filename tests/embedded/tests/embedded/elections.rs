@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Operation, script_finds};
+use stream_embedded::{Cluster, Operation, on_virtual_host};
 use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
 
 use crate::acks::with_orders;
-
-const LOST: &str = "every replica has every record";
 
 /// Starts one broker, gives it time to lead, and then starts the other.
 async fn return_in_order(cluster: &Cluster, [first, second]: [i32; 2]) {
@@ -22,13 +20,17 @@ async fn return_in_order(cluster: &Cluster, [first, second]: [i32; 2]) {
 pub(crate) async fn assert_every_replica_has(cluster: &Cluster, values: &[&str]) {
     for replica in cluster.wait_for_partition("orders", 0, |_| true).await.replicas {
         cluster.elect("orders", 0, replica).await;
-        assert_eq!(Vec::from_iter(cluster.read("orders", 0).await.into_values()), values, "{LOST}");
+        assert_eq!(
+            Vec::from_iter(cluster.read("orders", 0).await.into_values()),
+            values,
+            "every replica has every record"
+        );
     }
 }
 
 /// Only broker 2 has synced the last acknowledged record, and broker 1 is the last leader.
-async fn lose_power_on_both_replicas(bugs: &'static str) -> Cluster {
-    let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+async fn lose_power_on_both_replicas() -> Cluster {
+    let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
     sleep(Duration::from_secs(1)).await;
     let _no_syncs = cluster.pause_disk(1, |operation, path, _| {
         operation == Operation::Sync && !path.to_string_lossy().contains("hanzo-metadata")
@@ -44,23 +46,22 @@ async fn lose_power_on_both_replicas(bugs: &'static str) -> Cluster {
 
 #[test]
 fn after_a_power_loss_the_shorter_log_does_not_lead_by_returning_first() {
-    script_finds(&[("a-power-loss-keeps-everything", LOST), ("a-new-start-stays-in-sync", LOST)], async |bugs| {
-        return_in_order(&lose_power_on_both_replicas(bugs).await, [1, 2]).await;
+    on_virtual_host(async || {
+        return_in_order(&lose_power_on_both_replicas().await, [1, 2]).await;
     });
 }
 
 #[test]
 fn after_a_power_loss_the_shorter_log_does_not_lead_by_returning_last() {
-    script_finds(&[("the-last-replica-to-return-leads", LOST)], async |bugs| {
-        return_in_order(&lose_power_on_both_replicas(bugs).await, [2, 1]).await;
+    on_virtual_host(async || {
+        return_in_order(&lose_power_on_both_replicas().await, [2, 1]).await;
     });
 }
 
 #[test]
 fn a_leader_whose_partition_was_removed_copies_it_again() {
-    let bugs = [("any-disk-has-the-records", LOST), ("a-checkpointed-high-watermark-is-believed", LOST)];
-    script_finds(&bugs, async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
         cluster.produce("orders", 0, "second").await;
         cluster.stop(&[2]).await;
         cluster.stop(&[1]).await;
@@ -71,8 +72,8 @@ fn a_leader_whose_partition_was_removed_copies_it_again() {
 
 #[test]
 fn the_clean_shutdown_in_an_old_snapshot_is_not_trusted() {
-    script_finds(&[("an-old-clean-shutdown-is-trusted", LOST)], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
         cluster.stop(&[1]).await;
         let snapshot = cluster.copy_files(1);
         cluster.start(&[1]).await;
@@ -87,8 +88,8 @@ fn the_clean_shutdown_in_an_old_snapshot_is_not_trusted() {
 
 #[test]
 fn a_leader_whose_oldest_segment_was_removed_copies_it_again() {
-    script_finds(&[("a-log-starts-at-its-first-segment", LOST)], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2 segment.ms=1", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2 segment.ms=1").await;
         sleep(Duration::from_secs(1)).await;
         cluster.produce("orders", 0, "second").await;
         cluster.stop(&[1]).await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ClientError, Target};
-use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry};
 use stream_wire::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use stream_wire::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
 use tokio::time::sleep;
@@ -20,8 +20,8 @@ async fn commit(cluster: &Cluster, offset: i64) {
 }
 
 /// A cluster whose group coordinator is broker 1, and a topic with two partitions.
-async fn with_coordinator(settings: &str, bugs: &'static str) -> Cluster {
-    let cluster = with_orders(settings, &[1, 2, 3], "", bugs).await;
+async fn with_coordinator(settings: &str) -> Cluster {
+    let cluster = with_orders(settings, &[1, 2, 3], "").await;
     cluster.create_topic("clicks", &[&[1], &[2]], "").await;
     commit(&cluster, 0).await;
     cluster.reassign(OFFSETS, 0, &[1, 2, 3]).await;
@@ -32,8 +32,8 @@ async fn with_coordinator(settings: &str, bugs: &'static str) -> Cluster {
 
 #[test]
 fn a_coordinator_loads_again_after_its_log_was_truncated() {
-    script_finds(&[("a-load-outlives-its-leadership", "the coordinator serves")], async |bugs| {
-        let cluster = with_coordinator(NO_TIMEOUTS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_coordinator(NO_TIMEOUTS).await;
         // Broker 2 gets a commit that broker 3 lacks. As the next coordinator, it waits for that to be replicated.
         cluster.cut(&[1], &[3]);
         cluster.cut(&[3], &[2]);
@@ -53,8 +53,8 @@ fn a_coordinator_loads_again_after_its_log_was_truncated() {
 
 #[test]
 fn a_partition_goes_to_a_new_member_only_when_the_old_one_has_revoked_it() {
-    script_finds(&[("a-partition-is-owned-by-two-members", "two owners")], async |bugs| {
-        let cluster = with_coordinator("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_coordinator("").await;
         // Each heartbeat joins, and returns how many partitions the member gets.
         let heartbeat = async |member: &str, member_epoch| {
             let request = ConsumerGroupHeartbeatRequest {
@@ -78,8 +78,8 @@ fn a_partition_goes_to_a_new_member_only_when_the_old_one_has_revoked_it() {
 
 #[test]
 fn a_task_goes_to_a_new_member_only_when_the_old_one_has_revoked_it() {
-    script_finds(&[("a-task-has-two-active-owners", "two owners")], async |bugs| {
-        let cluster = with_coordinator("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_coordinator("").await;
         let heartbeat = async |member: &str, member_epoch| {
             let subtopology =
                 Subtopology { subtopology_id: "0".into(), source_topics: vec!["clicks".into()], ..Default::default() };
@@ -118,8 +118,8 @@ async fn hand_over(heartbeat: impl AsyncFn(&str, i32) -> usize) {
 
 #[test]
 fn a_node_exits_while_its_metrics_history_waits_for_the_coordinator() {
-    script_finds(&[("a-cancelled-coordinator-keeps-its-mailbox", "the nodes exit")], async |bugs| {
-        let cluster = Cluster::new(&[1], &[1], "hanzo.http.listener={address}:31030", bugs);
+    on_virtual_host(async || {
+        let cluster = Cluster::new(&[1], &[1], "hanzo.http.listener={address}:31030");
         for head_start in 1..=8 {
             cluster.start(&[1]).await;
             // A sample is due when the node thaws, in the moment before its end. The runtime's timers are too coarse for that.
@@ -135,7 +135,7 @@ fn a_node_exits_while_its_metrics_history_waits_for_the_coordinator() {
 #[test]
 fn the_check_for_unread_records_passes_over_a_topic_that_was_recreated_meanwhile() {
     on_virtual_host(async || {
-        let cluster = crate::repair::one_node("", "").await;
+        let cluster = crate::repair::one_node("").await;
         cluster.create_topic("orders", &[&[1], &[1]], "").await;
         let listed = cluster.client.topics(&["orders"]).await.expect("it is described");
         cluster.client.delete_topic("orders").await.expect("it is deleted");

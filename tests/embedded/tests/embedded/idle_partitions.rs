@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use stream_embedded::{Cluster, on_both_hosts, script_finds};
+use stream_embedded::{Cluster, on_both_hosts, on_virtual_host};
 use tokio::time::sleep;
 
 use crate::acks::metadata_on;
 use crate::deletion::delete_records;
 
-async fn with_two_topics(settings: &str, bugs: &'static str) -> Cluster {
-    let cluster = Cluster::with_controller(settings, bugs).await;
+async fn with_two_topics(settings: &str) -> Cluster {
+    let cluster = Cluster::with_controller(settings).await;
     for topic in ["busy", "idle"] {
         cluster.create_topic(topic, &[&[1, 2, 3]], "").await;
         cluster.produce(topic, 0, "first").await;
@@ -23,7 +23,7 @@ fn an_idle_partition_replicates_records_deletions_and_a_new_epoch() {
     on_both_hosts(async || {
         let settings =
             "replica.fetch.wait.max.ms=120000 replica.lag.time.max.ms=1200000 broker.session.timeout.ms=1200000";
-        let cluster = with_two_topics(settings, "").await;
+        let cluster = with_two_topics(settings).await;
         let let_it_become_idle = async || {
             for _ in 0..4 {
                 cluster.produce("busy", 0, "record").await;
@@ -44,8 +44,8 @@ fn an_idle_partition_replicates_records_deletions_and_a_new_epoch() {
 /// Without a controller, a leader goes on only while its followers fetch.
 #[test]
 fn the_followers_of_an_idle_partition_are_not_taken_for_lost_while_their_fetch_waits() {
-    script_finds(&[("idle-partitions-ignore-the-fetch-wait", "the leader goes on")], async |bugs| {
-        let cluster = with_two_topics("replica.fetch.wait.max.ms=3800 broker.session.timeout.ms=4000", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_two_topics("replica.fetch.wait.max.ms=3800 broker.session.timeout.ms=4000").await;
         cluster.freeze(4);
         cluster.wait_for_line("node 1 WARN this broker is cut off from the controller").await;
         // The Fetch after the last record may skip the idle partition, whose last visit is then 4.4 s ago.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, ResourceType, Target};
-use stream_embedded::{Cluster, eventually, fetch_request, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, eventually, fetch_request, on_virtual_host, retry};
 use stream_types::ErrorCode;
 use stream_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
@@ -14,7 +14,7 @@ fn a_quiet_partition_is_redirected_in_every_fetch_of_a_session() {
     on_virtual_host(async || {
         let settings =
             "broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
-        let cluster = with_orders(settings, &[1, 2], "", "").await;
+        let cluster = with_orders(settings, &[1, 2], "").await;
         let mut request = fetch_request("orders", 0, 1);
         (request.rack_id, request.session_epoch) = ("rack-2".into(), 0);
         for epoch in 1..4 {
@@ -30,7 +30,7 @@ fn a_quiet_partition_is_redirected_in_every_fetch_of_a_session() {
 #[test]
 fn a_follower_without_a_selector_serves_a_rack_and_a_debugger() {
     on_virtual_host(async || {
-        let cluster = with_orders("", &[1, 2], "", "").await;
+        let cluster = with_orders("", &[1, 2], "").await;
         let mut request = fetch_request("orders", 0, 0);
         assert_ne!(cluster.fetch_from(2, &request).await.error_code, 0);
         request.rack_id = "rack-2".into();
@@ -50,7 +50,7 @@ fn a_follower_without_a_selector_serves_a_rack_and_a_debugger() {
 #[test]
 fn a_broker_that_has_stopped_is_unlisted_before_its_session_expires() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller(NO_TIMEOUTS, "").await;
+        let cluster = Cluster::with_controller(NO_TIMEOUTS).await;
         // Its address goes silent, as a deleted pod's does.
         cluster.stop(&[3]).await;
         cluster.isolate(3);
@@ -60,8 +60,8 @@ fn a_broker_that_has_stopped_is_unlisted_before_its_session_expires() {
 
 #[test]
 fn a_stopping_active_controller_has_its_successor_unlist_it() {
-    script_finds(&[("a-controller-stops-before-it-knows-its-successor", "it has not heard")], async |bugs| {
-        let cluster = Cluster::of_three(NO_TIMEOUTS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::of_three(NO_TIMEOUTS).await;
         cluster.wait_for_quorum().await;
         let active = cluster.client.describe_quorum().await.expect("it responds").leader_id;
         let has_heard =
@@ -76,8 +76,8 @@ fn a_stopping_active_controller_has_its_successor_unlist_it() {
 
 #[test]
 fn clients_are_not_sent_to_a_controller_that_is_no_longer_a_broker() {
-    script_finds(&[("a-fenced-broker-is-named-as-the-controller", "is not listed")], async |bugs| {
-        let mut cluster = Cluster::new(&[1, 2], &[2], "", bugs);
+    on_virtual_host(async || {
+        let mut cluster = Cluster::new(&[1, 2], &[2], "");
         cluster.start_all().await;
         cluster.stop(&[1, 2]).await;
         cluster.remove_broker_role(2);
@@ -90,7 +90,7 @@ fn clients_are_not_sent_to_a_controller_that_is_no_longer_a_broker() {
 #[test]
 fn a_node_that_returns_as_a_controller_only_is_fenced_as_a_broker() {
     on_virtual_host(async || {
-        let mut cluster = Cluster::of_three(NO_TIMEOUTS, "").await;
+        let mut cluster = Cluster::of_three(NO_TIMEOUTS).await;
         cluster.create_topic("orders", &[&[3, 1]], "").await;
         // All at once, so that no controller sees the process end.
         cluster.kill(&[1, 2, 3]).await;
@@ -106,7 +106,7 @@ fn a_node_that_returns_as_a_controller_only_is_fenced_as_a_broker() {
 #[test]
 fn a_follower_compares_the_leader_epoch_before_it_refuses_a_lookup() {
     on_virtual_host(async || {
-        let cluster = with_orders("", &[1, 2], "", "").await;
+        let cluster = with_orders("", &[1, 2], "").await;
         for (current_leader_epoch, expected) in
             [(-1, ErrorCode::NotLeaderOrFollower), (9, ErrorCode::UnknownLeaderEpoch)]
         {
@@ -122,7 +122,7 @@ fn a_follower_compares_the_leader_epoch_before_it_refuses_a_lookup() {
 #[test]
 fn a_cordoned_broker_gets_no_new_partitions() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller("", "").await;
+        let cluster = Cluster::with_controller("").await;
         let broker = ConfigResource { resource_type: ResourceType::Broker, name: "2".to_owned() };
         cluster.alter_config(&broker, "cordoned.log.dirs=*").await;
         let topic = stream_client::NewTopic {

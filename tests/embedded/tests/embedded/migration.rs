@@ -12,8 +12,8 @@ use crate::standby::{AUTHORIZER, ORDERS, SUPER_USER, allow, commit, committed, r
 
 /// Both are started, and the source has the topic `orders` on all its brokers.
 async fn source_and_target(scratch: &Scratch, source: (&[i32], &str), target: (&[i32], &str)) -> (Cluster, Cluster) {
-    let source = Cluster::new(source.0, &[1], source.1, "");
-    let target = Cluster::new(target.0, &[1], &format!("{} {}", scratch.source_file("target"), target.1), "");
+    let source = Cluster::new(source.0, &[1], source.1);
+    let target = Cluster::new(target.0, &[1], &format!("{} {}", scratch.source_file("target"), target.1));
     scratch.set_source("target", &source);
     tokio::join!(source.start_all(), target.start_all());
     source.create_topic(ORDERS, &[source.brokers()], "").await;

@@ -4,18 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_client::{Client, ClientConfig, NewTopic, OffsetSpec};
-use stream_embedded::{Cluster, never, retry, script_finds, within};
-use stream_types::planted;
+use stream_embedded::{Cluster, never, on_virtual_host, retry, within};
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
-
-const EARLY: &str = "a response from the broker that lags";
 
 /// Runs `work` while this broker gets no metadata, and then lets it catch up.
 async fn with_lag<T>(cluster: &Cluster, node: i32, work: impl Future<Output = T>) -> T {
     cluster.cut(&[4], &[node]);
     let mut work = Box::pin(work);
-    never(EARLY, &mut work).await;
+    never("a response from the broker that lags", &mut work).await;
     cluster.heal_network();
     work.await
 }
@@ -27,9 +24,8 @@ fn topic_on(name: &str, node: i32) -> NewTopic {
 
 #[test]
 fn requests_wait_until_their_broker_has_a_new_topic_or_partition() {
-    script_finds(&[("a-client-does-not-wait-for-its-topic", EARLY)], async |bugs| {
-        planted::on_this_thread(bugs);
-        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
         let lagging =
             retry("the group has a coordinator", async || cluster.client.find_coordinator("workers").await).await;
         let current = lagging % 3 + 1;

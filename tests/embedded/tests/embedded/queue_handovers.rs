@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Scratch, on_virtual_host, retry, script_finds, within};
+use stream_embedded::{Cluster, Scratch, on_virtual_host, retry, within};
 use stream_log::disk::Disk;
 
 use crate::acks::with_orders;
@@ -15,8 +15,8 @@ const WAITS: &str = "the released record still waits";
 const IS_DELIVERED: &str = "the released record is delivered";
 const HOUR: Duration = Duration::from_secs(3600);
 
-async fn single_broker(bugs: &'static str) -> Cluster {
-    let cluster = Cluster::new(&[1], &[1], "", bugs);
+async fn single_broker() -> Cluster {
+    let cluster = Cluster::new(&[1], &[1], "");
     cluster.start_all().await;
     cluster.create_topic("orders", &[&[1]], "").await;
     cluster.produce("orders", 0, "first").await;
@@ -57,8 +57,8 @@ async fn start_with_file(cluster: &Cluster, content: &[u8]) {
 
 #[test]
 fn a_backoff_survives_clean_restarts_of_a_single_broker() {
-    script_finds(&[("a-clean-stop-saves-no-handover", WAITS)], async |bugs| {
-        let cluster = single_broker(bugs).await;
+    on_virtual_host(async || {
+        let cluster = single_broker().await;
         let worker = release_first(&cluster, HOUR).await;
         for restarts in [1, 2] {
             for _ in 0..restarts {
@@ -75,8 +75,8 @@ fn a_backoff_survives_clean_restarts_of_a_single_broker() {
 
 #[test]
 fn a_backoff_survives_moves_without_a_poll() {
-    script_finds(&[("an-unclaimed-handover-is-not-forwarded", WAITS)], async |bugs| {
-        let cluster = with_orders("", &[1, 2, 3], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2, 3], "").await;
         let worker = release_first(&cluster, HOUR).await;
         for leaders in [[2, 3], [1, 3]] {
             for leader in leaders {
@@ -96,7 +96,7 @@ fn a_backoff_survives_moves_without_a_poll() {
 #[test]
 fn a_backoff_survives_a_stop_of_all_replicas() {
     on_virtual_host(async || {
-        let cluster = with_orders("", &[1, 2], "", "").await;
+        let cluster = with_orders("", &[1, 2], "").await;
         let worker = release_first(&cluster, HOUR).await;
         cluster.stop(&[1]).await;
         cluster.stop(&[2]).await;
@@ -109,7 +109,7 @@ fn a_backoff_survives_a_stop_of_all_replicas() {
 #[test]
 fn downtime_counts_towards_a_backoff() {
     on_virtual_host(async || {
-        let cluster = single_broker("").await;
+        let cluster = single_broker().await;
         let worker = release_first(&cluster, 3 * HOUR).await;
         for (hours, waits) in [(2, true), (3, false)] {
             cluster.stop(&[1]).await;
@@ -123,7 +123,7 @@ fn downtime_counts_towards_a_backoff() {
 #[test]
 fn a_clock_that_went_back_does_not_lengthen_a_backoff() {
     on_virtual_host(async || {
-        let cluster = single_broker("").await;
+        let cluster = single_broker().await;
         let backoff = Duration::from_secs(8);
         let worker = release_first(&cluster, backoff).await;
         cluster.set_clock_lead(1, HOUR);
@@ -138,8 +138,8 @@ fn a_clock_that_went_back_does_not_lengthen_a_backoff() {
 /// As after a rollback to a release that neither reads nor removes the file.
 #[test]
 fn a_file_from_before_the_last_load_is_ignored() {
-    script_finds(&[("a-stale-handover-is-applied", IS_DELIVERED)], async |bugs| {
-        let cluster = single_broker(bugs).await;
+    on_virtual_host(async || {
+        let cluster = single_broker().await;
         let worker = release_first(&cluster, HOUR).await;
         let saved = stop_and_read_file(&cluster).await;
         cluster.disk(1).remove(Path::new(FILE)).expect("it exists");
@@ -154,10 +154,10 @@ fn a_file_from_before_the_last_load_is_ignored() {
 #[test]
 fn a_damaged_or_foreign_file_is_reported_and_ignored() {
     on_virtual_host(async || {
-        let other = single_broker("").await;
+        let other = single_broker().await;
         release_first(&other, HOUR).await;
         let foreign = stop_and_read_file(&other).await;
-        let cluster = single_broker("").await;
+        let cluster = single_broker().await;
         let worker = release_first(&cluster, HOUR).await;
         let mut flipped = stop_and_read_file(&cluster).await;
         // Still valid JSON.
@@ -176,7 +176,7 @@ fn a_damaged_or_foreign_file_is_reported_and_ignored() {
 fn a_reset_and_a_recreated_group_or_topic_end_a_saved_backoff() {
     on_virtual_host(async || {
         for change in ["reset", "new group", "new topic"] {
-            let cluster = single_broker("").await;
+            let cluster = single_broker().await;
             release_first(&cluster, HOUR).await.leave().await;
             restart(&cluster, &[1]).await;
             let client = &cluster.client;
@@ -200,7 +200,7 @@ fn a_reset_and_a_recreated_group_or_topic_end_a_saved_backoff() {
 fn a_volume_snapshot_has_the_backoffs_and_a_backup_has_none() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = single_broker("").await;
+        let cluster = single_broker().await;
         let worker = release_first(&cluster, HOUR).await;
         cluster.stop(&[1]).await;
         cluster.restore_in_place(&scratch).await;

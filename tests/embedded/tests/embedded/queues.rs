@@ -1,7 +1,7 @@
 //! What a share group has confirmed survives a change of the leader.
 
 use stream_client::{Client, ClientError, ConfigResource, ResourceType, Target};
-use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry};
 use stream_wire::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
@@ -93,8 +93,8 @@ impl Worker {
 
 #[test]
 fn an_acknowledgement_is_confirmed_only_when_its_state_is_replicated() {
-    script_finds(&[("an-acknowledgement-is-confirmed-before-its-commit", "a confirmation")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
         let worker = Worker::join(&cluster, "").await;
         assert_eq!(worker.acquire(1).await, [0]);
         cluster.freeze(2);
@@ -107,8 +107,8 @@ fn an_acknowledgement_is_confirmed_only_when_its_state_is_replicated() {
 
 #[test]
 fn a_new_leader_delivers_what_was_acquired_and_not_acknowledged() {
-    script_finds(&[("a-gap-is-skipped-after-a-leader-change", "the others come again")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
         cluster.produce("orders", 0, "second").await;
         cluster.produce("orders", 0, "third").await;
         let worker = Worker::join(&cluster, "").await;
@@ -121,8 +121,8 @@ fn a_new_leader_delivers_what_was_acquired_and_not_acknowledged() {
 
 #[test]
 fn a_new_leader_writes_the_dead_letter_that_the_old_one_could_not() {
-    script_finds(&[("a-dead-letter-is-lost", "the dead letter is written")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
         cluster.create_topic("dlq", &[&[3]], "errors.deadletterqueue.group.enable=true").await;
         let config = "errors.deadletterqueue.topic.name=dlq errors.deadletterqueue.copy.record.enable=true";
         let worker = Worker::join(&cluster, config).await;
@@ -140,7 +140,7 @@ fn a_new_leader_writes_the_dead_letter_that_the_old_one_could_not() {
 #[test]
 fn locks_survive_the_removal_of_a_follower() {
     on_virtual_host(async || {
-        let cluster = with_orders("", &[1, 2, 3], "", "").await;
+        let cluster = with_orders("", &[1, 2, 3], "").await;
         let worker = Worker::join(&cluster, "").await;
         assert_eq!(worker.acquire(1).await, [0]);
         for replicas in [&[1, 2][..], &[1, 3]] {
@@ -153,8 +153,8 @@ fn locks_survive_the_removal_of_a_follower() {
 
 #[test]
 fn a_backoff_survives_an_election_and_a_controlled_shutdown() {
-    script_finds(&[("a-leader-keeps-its-locks-to-itself", "the released record still waits")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
         let worker = Worker::join(&cluster, "hanzo.share.retry.backoff.ms=300000").await;
         assert_eq!(worker.acquire(1).await, [0]);
         worker.acknowledge(1, 0, RELEASE).await.expect("it is released");
@@ -170,11 +170,10 @@ fn a_backoff_survives_an_election_and_a_controlled_shutdown() {
 
 #[test]
 fn records_after_two_losses_are_delivered_although_the_share_coordinator_missed_the_first() {
-    script_finds(&[("share-state-knows-only-the-last-loss", "every new record is delivered")], async |bugs| {
+    on_virtual_host(async || {
         let settings =
             "share.coordinator.state.topic.num.partitions=1 share.coordinator.state.topic.replication.factor=1";
-        let cluster =
-            with_orders(settings, &[1, 2], "unclean.leader.election.enable=true min.insync.replicas=1", bugs).await;
+        let cluster = with_orders(settings, &[1, 2], "unclean.leader.election.enable=true min.insync.replicas=1").await;
         let worker = Worker::join(&cluster, "").await;
         cluster.reassign("__share_group_state", 0, &[3]).await;
         cluster.wait_for_partition("__share_group_state", 0, |partition| partition.replicas == [3]).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use stream_client::Partition;
 use stream_codec::batch::{BatchBuilder, BatchIter, EPOCH_AT};
-use stream_embedded::{Cluster, Scratch, fetch_request, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, Scratch, fetch_request, on_virtual_host, retry};
 use stream_log::disk::Disk;
 use stream_types::ErrorCode;
 
@@ -18,7 +18,6 @@ const LOG: &str = "orders-0";
 const REPLICATED: &str = "hanzo.journal.bytes=0 min.insync.replicas=2";
 const SEGMENTED: &str = "segment.ms=300000";
 const EPOCHS: &str = "leader-epoch-checkpoint";
-const UNVERIFIED: &str = "a-log-with-a-hole-is-not-verified";
 
 type Values = BTreeMap<i64, String>;
 
@@ -56,11 +55,8 @@ pub(crate) async fn assert_nothing_is_lost(cluster: &Cluster, values: &Values) {
 
 #[test]
 fn a_replica_that_has_lost_its_oldest_files_truncates_no_other() {
-    // Either check alone keeps the records.
-    let both = format!("{UNVERIFIED},a-follower-believes-any-leader");
-    let bugs = [(UNVERIFIED, "replica-diverged"), (&*both, "records are lost")];
-    script_finds(&bugs, async |bugs| {
-        let (cluster, mut values) = (Cluster::with_controller(REPLICATED, bugs).await, Values::new());
+    on_virtual_host(async || {
+        let (cluster, mut values) = (Cluster::with_controller(REPLICATED).await, Values::new());
         cluster.create_topic("orders", &[&ALL], SEGMENTED).await;
         write(&cluster, 0, &mut values).await;
         cluster.elect("orders", 0, 2).await;
@@ -82,7 +78,7 @@ fn the_backup_fills_a_hole_whose_leader_epochs_are_lost_too() {
     on_virtual_host(async || {
         for lost_segment in [0, 1] {
             let (scratch, mut values) = (Scratch::create(), Values::new());
-            let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+            let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
             cluster.create_topic("orders", &[&[1]], SEGMENTED).await;
             // Each start begins an epoch, so every segment has one that no other has.
             for segment in [0, 0, 1, 1, 2, 2] {
@@ -107,8 +103,8 @@ fn the_backup_fills_a_hole_whose_leader_epochs_are_lost_too() {
 
 #[test]
 fn aborted_records_stay_hidden_beside_a_hole_without_any_index() {
-    script_finds(&[(UNVERIFIED, "an aborted record")], async |bugs| {
-        let (cluster, mut values) = (one_node("", bugs).await, Values::new());
+    on_virtual_host(async || {
+        let (cluster, mut values) = (one_node("").await, Values::new());
         cluster.create_topic("orders", &[&[1]], SEGMENTED).await;
         let (mut before, mut across) =
             (Producer::new(&cluster, "before").await, Producer::new(&cluster, "across").await);
@@ -143,8 +139,8 @@ pub(crate) fn damage_epoch(cluster: &Cluster, node: i32, offset: i64) {
     cluster.disk(node).damage(&cluster.segments(node, LOG)[0], damage).expect("the segment is there");
 }
 
-async fn damage_epoch_after_a_crash(offset: i64, bugs: &'static str) {
-    let (cluster, mut values) = (Cluster::with_controller(REPLICATED, bugs).await, Values::new());
+async fn damage_epoch_after_a_crash(offset: i64) {
+    let (cluster, mut values) = (Cluster::with_controller(REPLICATED).await, Values::new());
     cluster.create_topic("orders", &[&ALL], "").await;
     write(&cluster, 0, &mut values).await;
     write(&cluster, 0, &mut values).await;
@@ -158,22 +154,20 @@ async fn damage_epoch_after_a_crash(offset: i64, bugs: &'static str) {
     assert_nothing_is_lost(&cluster, &values).await;
 }
 
-const BELIEVED_EPOCH: [(&str, &str); 1] = [("every-recovered-epoch-is-believed", "has won the election")];
-
 #[test]
 fn a_leader_epoch_that_was_never_issued_is_damage() {
-    script_finds(&BELIEVED_EPOCH, async |bugs| damage_epoch_after_a_crash(3, bugs).await);
+    on_virtual_host(async || damage_epoch_after_a_crash(3).await);
 }
 
 #[test]
 fn a_leader_epoch_that_later_batches_contradict_is_damage() {
-    script_finds(&BELIEVED_EPOCH, async |bugs| damage_epoch_after_a_crash(1, bugs).await);
+    on_virtual_host(async || damage_epoch_after_a_crash(1).await);
 }
 
 #[test]
 fn a_sole_replica_corrects_a_leader_epoch_that_was_never_issued() {
     on_virtual_host(async || {
-        let (cluster, mut values) = (one_node("", "").await, Values::new());
+        let (cluster, mut values) = (one_node("").await, Values::new());
         cluster.create_topic("orders", &[&[1]], "").await;
         write(&cluster, 0, &mut values).await;
         cluster.kill(&[1]).await;
@@ -190,8 +184,8 @@ fn a_sole_replica_corrects_a_leader_epoch_that_was_never_issued() {
 
 #[test]
 fn a_segment_that_is_cut_within_its_first_batch_is_healed() {
-    script_finds(&[("a-cut-segment-is-not-suspected", "it is healed")], async |bugs| {
-        let cluster = Cluster::with_controller(REPLICATED, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(REPLICATED).await;
         let values = write_segments(&cluster, &ALL, "").await;
         cluster.stop(&[3]).await;
         let segment = &cluster.segments(3, LOG)[1];
@@ -208,8 +202,8 @@ fn a_segment_that_is_cut_within_its_first_batch_is_healed() {
 
 #[test]
 fn an_event_that_damage_has_taken_is_stored_when_it_is_sent_again() {
-    script_finds(&[("ids-outlive-their-records", "acknowledged and dropped")], async |bugs| {
-        let cluster = one_node("hanzo.scrub.bytes.per.second=0", bugs).await;
+    on_virtual_host(async || {
+        let cluster = one_node("hanzo.scrub.bytes.per.second=0").await;
         cluster.create_topic("orders", &[&[1]], "hanzo.dedup.id=key").await;
         // So many that a clean stop saves them, and the next start does not read their records.
         let mut many = BatchBuilder::new();
@@ -291,17 +285,13 @@ enum Copies {
 }
 
 /// Five records on broker 1, and in the store.
-async fn backed_up(way: Way, copies: Copies, scratch: &Scratch, bugs: &'static str) -> (Cluster, Values) {
+async fn backed_up(way: Way, copies: Copies, scratch: &Scratch) -> (Cluster, Values) {
     let has_tail = copies != Copies::Checkpoint;
     let store = format!("hanzo.journal.bytes=0 hanzo.scrub.bytes.per.second=0 {}", scratch.store("store"));
     let settings = if has_tail { CONTINUOUS } else { crate::backup::TIERING };
     // A lost disk is filled only while the metadata survives elsewhere.
-    let cluster = Cluster::new(
-        &[1],
-        if matches!(way, Way::LostDisk) { &[2] } else { &[1] },
-        &format!("{settings} {store}"),
-        bugs,
-    );
+    let cluster =
+        Cluster::new(&[1], if matches!(way, Way::LostDisk) { &[2] } else { &[1] }, &format!("{settings} {store}"));
     cluster.start_all().await;
     // Without a continuous backup, only compacted and tiered topics have their records backed up.
     let config = if has_tail { "" } else { "cleanup.policy=compact min.compaction.lag.ms=36000000" };
@@ -361,10 +351,10 @@ async fn bring_back(way: Way, cluster: &Cluster, scratch: &Scratch) -> Values {
 
 #[test]
 fn every_way_back_reads_around_a_damaged_object() {
-    script_finds(&[("only-one-object-has-a-piece", "records are missing")], async |bugs| {
+    on_virtual_host(async || {
         for (way, harm) in WAYS.into_iter().flat_map(|way| HARMS.map(|harm| (way, harm))) {
             let scratch = Scratch::create();
-            let (cluster, values) = backed_up(way, Copies::Both, &scratch, bugs).await;
+            let (cluster, values) = backed_up(way, Copies::Both, &scratch).await;
             harm_backup(&scratch, harm);
             let found = Box::pin(bring_back(way, &cluster, &scratch)).await;
             assert_eq!(found, values, "records are missing after {way:?} with {harm:?}");
@@ -377,7 +367,7 @@ fn a_damaged_batch_without_another_copy_costs_no_other() {
     on_virtual_host(async || {
         for way in WAYS {
             let scratch = Scratch::create();
-            let (cluster, mut values) = backed_up(way, Copies::Checkpoint, &scratch, "").await;
+            let (cluster, mut values) = backed_up(way, Copies::Checkpoint, &scratch).await;
             harm_backup(&scratch, Harm::FlippedRecord);
             values.retain(|_, value| value != MARKED);
             assert_eq!(Box::pin(bring_back(way, &cluster, &scratch)).await, values, "after {way:?}");
@@ -395,7 +385,7 @@ fn a_damaged_object_of_the_tail_costs_only_its_own_records() {
         let ways = [Way::Restore, Way::LostDisk, Way::Comparison];
         for (way, harm) in ways.into_iter().flat_map(|way| HARMS.map(|harm| (way, harm))) {
             let scratch = Scratch::create();
-            let (cluster, mut values) = backed_up(way, Copies::Tail, &scratch, "").await;
+            let (cluster, mut values) = backed_up(way, Copies::Tail, &scratch).await;
             harm_backup(&scratch, harm);
             values.retain(|_, value| value != MARKED);
             assert_eq!(Box::pin(bring_back(way, &cluster, &scratch)).await, values, "after {way:?} with {harm:?}");

@@ -51,8 +51,8 @@ pub(crate) async fn write_segments(cluster: &Cluster, replicas: &[i32], config: 
     (0..16).map(|number| (number, number.to_string())).collect()
 }
 
-pub(crate) async fn one_node(settings: &str, bugs: &'static str) -> Cluster {
-    let cluster = Cluster::new(&[1], &[1], &format!("{ALONE} {settings}"), bugs);
+pub(crate) async fn one_node(settings: &str) -> Cluster {
+    let cluster = Cluster::new(&[1], &[1], &format!("{ALONE} {settings}"));
     cluster.start_all().await;
     cluster
 }
@@ -98,9 +98,8 @@ async fn read_from_start(cluster: &Cluster, start: i64) -> Values {
 
 #[test]
 fn a_beginning_that_every_replica_has_lost_becomes_the_log_start() {
-    let bugs = [("a-damaged-log-is-discarded-for-any-leader", "a log was discarded")];
-    script_finds(&bugs, async |bugs| {
-        let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_segments(&cluster, &ALL, "").await;
         cluster.stop(&ALL).await;
         assert!(ALL.iter().all(|node| cluster.remove_segment(*node, LOG, 0)));
@@ -126,7 +125,7 @@ fn a_beginning_that_every_replica_has_lost_becomes_the_log_start() {
 #[test]
 fn a_beginning_is_not_given_up_while_a_replica_is_down() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_segments(&cluster, &ALL, "").await;
         cluster.stop(&[3]).await;
         cluster.stop(&[1, 2]).await;
@@ -144,7 +143,7 @@ fn a_beginning_is_not_given_up_while_a_replica_is_down() {
 #[test]
 fn one_node_serves_what_is_left_of_its_log() {
     on_both_hosts(async || {
-        let cluster = one_node("", "").await;
+        let cluster = one_node("").await;
         let values = write_segments(&cluster, &[1], "").await;
         cluster.stop(&[1]).await;
         assert!([0, 4].iter().all(|offset| cluster.remove_segment(1, LOG, *offset)));
@@ -159,8 +158,8 @@ fn one_node_serves_what_is_left_of_its_log() {
 
 #[test]
 fn damage_that_is_deleted_before_its_repair_is_no_longer_reported() {
-    script_finds(&[("deleted-damage-stays-reported", "damaged-log")], async |bugs| {
-        let cluster = one_node("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = one_node("").await;
         let values = write_segments(&cluster, &[1], "").await;
         cluster.stop(&[1]).await;
         assert!(cluster.flip_bit(1, LOG, 0));
@@ -176,7 +175,7 @@ fn damage_that_is_deleted_before_its_repair_is_no_longer_reported() {
 #[test]
 fn replicas_with_different_damage_heal_each_other() {
     on_both_hosts(async || {
-        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_segments(&cluster, &ALL, "").await;
         cluster.stop(&ALL).await;
         // The first batch of a segment, one in the middle, and the log's last.
@@ -193,7 +192,7 @@ fn replicas_with_different_damage_heal_each_other() {
 #[test]
 fn damage_that_recovery_finds_on_every_replica_is_healed() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_segments(&cluster, &ALL, "").await;
         cluster.kill(&ALL).await;
         assert!(ALL.iter().all(|node| cluster.flip_bit(*node, LOG, 11 + i64::from(*node))));
@@ -206,7 +205,7 @@ fn damage_that_recovery_finds_on_every_replica_is_healed() {
 #[test]
 fn a_segment_that_is_removed_under_the_leader_is_fetched_again() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_segments(&cluster, &ALL, "").await;
         // The next process has none of the files open.
         cluster.stop(&[1]).await;
@@ -223,7 +222,7 @@ fn a_segment_that_is_removed_under_the_leader_is_fetched_again() {
 #[test]
 fn a_hole_in_every_replica_waits_for_the_operator() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller(SETTINGS, "").await;
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let mut values = write_segments(&cluster, &ALL, "").await;
         cluster.stop(&ALL).await;
         assert!(cluster.remove_segment(1, LOG, 4) && cluster.remove_segment(2, LOG, 4) && cluster.flip_bit(3, LOG, 6));
@@ -248,7 +247,7 @@ fn a_hole_in_every_replica_waits_for_the_operator() {
 #[test]
 fn a_lost_tail_blocks_writes_and_its_offsets_are_not_reused() {
     on_virtual_host(async || {
-        let cluster = one_node("", "").await;
+        let cluster = one_node("").await;
         let values = write_segments(&cluster, &[1], "").await;
         cluster.stop(&[1]).await;
         assert!(cluster.remove_segment(1, LOG, 12));
@@ -281,8 +280,8 @@ async fn write_compacted(cluster: &Cluster, replicas: &[i32]) -> Values {
 
 #[test]
 fn a_compacted_range_is_not_spliced_in() {
-    script_finds(&[("a-discarded-replica-rejoins-the-isr", "its earlier fetches still count")], async |bugs| {
-        let cluster = Cluster::with_controller(SETTINGS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SETTINGS).await;
         let values = write_compacted(&cluster, &ALL).await;
         cluster.stop(&[3]).await;
         assert!(cluster.remove_segment(3, LOG, 2));
@@ -298,8 +297,8 @@ fn a_compacted_range_is_not_spliced_in() {
 
 #[test]
 fn a_replica_keeps_its_intact_records_until_the_whole_copy_is_staged() {
-    script_finds(&[("a-whole-copy-is-not-staged", "the leader was needed")], async |bugs| {
-        let cluster = Cluster::with_controller(ALONE, bugs).await;
+    script_finds(&[("a-whole-copy-is-not-staged", "the leader was needed")], async || {
+        let cluster = Cluster::with_controller(ALONE).await;
         let values = write_compacted(&cluster, &[1, 2]).await;
         cluster.stop(&[2]).await;
         assert!(cluster.remove_segment(2, LOG, 2));
@@ -323,8 +322,8 @@ fn a_replica_keeps_its_intact_records_until_the_whole_copy_is_staged() {
 
 #[test]
 fn a_whole_copy_brings_the_event_ids_with_it() {
-    script_finds(&[("a-whole-copy-has-no-append-times", "the repeat is stored")], async |bugs| {
-        let cluster = Cluster::with_controller(ALONE, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(ALONE).await;
         // A range that was once compacted comes only with the whole log.
         let mut values = write_compacted(&cluster, &[1, 2]).await;
         cluster.alter_config(&ConfigResource::topic("orders"), "cleanup.policy=delete hanzo.dedup.id=key").await;
@@ -344,7 +343,7 @@ fn a_whole_copy_brings_the_event_ids_with_it() {
 #[test]
 fn a_compacted_topic_keeps_its_lost_beginning_as_a_hole() {
     on_virtual_host(async || {
-        let cluster = one_node("log.cleaner.threads=0", "").await;
+        let cluster = one_node("log.cleaner.threads=0").await;
         let values = write_segments(&cluster, &[1], "cleanup.policy=compact").await;
         cluster.stop(&[1]).await;
         assert!(cluster.remove_segment(1, LOG, 0));
@@ -357,10 +356,10 @@ fn a_compacted_topic_keeps_its_lost_beginning_as_a_hole() {
 
 #[test]
 fn a_damaged_segment_is_restored_from_the_tier() {
-    script_finds(&[("a-repair-ignores-the-store", "given up")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let settings = format!("{TIERING} hanzo.backup.interval.ms=0 {}", scratch.store("store"));
-        let cluster = one_node(&settings, bugs).await;
+        let cluster = one_node(&settings).await;
         let values = write_segments(&cluster, &[1], "remote.storage.enable=true").await;
         eventually("the closed segments are tiered", async || {
             let tiered = cluster.client.list_offsets("orders", &[(0, OffsetSpec::LatestTiered)]).await;
@@ -381,22 +380,20 @@ fn a_damaged_segment_is_restored_from_the_tier() {
     });
 }
 
-const DROPPED_TAIL: [(&str, &str); 1] = [("a-checkpoint-drops-a-new-partition", "the tail is lost")];
-
 #[test]
 fn a_restored_topic_is_repaired_from_the_tail_after_a_clean_stop() {
-    script_finds(&DROPPED_TAIL, async |bugs| damage_before_the_first_checkpoint(true, bugs).await);
+    on_virtual_host(async || damage_before_the_first_checkpoint(true).await);
 }
 
 #[test]
 fn a_new_topic_is_repaired_from_the_tail_of_a_process_that_was_killed() {
-    script_finds(&DROPPED_TAIL, async |bugs| damage_before_the_first_checkpoint(false, bugs).await);
+    on_virtual_host(async || damage_before_the_first_checkpoint(false).await);
 }
 
 /// The checkpoint cannot read the log, and no earlier one has the topic.
-async fn damage_before_the_first_checkpoint(is_clean_stop: bool, bugs: &'static str) {
+async fn damage_before_the_first_checkpoint(is_clean_stop: bool) {
     let scratch = Scratch::create();
-    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+    let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
     cluster.back_up(&[1]).await;
     let values = write_segments(&cluster, &[1], "").await;
     cluster.wait_for_tail(&[1]).await;
@@ -476,8 +473,8 @@ impl<'a> Producer<'a> {
 
 #[test]
 fn a_transaction_that_has_lost_its_marker_is_named_and_aborted() {
-    script_finds(&[("a-lost-marker-is-not-replaced", "an aborted record")], async |bugs| {
-        let cluster = one_node("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = one_node("").await;
         cluster.create_topic("orders", &[&[1]], "").await;
         let (mut first, mut second) = (Producer::new(&cluster, "first").await, Producer::new(&cluster, "second").await);
         assert_eq!([first.begin("aborted").await, second.begin("spans the hole").await], [0, 1]);
@@ -515,7 +512,7 @@ fn a_transaction_that_has_lost_its_marker_is_named_and_aborted() {
 #[test]
 fn a_missing_segment_is_still_reported_after_a_crash_on_a_full_disk() {
     on_virtual_host(async || {
-        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=100", "").await;
+        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=100").await;
         write_segments(&cluster, &[1], "").await;
         cluster.create_topic("other", &[&[1]], "").await;
         cluster.stop(&[1]).await;
@@ -534,7 +531,7 @@ fn a_missing_segment_is_still_reported_after_a_crash_on_a_full_disk() {
 #[test]
 fn retention_on_a_full_disk_is_no_loss_after_two_crashes() {
     on_virtual_host(async || {
-        let cluster = one_node("", "").await;
+        let cluster = one_node("").await;
         write_segments(&cluster, &[1], "").await;
         cluster.set_disk_full(1, true);
         cluster.alter_config(&ConfigResource::topic("orders"), "retention.bytes=1").await;
@@ -550,8 +547,8 @@ fn retention_on_a_full_disk_is_no_loss_after_two_crashes() {
 
 #[test]
 fn retention_on_a_full_disk_is_no_loss_after_another_topics_checkpoint() {
-    script_finds(&[("a-failed-checkpoint-keeps-old-extents", "nothing is missing")], async |bugs| {
-        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=600000", bugs).await;
+    on_virtual_host(async || {
+        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=600000").await;
         write_segments(&cluster, &[1], "").await;
         cluster.create_topic("other", &[&[1]], "").await;
         cluster.stop(&[1]).await;
@@ -572,8 +569,8 @@ fn retention_on_a_full_disk_is_no_loss_after_another_topics_checkpoint() {
 
 #[test]
 fn a_follower_that_has_lost_its_records_and_their_epochs_rejoins_after_an_election() {
-    script_finds(&[("a-follower-misses-a-repaired-epoch", "the partition is as wanted")], async |bugs| {
-        let cluster = crate::acks::with_orders("", &[1, 2, 3], "min.insync.replicas=2", bugs).await;
+    on_virtual_host(async || {
+        let cluster = crate::acks::with_orders("", &[1, 2, 3], "min.insync.replicas=2").await;
         // As the leader it knows that all its records are committed, so it will truncate none.
         cluster.elect("orders", 0, 3).await;
         cluster.produce("orders", 0, "second").await;

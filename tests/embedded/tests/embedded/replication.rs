@@ -16,7 +16,7 @@ const GUARD: &str = "fetches below the high watermark";
 #[test]
 fn acknowledged_records_survive_the_leaders_power_loss() {
     on_both_hosts(async || {
-        let cluster = Cluster::of_three("", "").await;
+        let cluster = Cluster::of_three("").await;
         cluster.create_topic("orders", &[&[1, 2, 3]], "min.insync.replicas=2").await;
         let first = cluster.produce("orders", 0, "before").await;
         cluster.lose_power(1).await;
@@ -30,12 +30,13 @@ fn acknowledged_records_survive_the_leaders_power_loss() {
 
 #[test]
 fn a_replica_does_not_join_the_isr_while_its_log_is_reset() {
-    script_finds(&[(EMPTY_REPLICA, "an empty replica is in sync")], reset_during_fetches);
+    script_finds(&[(EMPTY_REPLICA, "an empty replica is in sync")], async || reset_during_fetches("").await);
     on_threaded_host(reset_during_fetches(if stream_types::planted::ARE_AVAILABLE { UNSTAGED } else { "" }));
 }
 
 async fn reset_during_fetches(bugs: &'static str) {
-    let cluster = Cluster::of_three("replica.fetch.wait.max.ms=20", bugs).await;
+    let cluster = Cluster::with_bugs(&[1, 2, 3], &[1, 2, 3], "replica.fetch.wait.max.ms=20", bugs);
+    cluster.start_all().await;
     // Consecutive partitions have different writer threads, so the second is replicated while the first is paused.
     let config = "segment.ms=1 cleanup.policy=compact min.cleanable.dirty.ratio=0.01";
     cluster.create_topic("orders", &[&[1, 3], &[1, 3]], config).await;
@@ -77,7 +78,7 @@ async fn reset_during_fetches(bugs: &'static str) {
 #[test]
 fn a_follower_that_fetches_below_the_high_watermark_is_not_electable() {
     on_both_hosts(async || {
-        let cluster = Cluster::of_three("replica.lag.time.max.ms=600000 broker.session.timeout.ms=600000", "").await;
+        let cluster = Cluster::of_three("replica.lag.time.max.ms=600000 broker.session.timeout.ms=600000").await;
         cluster.create_topic("orders", &[&[1, 2]], "min.insync.replicas=2").await;
         let mut fetch = fetch_request("orders", 0, 0);
         // Opens a connection that is older than the follower's.
@@ -107,14 +108,13 @@ fn a_follower_that_fetches_below_the_high_watermark_is_not_electable() {
 
 #[test]
 fn a_follower_that_drops_a_response_gets_the_high_watermark_again() {
-    script_finds(&[("a-dropped-response-is-not-repeated", "knows the high watermark")], drop_a_response);
-    on_threaded_host(drop_a_response(""));
+    on_both_hosts(drop_a_response);
 }
 
-async fn drop_a_response(bugs: &'static str) {
+async fn drop_a_response() {
     let settings =
         "broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
-    let cluster = Cluster::of_three(settings, bugs).await;
+    let cluster = Cluster::of_three(settings).await;
     // On broker 2, the first and the last topic have the same writer thread.
     for (topic, replicas) in [("orders", &[1, 2, 3][..]), ("between", &[2]), ("clicks", &[3, 2])] {
         cluster.create_topic(topic, &[replicas], "").await;

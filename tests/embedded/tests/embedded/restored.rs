@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stream_client::wall_millis;
 use stream_codec::batch::BatchBuilder;
-use stream_embedded::{Cluster, Scratch, eventually, script_finds};
+use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host};
 use stream_types::WallMillis;
 use tokio::time::sleep;
 
@@ -14,9 +14,9 @@ use crate::repair::{batch_at, one_node};
 
 #[test]
 fn the_chosen_history_is_the_newest_before_the_restored_node_has_reached_the_store() {
-    script_finds(&[("a-restore-inherits-nothing", "the abandoned history returns")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.produce("orders", 0, "chosen").await;
         cluster.wait_for_tail(&[1]).await;
@@ -39,20 +39,20 @@ fn the_chosen_history_is_the_newest_before_the_restored_node_has_reached_the_sto
 
 #[test]
 fn inherited_objects_are_not_copied_and_outlive_their_generation() {
-    script_finds(&[("expiry-ignores-what-others-have-inherited", "the backup is restored")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let timing = "hanzo.backup.interval.ms=1000 hanzo.backup.retention.ms=3000";
         let settings = format!("{CONTINUOUS} {timing} hanzo.scrub.bytes.per.second=0 {}", scratch.store("store"));
         let of_generation = |dir: &str| -> Vec<PathBuf> { scratch.files(&format!("store/backup/{dir}")) };
         let bytes = |dir| of_generation(dir).iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
-        let (first, large) = (one_node(&settings, bugs).await, "large".repeat(100_000));
+        let (first, large) = (one_node(&settings).await, "large".repeat(100_000));
         first.create_topic("orders", &[&[1]], "").await;
         first.produce("orders", 0, &large).await;
         first.back_up(&[1]).await;
         first.kill(&[1]).await;
 
         // Broker 2 inherits nothing, and expires the earlier generation too.
-        let grown = Cluster::new(&[1, 2], &[1], &settings, bugs);
+        let grown = Cluster::new(&[1, 2], &[1], &settings);
         grown.start_from_store(&scratch).await;
         grown.produce("orders", 0, "new").await;
         grown.wait_for_tail(&[1]).await;
@@ -61,7 +61,7 @@ fn inherited_objects_are_not_copied_and_outlive_their_generation() {
         sleep(Duration::from_secs(10)).await;
         grown.kill(&[1, 2]).await;
 
-        let last = Cluster::new(&[1], &[1], &settings, "");
+        let last = Cluster::new(&[1], &[1], &settings);
         last.start_from_store(&scratch).await;
         assert_eq!(values(&last, "orders").await, at(&[(0, &large), (1, "new")]));
         last.client.delete_topic("orders").await.expect("the topic exists");
@@ -75,10 +75,10 @@ fn inherited_objects_are_not_copied_and_outlive_their_generation() {
 
 #[test]
 fn repeats_are_found_after_a_restore_but_only_within_the_window_and_of_restored_records() {
-    script_finds(&[("a-backup-has-no-append-times", "repeats")], async |bugs| {
+    on_virtual_host(async || {
         for is_only_the_partition_lost in [false, true] {
             let scratch = Scratch::create();
-            let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), bugs).await;
+            let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
             cluster.create_topic("orders", &[&[1]], "hanzo.dedup.id=key hanzo.dedup.window.ms=60000").await;
             let send = async |id| {
                 cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), wall_millis(), id, id)).await

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Operation, never, on_virtual_host, script_finds, within};
+use stream_embedded::{Cluster, Operation, never, on_virtual_host, within};
 use tokio::time::sleep;
 
 use crate::acks::NO_TIMEOUTS;
@@ -12,8 +12,8 @@ const SHORT_SESSION: &str = "broker.session.timeout.ms=2000";
 
 #[test]
 fn a_controllers_own_stall_fences_no_broker() {
-    script_finds(&[("a-controllers-stall-counts-against-brokers", "fencing")], async |bugs| {
-        let cluster = Cluster::with_controller(SHORT_SESSION, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(SHORT_SESSION).await;
         // Responses that are on their way would hide the stall.
         cluster.cut(&[1, 2, 3], &[4]);
         sleep(SECOND / 2).await;
@@ -28,8 +28,8 @@ fn a_controllers_own_stall_fences_no_broker() {
 
 #[test]
 fn slow_syncs_of_the_metadata_log_cause_no_fencing_and_no_election() {
-    script_finds(&[("a-syncing-node-is-silent", "nothing fails over")], async |bugs| {
-        let cluster = Cluster::of_three(SHORT_SESSION, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::of_three(SHORT_SESSION).await;
         for node in 1..=3 {
             let sync = cluster.pause_disk(node, |operation, path, _| {
                 operation == Operation::Sync && path.to_string_lossy().contains("hanzo-metadata")
@@ -50,7 +50,7 @@ fn slow_syncs_of_the_metadata_log_cause_no_fencing_and_no_election() {
 #[test]
 fn the_session_of_a_silent_controller_runs_during_the_election() {
     on_virtual_host(async || {
-        let cluster = Cluster::of_three("broker.session.timeout.ms=6000", "").await;
+        let cluster = Cluster::of_three("broker.session.timeout.ms=6000").await;
         let active = cluster.client.describe_quorum().await.expect("it responds").leader_id;
         cluster.freeze(active);
         let line = format!("fencing broker {active}");
@@ -65,7 +65,7 @@ fn a_clean_stop_does_not_wait_for_news_of_its_own_fencing() {
     on_virtual_host(async || {
         // A follower, the active controller, and the only voter.
         for (voters, node) in [(&[1, 2, 3][..], 3), (&[1, 2, 3], 1), (&[1], 1)] {
-            let cluster = Cluster::new(&[1, 2, 3], voters, NO_TIMEOUTS, "");
+            let cluster = Cluster::new(&[1, 2, 3], voters, NO_TIMEOUTS);
             cluster.start_all().await;
             within(SECOND * 9 / 10, "the broker stops", cluster.stop(&[node])).await;
             if voters.len() > 1 {
@@ -77,8 +77,8 @@ fn a_clean_stop_does_not_wait_for_news_of_its_own_fencing() {
 
 #[test]
 fn a_cluster_that_stops_at_once_waits_for_no_new_controller() {
-    script_finds(&[("a-forwarded-command-delays-the-stop", "the cluster stops")], async |bugs| {
-        let cluster = Cluster::of_three(NO_TIMEOUTS, bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::of_three(NO_TIMEOUTS).await;
         // Only some orders of events leave a command with the last node.
         for millis in 1..=8 {
             cluster.nodes().into_iter().for_each(|node| cluster.set_sync_latency(node, SECOND * millis / 1_000));

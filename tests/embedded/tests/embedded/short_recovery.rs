@@ -48,7 +48,7 @@ fn a_damaged_leader_epoch_is_corrected_on_both_sides_of_a_checkpoint() {
     on_virtual_host(async || {
         for offset in [2, 4, 5, 9] {
             let settings = format!("{EVERY_FIVE_SECONDS} hanzo.journal.bytes=0 min.insync.replicas=2");
-            let cluster = Cluster::with_controller(&settings, "").await;
+            let cluster = Cluster::with_controller(&settings).await;
             let mut values = write_around_a_checkpoint(&cluster).await;
             cluster.kill(&cluster.nodes()).await;
             damage_epoch(&cluster, 2, offset);
@@ -70,7 +70,7 @@ fn the_backup_heals_the_active_segment_on_both_sides_of_a_checkpoint() {
         for (harm, offset) in [("zeros", 1), ("zeros", 4), ("zeros", 7), ("cut", 0), ("cut", 3), ("cut", 7), ("rm", 0)]
         {
             let scratch = Scratch::create();
-            let cluster = one_node(&format!("{EVERY_FIVE_SECONDS} {CONTINUOUS} {}", scratch.store("store")), "").await;
+            let cluster = one_node(&format!("{EVERY_FIVE_SECONDS} {CONTINUOUS} {}", scratch.store("store"))).await;
             let mut values = write_around_a_checkpoint(&cluster).await;
             cluster.wait_for_tail(&[1]).await;
             cluster.kill(&[1]).await;
@@ -100,7 +100,7 @@ fn the_scrub_reads_what_recovery_has_skipped_first_and_active_segments_later() {
     on_virtual_host(async || {
         // At the first rate, the first pass begins after an hour and a half.
         for (rate, crashes) in [(100_000, true), (1 << 30, false)] {
-            let cluster = one_node(&format!("{EVERY_FIVE_SECONDS} hanzo.scrub.bytes.per.second={rate}"), "").await;
+            let cluster = one_node(&format!("{EVERY_FIVE_SECONDS} hanzo.scrub.bytes.per.second={rate}")).await;
             write_around_a_checkpoint(&cluster).await;
             assert!(cluster.flip_bit(1, LOG, 1));
             if crashes {
@@ -116,7 +116,7 @@ fn the_scrub_reads_what_recovery_has_skipped_first_and_active_segments_later() {
 #[test]
 fn a_long_recovery_logs_its_progress() {
     on_virtual_host(async || {
-        let cluster = one_node(EVERY_FIVE_SECONDS, "").await;
+        let cluster = one_node(EVERY_FIVE_SECONDS).await;
         write_around_a_checkpoint(&cluster).await;
         cluster.kill(&[1]).await;
         let segment = cluster.segments(1, LOG).remove(0);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{BatchBuilder, BatchIter};
-use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry, script_finds};
+use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry};
 use stream_log::disk::Disk;
 use stream_types::{ProducerEpoch, ProducerId, Sequence};
 use tokio::time::Instant;
@@ -29,9 +29,9 @@ enum Harm {
 }
 
 /// One broker with 40 records, which its backup has too. The checkpoints know only the first 16.
-async fn crashed(scratch: &Scratch, harm: Harm, bugs: &'static str) -> (Cluster, Values) {
+async fn crashed(scratch: &Scratch, harm: Harm) -> (Cluster, Values) {
     let settings = format!("{CONTINUOUS} {} log.flush.offset.checkpoint.interval.ms=3600000", scratch.store("store"));
-    let cluster = one_node(&settings, bugs).await;
+    let cluster = one_node(&settings).await;
     let mut values = write_segments(&cluster, &[1], "").await;
     cluster.stop(&[1]).await;
     cluster.start(&[1]).await;
@@ -56,32 +56,29 @@ async fn crashed(scratch: &Scratch, harm: Harm, bugs: &'static str) -> (Cluster,
 
 #[test]
 fn a_crash_that_takes_the_end_of_the_log_loses_nothing() {
-    script_finds(
-        &[("the-backup-is-no-replica,a-late-answer-of-the-store-is-ignored", "offsets are reused")],
-        async |bugs| {
-            for harm in [Harm::Removed, Harm::Emptied, Harm::ZeroedBlock, Harm::CutBetweenBatches] {
-                let scratch = Scratch::create();
-                let (cluster, mut values) = crashed(&scratch, harm, bugs).await;
+    on_virtual_host(async || {
+        for harm in [Harm::Removed, Harm::Emptied, Harm::ZeroedBlock, Harm::CutBetweenBatches] {
+            let scratch = Scratch::create();
+            let (cluster, mut values) = crashed(&scratch, harm).await;
+            cluster.start(&[1]).await;
+            assert_eq!(cluster.produce("orders", 0, "next").await, 40, "offsets are reused after {harm:?}");
+            values.insert(40, "next".to_owned());
+            cluster.wait_for_line(REPAIRED).await;
+            for _ in 0..2 {
+                assert_eq!(cluster.read("orders", 0).await, values, "after {harm:?}");
+                cluster.wait_until_healthy().await;
+                cluster.kill(&[1]).await;
                 cluster.start(&[1]).await;
-                assert_eq!(cluster.produce("orders", 0, "next").await, 40, "offsets are reused after {harm:?}");
-                values.insert(40, "next".to_owned());
-                cluster.wait_for_line(REPAIRED).await;
-                for _ in 0..2 {
-                    assert_eq!(cluster.read("orders", 0).await, values, "after {harm:?}");
-                    cluster.wait_until_healthy().await;
-                    cluster.kill(&[1]).await;
-                    cluster.start(&[1]).await;
-                }
             }
-        },
-    );
+        }
+    });
 }
 
 #[test]
 fn without_the_store_a_log_that_looks_whole_serves_and_the_overlap_is_reported_later() {
-    script_finds(&[("a-late-answer-of-the-store-is-ignored", "records-set-aside")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches, bugs).await;
+        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches).await;
         set_store_down(&scratch, "store", true);
         let began = Instant::now();
         cluster.start(&[1]).await;
@@ -104,7 +101,7 @@ fn without_the_store_a_log_that_looks_whole_serves_and_the_overlap_is_reported_l
 fn a_late_answer_still_restores_a_log_that_has_not_grown() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches, "").await;
+        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches).await;
         set_store_down(&scratch, "store", true);
         cluster.start(&[1]).await;
         assert_eq!(cluster.read("orders", 0).await.len(), 30);
@@ -119,7 +116,7 @@ fn a_late_answer_still_restores_a_log_that_has_not_grown() {
 fn after_a_crash_an_empty_mount_is_not_taken_for_a_new_store() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches, "").await;
+        let (cluster, values) = crashed(&scratch, Harm::CutBetweenBatches).await;
         let (store, unmounted) = (scratch.path("store"), scratch.path("unmounted"));
         std::fs::rename(&store, &unmounted).and_then(|()| std::fs::create_dir(&store)).expect("it is writable");
         cluster.start(&[1]).await;
@@ -135,7 +132,7 @@ fn proven_damage_waits_for_the_store_or_for_the_operator() {
     on_virtual_host(async || {
         for (harm, is_forced) in [(Harm::ZeroedBlock, false), (Harm::Emptied, false), (Harm::ZeroedBlock, true)] {
             let scratch = Scratch::create();
-            let (cluster, values) = crashed(&scratch, harm, "").await;
+            let (cluster, values) = crashed(&scratch, harm).await;
             // An empty mount is no answer either.
             let (store, unmounted) = (scratch.path("store"), scratch.path("unmounted"));
             std::fs::rename(&store, &unmounted).and_then(|()| std::fs::create_dir(&store)).expect("it is writable");
@@ -160,9 +157,9 @@ fn proven_damage_waits_for_the_store_or_for_the_operator() {
 }
 
 /// Brokers 1 and 2, and the controller 3. Only broker 2 has `orders-1`, and only broker 1 the transaction log.
-async fn two_brokers(scratch: &Scratch, bugs: &'static str) -> Cluster {
+async fn two_brokers(scratch: &Scratch) -> Cluster {
     let internal = "transaction.state.log.replication.factor=1 transaction.state.log.min.isr=1 transaction.state.log.num.partitions=1";
-    let cluster = Cluster::new(&[1, 2], &[3], &format!("{CONTINUOUS} {} {internal}", scratch.store("store")), bugs);
+    let cluster = Cluster::new(&[1, 2], &[3], &format!("{CONTINUOUS} {} {internal}", scratch.store("store")));
     cluster.start_all().await;
     cluster.create_topic("orders", &[&[1], &[2]], "segment.bytes=1048576").await;
     cluster
@@ -170,10 +167,10 @@ async fn two_brokers(scratch: &Scratch, bugs: &'static str) -> Cluster {
 
 #[test]
 fn a_transaction_that_was_committed_while_a_broker_was_gone_is_whole_after_its_disk_is_replaced() {
-    script_finds(&[("a-restored-log-aborts-every-open-transaction", "half a transaction")], async |bugs| {
+    on_virtual_host(async || {
         for ends_while_away in [Some(true), Some(false), None] {
             let scratch = Scratch::create();
-            let cluster = two_brokers(&scratch, bugs).await;
+            let cluster = two_brokers(&scratch).await;
             let mut producer = Producer::new(&cluster, "billing").await;
             cluster.reassign("__transaction_state", 0, &[1]).await;
             cluster.wait_for_partition("__transaction_state", 0, |partition| partition.replicas == [1]).await;
@@ -201,7 +198,7 @@ fn a_transaction_that_was_committed_while_a_broker_was_gone_is_whole_after_its_d
 fn the_restore_of_a_lost_disk_goes_on_after_a_crash() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (cluster, mut values) = (two_brokers(&scratch, "").await, Values::new());
+        let (cluster, mut values) = (two_brokers(&scratch).await, Values::new());
         for number in 0..6 {
             let value = number.to_string().repeat(300_000);
             values.insert(cluster.produce("orders", 1, &value).await, value);
@@ -230,7 +227,7 @@ fn the_restore_of_a_lost_disk_goes_on_after_a_crash() {
 fn a_compacted_log_is_healed_from_a_backup_that_still_has_deleted_keys() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         let config = "cleanup.policy=compact min.cleanable.dirty.ratio=0.01 delete.retention.ms=1 segment.ms=300000";
         cluster.create_topic("orders", &[&[1]], &format!("{config} min.compaction.lag.ms=36000000")).await;
         let start = stream_client::wall_millis() - 10 * SEGMENT_STEP_MS;
@@ -274,7 +271,7 @@ fn committed_offsets_survive_damage_in_the_compacted_part_of_their_log() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
         let settings = format!("{CONTINUOUS} offsets.topic.num.partitions=1 {}", scratch.store("store"));
-        let (cluster, log) = (one_node(&settings, "").await, format!("{OFFSETS}-0"));
+        let (cluster, log) = (one_node(&settings).await, format!("{OFFSETS}-0"));
         cluster.create_topic("orders", &[&[1]], "").await;
         let commit = async |group: &str, offset| {
             let offsets = BTreeMap::from([(("orders".to_owned(), 0), offset)]);
@@ -306,9 +303,9 @@ fn committed_offsets_survive_damage_in_the_compacted_part_of_their_log() {
 
 #[test]
 fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
-    script_finds(&[("tiered-producers-stay-lost", "stored twice")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{TIERING} {}", scratch.store("store")), bugs).await;
+        let cluster = one_node(&format!("{TIERING} {}", scratch.store("store"))).await;
         cluster
             .create_topic("orders", &[&[1]], "remote.storage.enable=true local.retention.bytes=1 segment.ms=300000")
             .await;

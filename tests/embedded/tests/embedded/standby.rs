@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stream_client::{Acl, AclFilter, ConfigChange, ConfigOperation, ConfigResource, OffsetSpec, ResourceType};
-use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, never, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, never, on_virtual_host, retry};
 use stream_mirror::api::{Change, ChangeRequest, StartOptions};
 use stream_mirror::peer::Role;
 use stream_security::acl::{self, Operation, PatternType, Permission};
@@ -16,14 +16,13 @@ pub(crate) const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.meta
 pub(crate) const SUPER_USER: &str = "super.users=User:ANONYMOUS";
 
 /// Two single nodes, each with a store and a source file. `a` has the topic `orders`, which `b` mirrors.
-pub(crate) async fn pair(scratch: &Scratch, settings: &str, config: &str, bugs: &'static str) -> (Cluster, Cluster) {
+pub(crate) async fn pair(scratch: &Scratch, settings: &str, config: &str) -> (Cluster, Cluster) {
     let node = |name: &str| {
         let (store, source) = (scratch.store(name), scratch.source_file(name));
         Cluster::new(
             &[1],
             &[1],
             &format!("remote.log.storage.system.enable=true {store} {source} {AUTHORIZER} {SUPER_USER} {settings}"),
-            bugs,
         )
     };
     let (a, b) = (node("a"), node("b"));
@@ -115,9 +114,9 @@ pub(crate) fn is_on_disk(cluster: &Cluster, partition: &str, value: &str) -> boo
 
 #[test]
 fn a_restored_source_stops_the_standby_which_keeps_everything() {
-    script_finds(&[("a-mirror-follows-a-restored-source", "mirror-failed")], async |bugs| {
+    on_virtual_host(async || {
         let (scratch, topic) = (Scratch::create(), ConfigResource::topic(ORDERS));
-        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "", bugs).await;
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "").await;
         write(&a, "abc").await;
         commit(&a, "billing", ORDERS, 1).await;
         a.back_up(&[1]).await;
@@ -151,7 +150,7 @@ fn a_restored_source_stops_the_standby_which_keeps_everything() {
 fn a_restored_source_that_has_lost_nothing_is_mirrored_again() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.backup.continuous=true", "", "").await;
+        let (a, b) = pair(&scratch, "hanzo.backup.continuous=true", "").await;
         write(&a, "abc").await;
         tokio::join!(b.catch_up(), a.wait_for_tail(&[1]));
         a.kill(&[1]).await;
@@ -166,9 +165,9 @@ fn a_restored_source_that_has_lost_nothing_is_mirrored_again() {
 
 #[test]
 fn a_restored_primary_gets_its_records_back_before_it_leads_again() {
-    script_finds(&[("a-rejoin-trusts-log-starts", "lacks the source's offsets 0 to 2")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", bugs).await;
+        let (a, b) = pair(&scratch, "", "").await;
         write(&a, "abc").await;
         tokio::join!(b.catch_up(), a.back_up(&[1]));
         a.kill(&[1]).await;
@@ -187,7 +186,7 @@ fn a_restored_primary_gets_its_records_back_before_it_leads_again() {
 fn a_restored_standby_copies_its_beginning_again_or_is_not_promoted() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", "").await;
+        let (a, b) = pair(&scratch, "", "").await;
         // A hold keeps a mirror from starting over.
         a.create_topic("held", &[&[1]], "hanzo.retention.groups=billing").await;
         a.produce("held", 0, "x").await;
@@ -208,7 +207,7 @@ fn a_restored_standby_copies_its_beginning_again_or_is_not_promoted() {
 fn a_former_primary_keeps_the_records_that_the_new_one_never_had() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing", "").await;
+        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing").await;
         write(&a, "abc").await;
         commit(&a, "billing", ORDERS, 3).await;
         b.catch_up().await;
@@ -230,9 +229,9 @@ fn a_former_primary_keeps_the_records_that_the_new_one_never_had() {
 
 #[test]
 fn a_rejoin_fences_the_producer_of_an_open_transaction() {
-    script_finds(&[("a-rejoin-leaves-transactions-open", "the commit fails")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", bugs).await;
+        let (a, b) = pair(&scratch, "", "").await;
         let mut producer = Producer::alone(&a).await;
         producer.produce(0, "open").await;
         b.catch_up().await;
@@ -256,7 +255,7 @@ fn a_rejoin_fences_the_producer_of_an_open_transaction() {
 fn a_rejoin_looks_past_repeats_and_a_standby_remembers_event_ids() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "hanzo.dedup.id=header:id", "").await;
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "hanzo.dedup.id=header:id").await;
         a.back_up(&[1]).await;
         write(&a, "abb").await;
         b.catch_up().await;
@@ -278,7 +277,7 @@ fn what_the_new_primary_has_removed_stays_removed() {
     on_virtual_host(async || {
         let (scratch, topic) = (Scratch::create(), ConfigResource::topic(ORDERS));
         let workers = ConfigResource { resource_type: ResourceType::Group, name: "workers".to_owned() };
-        let (a, b) = pair(&scratch, "", "hanzo.dedup.id=key", "").await;
+        let (a, b) = pair(&scratch, "", "hanzo.dedup.id=key").await;
         a.create_topic("old", &[&[1]], "").await;
         a.produce("old", 0, "kept on the disk").await;
         a.create_topic("protected", &[&[1]], "hanzo.deletion.protection=true").await;
@@ -339,7 +338,7 @@ fn a_primary_that_has_archived_and_tiered_its_tail_rejoins_without_deleting_an_o
             "remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=200 hanzo.backup.interval.ms=0";
         let config = "hanzo.archive=jsonl hanzo.archive.interval.ms=1000 remote.storage.enable=true segment.ms=1000 local.retention.ms=1 \
             hanzo.deletion.protection=true";
-        let (a, b) = pair(&scratch, tiering, config, "").await;
+        let (a, b) = pair(&scratch, tiering, config).await;
         let wait_until_stored = async |end| {
             eventually("it is archived and only in the tier", async || {
                 let local = a.client.list_offsets(ORDERS, &[(0, OffsetSpec::EarliestLocal)]).await;
@@ -379,7 +378,7 @@ fn a_primary_that_has_archived_and_tiered_its_tail_rejoins_without_deleting_an_o
 fn a_demoted_source_is_not_waited_for() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", "").await;
+        let (a, b) = pair(&scratch, "", "").await;
         write(&a, "abc").await;
         let promote = ChangeRequest { quiet_ms: Some(3_600_000), ..ChangeRequest::new(None, PROMOTE) };
         b.try_to_change_mirrors(&promote).await.expect("it begins");
@@ -393,9 +392,9 @@ fn a_demoted_source_is_not_waited_for() {
 
 #[test]
 fn promoting_all_topics_includes_one_that_no_round_has_seen() {
-    script_finds(&[("mirroring-ends-without-a-new-round", "it was left behind")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.mirror.sync.interval.ms=3600000", "", bugs).await;
+        let (a, b) = pair(&scratch, "hanzo.mirror.sync.interval.ms=3600000", "").await;
         write(&a, "abc").await;
         b.catch_up().await;
         // The last round is over, and the next one an hour away.

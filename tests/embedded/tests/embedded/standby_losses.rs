@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
-use stream_embedded::{Cluster, Scratch, eventually, never, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, Scratch, eventually, never, on_virtual_host, retry};
 use stream_mirror::api::{Change, ChangeRequest, StartOptions};
 
 use crate::standby::{
@@ -53,9 +53,9 @@ async fn assert_kept(standby: &Cluster, values: &str) {
 
 #[test]
 fn a_standby_keeps_what_its_source_has_lost_and_follows_what_it_deletes() {
-    script_finds(&[("a-lost-beginning-counts-as-deleted", "the last copy is deleted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=0", SHORT_SEGMENTS, bugs).await;
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=0", SHORT_SEGMENTS).await;
         write_segments(&a, &b, &["ab", "cd", "ef", "g"]).await;
         for start in [2, 4] {
             a.stop(&[1]).await;
@@ -87,8 +87,8 @@ fn a_standby_keeps_the_records_of_a_sole_replica_that_has_lost_its_disk() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
         let store = format!("remote.log.storage.system.enable=true {}", scratch.store("a"));
-        let a = Cluster::new(&[1, 2], &[1], &store, "");
-        let b = Cluster::new(&[1], &[1], &scratch.source_file("b"), "");
+        let a = Cluster::new(&[1, 2], &[1], &store);
+        let b = Cluster::new(&[1], &[1], &scratch.source_file("b"));
         scratch.set_source("b", &a);
         tokio::join!(a.start_all(), b.start_all());
         a.create_topic(ORDERS, &[&[2]], "").await;
@@ -106,9 +106,9 @@ fn a_standby_keeps_the_records_of_a_sole_replica_that_has_lost_its_disk() {
 
 #[test]
 fn a_standby_with_a_hole_is_not_promoted_until_it_is_copied_again() {
-    script_finds(&[("a-mirror-ignores-its-holes", "it was promoted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=0", SHORT_SEGMENTS, bugs).await;
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=0", SHORT_SEGMENTS).await;
         write_segments(&a, &b, &["ab", "cd", "ef"]).await;
         commit(&a, "billing", ORDERS, 1).await;
         b.stop(&[1]).await;
@@ -128,8 +128,8 @@ fn a_standby_with_a_hole_is_not_promoted_until_it_is_copied_again() {
 }
 
 /// `b` has taken over, and `a` has returned and expired the first records, which `b` still has.
-async fn pair_after_expiry(scratch: &Scratch, bugs: &'static str) -> (Cluster, Cluster) {
-    let (a, b) = pair(scratch, "log.retention.check.interval.ms=500", "retention.ms=60000", bugs).await;
+async fn pair_after_expiry(scratch: &Scratch) -> (Cluster, Cluster) {
+    let (a, b) = pair(scratch, "log.retention.check.interval.ms=500", "retention.ms=60000").await;
     write(&a, "ab").await;
     b.catch_up().await;
     b.promote(Change::Force).await;
@@ -147,7 +147,7 @@ fn a_rejoin_goes_by_the_retention_of_the_new_primary() {
     for config in ["retention.ms=86400000", "hanzo.retention.groups=billing"] {
         on_virtual_host(async || {
             let scratch = Scratch::create();
-            let (a, b) = pair_after_expiry(&scratch, "").await;
+            let (a, b) = pair_after_expiry(&scratch).await;
             b.alter_config(&ConfigResource::topic(ORDERS), config).await;
             a.rejoin().await;
             switch(&b, &a).await;
@@ -158,9 +158,9 @@ fn a_rejoin_goes_by_the_retention_of_the_new_primary() {
 
 #[test]
 fn expired_records_stop_a_switch_back_only_if_a_group_needs_them() {
-    script_finds(&[("a-promotion-ignores-log-starts", "it was promoted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair_after_expiry(&scratch, bugs).await;
+        let (a, b) = pair_after_expiry(&scratch).await;
         a.rejoin().await;
         a.catch_up().await;
         assert_eq!((a.catch_up().await.problems, read(&a).await), (vec![], "c".to_owned()));
@@ -190,11 +190,11 @@ async fn assert_stopped(b: &Cluster) {
 
 #[test]
 fn a_standby_stops_when_three_brokers_return_to_their_snapshots() {
-    script_finds(&[("a-mirror-follows-a-restored-source", "mirror-failed")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let secured = |name| format!("{AUTHORIZER} {SUPER_USER} {}", scratch.source_file(name));
-        let a = Cluster::new(&[1, 2, 3], &[1, 2, 3], &secured("a"), bugs);
-        let b = Cluster::new(&[1], &[1], &secured("b"), bugs);
+        let a = Cluster::new(&[1, 2, 3], &[1, 2, 3], &secured("a"));
+        let b = Cluster::new(&[1], &[1], &secured("b"));
         scratch.set_source("a", &b);
         scratch.set_source("b", &a);
         tokio::join!(a.start_all(), b.start_all());
@@ -224,9 +224,9 @@ fn a_standby_stops_when_three_brokers_return_to_their_snapshots() {
 
 #[test]
 fn a_standby_stops_when_its_source_is_restored_to_before_two_switches() {
-    script_finds(&[("a-mirror-follows-a-restored-source", "mirror-failed")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", bugs).await;
+        let (a, b) = pair(&scratch, "", "").await;
         write(&a, "abc").await;
         tokio::join!(allow(&a, "alice"), commit(&a, "billing", ORDERS, 1));
         b.catch_up().await;
@@ -248,7 +248,7 @@ fn a_standby_stops_when_its_source_is_restored_to_before_two_switches() {
 fn a_standby_without_topics_does_not_follow_a_restored_source_either() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "", "").await;
+        let (a, b) = pair(&scratch, "hanzo.backup.interval.ms=3600000", "").await;
         b.change_mirrors(Change::Start(StartOptions { except: vec![".*".to_owned()], ..Default::default() })).await;
         b.client.delete_topic(ORDERS).await.expect("a mirror topic can be deleted");
         allow(&a, "alice").await;
@@ -264,9 +264,9 @@ fn a_standby_without_topics_does_not_follow_a_restored_source_either() {
 
 #[test]
 fn a_rejoin_sets_aside_a_committed_transaction_whose_marker_was_not_copied() {
-    script_finds(&[("a-rejoin-sets-only-the-marker-aside", "they are counted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.set.aside.max.bytes=0", "", bugs).await;
+        let (a, b) = pair(&scratch, "hanzo.set.aside.max.bytes=0", "").await;
         let mut committed = Producer::alone(&a).await;
         committed.produce(0, "first").await;
         write(&a, "a").await;
@@ -292,7 +292,7 @@ fn a_rejoin_sets_aside_a_committed_transaction_whose_marker_was_not_copied() {
 fn a_held_standby_that_may_have_missed_a_marker_fails_and_can_be_copied_again() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing", "").await;
+        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing").await;
         for id in ["first", "second", "third"] {
             Producer::named(&a, id).await.produce(0, id).await;
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{Acl, ConfigResource};
-use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, on_virtual_host, retry, script_finds};
+use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, on_virtual_host, retry};
 use stream_mirror::api::{Change, ChangeRequest, StartOptions, Status};
 use stream_security::acl::{Operation, Permission};
 
@@ -24,9 +24,9 @@ pub(crate) fn obstacles(status: &Status) -> String {
 
 #[test]
 fn a_promotion_waits_for_the_demotion_however_quiet_the_source_is() {
-    script_finds(&[("quiet-counts-as-demoted", "it was promoted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", bugs).await;
+        let (a, b) = pair(&scratch, "", "").await;
         write(&a, "ab").await;
         assert_not_promoted(&b).await;
         b.wait_for_mirrors("it says so", |it| obstacles(it).contains("'hanzo-stream mirror demote'")).await;
@@ -50,7 +50,7 @@ fn a_promotion_waits_for_the_demotion_however_quiet_the_source_is() {
 fn a_busy_source_is_no_obstacle_before_its_demotion() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", "").await;
+        let (a, b) = pair(&scratch, "", "").await;
         Producer::alone(&a).await.produce(0, "open").await;
         b.catch_up().await;
         let produce = async {
@@ -75,7 +75,7 @@ fn a_busy_source_is_no_obstacle_before_its_demotion() {
 fn an_undo_and_a_promotion_never_both_succeed() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (mut a, mut b) = pair(&scratch, "", "", "").await;
+        let (mut a, mut b) = pair(&scratch, "", "").await;
         let mut outcomes = std::collections::BTreeSet::new();
         for delay_ms in (0..900).step_by(45) {
             write(&a, "x").await;
@@ -102,9 +102,9 @@ fn an_undo_and_a_promotion_never_both_succeed() {
 
 #[test]
 fn a_topic_that_stayed_promoted_stops_a_switch_unless_it_has_moved_or_is_excluded() {
-    script_finds(&[("a-promoted-topic-counts-as-moved", "it was promoted")], async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", bugs).await;
+        let (a, b) = pair(&scratch, "", "").await;
         for name in ["audit", "moved"] {
             a.create_topic(name, &[&[1]], "hanzo.deletion.protection=true").await;
             a.produce(name, 0, "copied").await;
@@ -131,7 +131,7 @@ fn a_topic_that_stayed_promoted_stops_a_switch_unless_it_has_moved_or_is_exclude
 fn each_cluster_names_what_either_would_lose() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "hanzo.backup.continuous=true", "", "").await;
+        let (a, b) = pair(&scratch, "hanzo.backup.continuous=true", "").await;
         write(&a, "ab").await;
         b.catch_up().await;
         b.stop(&[1]).await;
@@ -158,7 +158,7 @@ fn each_cluster_names_what_either_would_lose() {
 fn the_review_names_a_missing_backup_and_acls_that_apply_to_nobody() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let (a, b) = pair(&scratch, "", "", "").await;
+        let (a, b) = pair(&scratch, "", "").await;
         let denial = Acl { principal: "Group:interns".to_owned(), ..topic_acl("", Operation::Read, Permission::Deny) };
         retry("the ACL is created", async || a.client.create_acls(std::slice::from_ref(&denial)).await).await;
         a.stop(&[1]).await;

@@ -15,8 +15,8 @@ const SHORT_SESSION: &str = "broker.session.timeout.ms=2000";
 /// A preferred election every second.
 const REBALANCE: &str = "auto.leader.rebalance.enable=true leader.imbalance.check.interval.seconds=1";
 
-async fn three_with_orders(settings: &str, replicas: &[&[i32]], bugs: &'static str) -> Cluster {
-    let cluster = Cluster::of_three(settings, bugs).await;
+async fn three_with_orders(settings: &str, replicas: &[&[i32]]) -> Cluster {
+    let cluster = Cluster::of_three(settings).await;
     cluster.create_topic("orders", replicas, "min.insync.replicas=2").await;
     cluster.produce("orders", 0, "first").await;
     cluster
@@ -38,10 +38,8 @@ async fn elections(cluster: &Cluster, index: i32) -> i32 {
 
 #[test]
 fn a_leader_with_a_silent_port_yields_until_it_is_reached_again() {
-    let bugs =
-        [("a-leader-never-yields", "another replica leads"), ("the-controller-forgets-obstacles", "handed back")];
-    script_finds(&bugs, async |bugs| {
-        let cluster = three_with_orders(REBALANCE, &[&[1, 2, 3]], bugs).await;
+    script_finds(&[("a-leader-never-yields", "another replica leads")], async || {
+        let cluster = three_with_orders(REBALANCE, &[&[1, 2, 3]]).await;
         cluster.set_silent(cluster.ports(1)[0], true);
         sleep(9 * SECOND).await;
         assert_eq!(metadata_on(&cluster, 2, "orders").await.leader_id, 1, "it has a whole session");
@@ -58,9 +56,9 @@ fn a_leader_with_a_silent_port_yields_until_it_is_reached_again() {
 
 #[test]
 fn a_short_lag_limit_leaves_a_silent_leader_its_successors() {
-    script_finds(&[("a-silent-leader-expels-its-followers", "another replica leads")], async |bugs| {
+    on_virtual_host(async || {
         let settings = "broker.session.timeout.ms=4000 replica.lag.time.max.ms=2000";
-        let cluster = with_orders(settings, &[1, 2, 3], "min.insync.replicas=2", bugs).await;
+        let cluster = with_orders(settings, &[1, 2, 3], "min.insync.replicas=2").await;
         cluster.cut(&[2, 3], &[1]);
         cluster.append(1, "orders", &record(None, Some("lagging"))).await;
         within(6 * SECOND, "another replica leads", broker_2_acknowledges(&cluster)).await;
@@ -70,8 +68,8 @@ fn a_short_lag_limit_leaves_a_silent_leader_its_successors() {
 /// The new controller gives the follower a new session, so it is still in sync when the leader yields.
 #[test]
 fn a_dead_follower_does_not_cost_the_leader_its_place() {
-    script_finds(&[("a-leader-yields-to-any-follower", "the leader stays")], async |bugs| {
-        let cluster = with_orders("broker.session.timeout.ms=4000", &[1, 2], "min.insync.replicas=1", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("broker.session.timeout.ms=4000", &[1, 2], "min.insync.replicas=1").await;
         cluster.freeze(2);
         sleep(3 * SECOND).await;
         cluster.kill(&[4]).await;
@@ -85,9 +83,9 @@ fn a_dead_follower_does_not_cost_the_leader_its_place() {
 
 #[test]
 fn a_follower_with_a_stalled_disk_does_not_cost_the_leader_its_place() {
-    script_finds(&[("a-follower-sends-no-empty-fetch", "the leader stays")], async |bugs| {
+    on_virtual_host(async || {
         let settings = format!("{SHORT_SESSION} replica.lag.time.max.ms=5000");
-        let cluster = with_orders(&settings, &[1, 2], "min.insync.replicas=1", bugs).await;
+        let cluster = with_orders(&settings, &[1, 2], "min.insync.replicas=1").await;
         let _stall = cluster.pause_disk(2, |operation, path, _| {
             operation == Operation::Write && path.to_string_lossy().contains("orders")
         });
@@ -98,8 +96,8 @@ fn a_follower_with_a_stalled_disk_does_not_cost_the_leader_its_place() {
 
 #[test]
 fn no_leader_changes_when_all_brokers_are_cut_off_or_frozen_alike() {
-    script_finds(&[("the-controller-forgets-obstacles", "no election")], async |bugs| {
-        let cluster = three_with_orders(SHORT_SESSION, &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], bugs).await;
+    on_virtual_host(async || {
+        let cluster = three_with_orders(SHORT_SESSION, &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]]).await;
         for (is_silent, seconds) in [(true, 8), (false, 2)] {
             (1..=3).for_each(|node| cluster.set_silent(cluster.ports(node)[0], is_silent));
             sleep(seconds * SECOND).await;
@@ -116,8 +114,8 @@ fn no_leader_changes_when_all_brokers_are_cut_off_or_frozen_alike() {
 
 #[test]
 fn each_replica_with_an_unreadable_segment_yields_once() {
-    script_finds(&[("a-leader-never-yields", "another replica leads")], async |bugs| {
-        let cluster = with_orders(&format!("{SHORT_SESSION} {REBALANCE}"), &[1, 2], "segment.ms=1", bugs).await;
+    script_finds(&[("a-leader-never-yields", "another replica leads")], async || {
+        let cluster = with_orders(&format!("{SHORT_SESSION} {REBALANCE}"), &[1, 2], "segment.ms=1").await;
         for value in ["second", "third"] {
             sleep(SECOND).await;
             cluster.produce("orders", 0, value).await;
@@ -145,7 +143,7 @@ fn each_replica_with_an_unreadable_segment_yields_once() {
 #[test]
 fn a_disk_that_stalls_is_named_also_between_its_stalls() {
     on_virtual_host(async || {
-        let cluster = crate::repair::one_node("hanzo.disk.timeout.ms=10000", "").await;
+        let cluster = crate::repair::one_node("hanzo.disk.timeout.ms=10000").await;
         cluster.create_topic("orders", &[&[1]], "").await;
         let named = "log directory /in-memory of broker 1 is slow";
         for list in ["notes", "problems"] {
@@ -166,7 +164,7 @@ fn a_disk_that_stalls_is_named_also_between_its_stalls() {
 #[test]
 fn a_cut_link_is_named_within_seconds_and_the_lag_limit_ends_its_stall() {
     on_virtual_host(async || {
-        let cluster = three_with_orders("replica.lag.time.max.ms=4000", &[&[2, 1, 3]], "").await;
+        let cluster = three_with_orders("replica.lag.time.max.ms=4000", &[&[2, 1, 3]]).await;
         for (one, other) in [(3, 2), (1, 3)] {
             cluster.cut(&[one], &[other]);
             cluster.cut(&[other], &[one]);

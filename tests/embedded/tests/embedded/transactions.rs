@@ -5,7 +5,7 @@ use stream_client::{Client, ClientError, ConfigResource, OffsetSpec, Target};
 use stream_codec::Str;
 use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_embedded::{
-    Cluster, Operation, eventually, fetch_request, never, produce_request, record, retry, script_finds,
+    Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
 };
 use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use stream_wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
@@ -121,8 +121,8 @@ async fn last_stable_offset(cluster: &Cluster) -> i64 {
 
 #[test]
 fn a_batch_does_not_overtake_one_that_lacked_replicas() {
-    script_finds(&[("a-refused-batch-is-not-missed", "it overtakes")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "min.insync.replicas=2").await;
         let producer = Producer::idempotent(&cluster).await;
         cluster.stop(&[2]).await;
         cluster.wait_for_line("node 1 INFO ISR shrinks").await;
@@ -136,8 +136,8 @@ fn a_batch_does_not_overtake_one_that_lacked_replicas() {
 
 #[test]
 fn a_batch_does_not_overtake_one_that_arrived_corrupt() {
-    script_finds(&[("a-rejection-bypasses-the-partition", "it overtakes")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
         let producer = Producer::idempotent(&cluster).await;
         let mut corrupt = producer.batch(0, "second").to_vec();
         *corrupt.last_mut().expect("it has bytes") ^= 1;
@@ -150,9 +150,8 @@ fn a_batch_does_not_overtake_one_that_arrived_corrupt() {
 
 #[test]
 fn a_former_coordinator_gives_no_fatal_error_for_a_transaction_of_its_successor() {
-    script_finds(&[("a-former-coordinator-ends-a-producer", "the former coordinator decides")], async |bugs| {
-        let cluster =
-            with_orders("replica.lag.time.max.ms=1000 broker.session.timeout.ms=600000", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("replica.lag.time.max.ms=1000 broker.session.timeout.ms=600000", &[1, 2], "").await;
         let mut producer = Producer::transactional(&cluster, KIP_890).await;
         let lag = cluster.pause_disk(3, |operation, path, _| {
             operation == Operation::Write && path.to_string_lossy().contains("hanzo-metadata")
@@ -173,8 +172,8 @@ fn a_former_coordinator_gives_no_fatal_error_for_a_transaction_of_its_successor(
 
 #[test]
 fn a_commit_is_acknowledged_only_when_it_would_survive_a_failover() {
-    script_finds(&[("a-transaction-ends-before-its-prepare-record-commits", "a response")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
         let (mut producer, client) = (Producer::transactional(&cluster, KIP_890).await, cluster.new_client());
         producer.produce(0, "second").await;
         cluster.freeze(2);
@@ -187,8 +186,8 @@ fn a_commit_is_acknowledged_only_when_it_would_survive_a_failover() {
 
 #[test]
 fn a_transaction_is_visible_only_when_its_marker_is_replicated() {
-    script_finds(&[("a-marker-counts-before-it-is-replicated", "it is visible")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "").await;
         let mut producer = Producer::transactional(&cluster, KIP_890).await;
         producer.produce(0, "second").await;
         cluster.cut(&[2], &[1]);
@@ -202,8 +201,8 @@ fn a_transaction_is_visible_only_when_its_marker_is_replicated() {
 
 #[test]
 fn a_late_batch_does_not_join_the_next_transaction() {
-    script_finds(&[("an-epoch-is-not-bumped", "it is late")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
         let mut producer = Producer::transactional(&cluster, KIP_890).await;
         producer.produce(0, "second").await;
         let late = producer.batch(1, "late");
@@ -216,8 +215,8 @@ fn a_late_batch_does_not_join_the_next_transaction() {
 
 #[test]
 fn a_late_end_txn_does_not_end_the_next_transaction() {
-    script_finds(&[("a-delayed-end-txn-is-believed", "it is late")], async |bugs| {
-        let cluster = with_orders("", &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
         let mut producer = Producer::transactional(&cluster, BEFORE_KIP_890).await;
         let (abandoned, client) = (cluster.new_client(), cluster.new_client());
         producer.add_partition(&abandoned).await;
@@ -232,8 +231,8 @@ fn a_late_end_txn_does_not_end_the_next_transaction() {
 
 #[test]
 fn a_batch_that_was_verified_before_a_marker_is_refused_after_it() {
-    script_finds(&[("a-marker-does-not-end-a-verification", "no transaction would end it")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
         let (producer, client) = (Producer::transactional(&cluster, BEFORE_KIP_890).await, cluster.new_client());
         producer.add_partition(&client).await;
         // It opens the leader's connection to the coordinator.
@@ -260,8 +259,8 @@ fn a_batch_that_was_verified_before_a_marker_is_refused_after_it() {
 
 #[test]
 fn compaction_keeps_a_marker_for_as_long_as_its_records() {
-    script_finds(&[("a-marker-is-compacted-before-its-records", "the marker is removed")], async |bugs| {
-        let cluster = Cluster::with_controller("", bugs).await;
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller("").await;
         let config = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
         cluster.create_topic("orders", &[&[1]], config).await;
         let mut producer = Producer::transactional(&cluster, KIP_890).await;

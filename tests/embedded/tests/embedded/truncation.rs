@@ -21,15 +21,13 @@ async fn orphan_a_record(cluster: &Cluster) {
 
 #[test]
 fn a_former_leader_truncates_what_was_never_committed() {
-    script_finds(&[("a-follower-keeps-what-its-leader-lacks", "the record is acknowledged")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "").await;
         orphan_a_record(&cluster).await;
         cluster.produce("orders", 0, "second").await;
         assert_every_replica_has(&cluster, &["first", "second"]).await;
     });
 }
-
-const NEEDS_SPACE: [(&str, &str); 1] = [("a-truncation-needs-space-halfway", "a full disk ends the broker")];
 
 /// The broker's disk is full, and refuses a truncation. Then it has room until the retry is about to do `removal` to the segment.
 async fn refuse_and_fill_halfway(cluster: &Cluster, node: i32, removal: Operation) {
@@ -48,8 +46,8 @@ async fn refuse_and_fill_halfway(cluster: &Cluster, node: i32, removal: Operatio
 
 #[test]
 fn a_truncation_waits_for_space() {
-    script_finds(&NEEDS_SPACE, async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "").await;
         orphan_a_record(&cluster).await;
         cluster.set_disk_full(1, true);
         refuse_and_fill_halfway(&cluster, 1, Operation::Write).await;
@@ -60,8 +58,8 @@ fn a_truncation_waits_for_space() {
 
 #[test]
 fn a_new_replica_waits_for_space_to_begin_at_the_leaders_log_start() {
-    script_finds(&NEEDS_SPACE, async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
         delete_records(&cluster, 1, "orders", 1).await;
         cluster.produce("orders", 0, "second").await;
         cluster.cut(&[1], &[2]);
@@ -78,8 +76,8 @@ fn a_new_replica_waits_for_space_to_begin_at_the_leaders_log_start() {
 
 #[test]
 fn a_follower_keeps_committed_records_above_its_own_high_watermark() {
-    script_finds(&[("truncation-to-the-high-watermark", "only the last record")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2, 3], "").await;
         commit_behind_the_followers_backs(&cluster).await;
         let truncated = cluster.pause_disk(3, |operation, path, is_done| {
             is_done && operation == Operation::Write && path.ends_with("orders-0/00000000000000000000.log")
@@ -93,8 +91,8 @@ fn a_follower_keeps_committed_records_above_its_own_high_watermark() {
 
 #[test]
 fn the_journal_does_not_bring_a_truncated_record_back() {
-    script_finds(&[("journal-replayed-across-truncation", "it stays truncated")], async |bugs| {
-        let cluster = with_orders(&format!("{NO_TIMEOUTS} hanzo.flush.policy=always"), &[1, 2], "", bugs).await;
+    script_finds(&[("journal-replayed-across-truncation", "it stays truncated")], async || {
+        let cluster = with_orders(&format!("{NO_TIMEOUTS} hanzo.flush.policy=always"), &[1, 2], "").await;
         orphan_a_record(&cluster).await;
         eventually("broker 1 truncates", async || cluster.stored(1, "orders-0").len() == 1).await;
         sleep(Duration::from_millis(20)).await;
@@ -107,8 +105,8 @@ fn the_journal_does_not_bring_a_truncated_record_back() {
 
 #[test]
 fn the_event_id_of_a_truncated_record_is_forgotten() {
-    script_finds(&[("an-id-is-remembered-across-a-truncation", "every record")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "hanzo.dedup.id=header:id", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "hanzo.dedup.id=header:id").await;
         orphan_a_record(&cluster).await;
         cluster.produce("orders", 0, "second").await;
         cluster.elect("orders", 0, 1).await;
@@ -119,8 +117,8 @@ fn the_event_id_of_a_truncated_record_is_forgotten() {
 
 #[test]
 fn a_repeated_event_is_not_acknowledged_while_its_original_can_be_truncated() {
-    script_finds(&[("a-repeat-is-acknowledged-before-its-original-commits", "an acknowledgement")], async |bugs| {
-        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "hanzo.dedup.id=header:id", bugs).await;
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "hanzo.dedup.id=header:id").await;
         cluster.freeze(2);
         cluster.append(1, "orders", &record(None, Some("second"))).await;
         let mut repeated = Box::pin(cluster.produce("orders", 0, "second"));
@@ -134,7 +132,7 @@ fn a_repeated_event_is_not_acknowledged_while_its_original_can_be_truncated() {
 #[test]
 fn an_unclean_election_brings_back_the_values_that_a_follower_had_compacted() {
     on_virtual_host(async || {
-        let cluster = Cluster::with_controller("", "").await;
+        let cluster = Cluster::with_controller("").await;
         let config =
             "cleanup.policy=compact segment.ms=100 min.cleanable.dirty.ratio=0 unclean.leader.election.enable=true";
         cluster.create_topic("orders", &[&[1, 2]], config).await;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_embedded::{
     Cluster, Operation, Scratch, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
-    script_finds,
 };
 
 use crate::backup::{CONTINUOUS, TIERING, at, commit, committed, config, set_store_down, values};
@@ -24,14 +23,9 @@ async fn offset(cluster: &Cluster, topic: &str, spec: OffsetSpec) -> i64 {
 
 #[test]
 fn a_deleted_topic_returns_with_its_last_records_and_commits() {
-    let bugs = [
-        ("a-deletion-keeps-nothing", "the last records"),
-        ("a-restore-misses-the-last-commits", "the last commit"),
-        ("an-undo-expires-like-any-backup", "no kept backup"),
-    ];
-    script_finds(&bugs, async |bugs| {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{TIERING} {RARELY} {}", scratch.store("store")), bugs).await;
+        let cluster = one_node(&format!("{TIERING} {RARELY} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "remote.storage.enable=true retention.ms=86400000").await;
         let old_id = cluster.client.topic("orders").await.expect("it exists").id;
         let mut producer = Producer::new(&cluster, "writer").await;
@@ -66,7 +60,7 @@ fn a_deleted_topic_returns_with_its_last_records_and_commits() {
 fn a_purge_and_a_lowered_retention_are_undone_under_another_name() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{TIERING} {RARELY} {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{TIERING} {RARELY} {}", scratch.store("store"))).await;
         let all = write_segments(&cluster, &[1], "remote.storage.enable=true local.retention.bytes=1").await;
         eventually("three segments are only in the tier", async || {
             offset(&cluster, "orders", OffsetSpec::EarliestLocal).await == 12
@@ -90,8 +84,7 @@ fn a_purge_and_a_lowered_retention_are_undone_under_another_name() {
 fn a_lowered_retention_is_undone_with_what_was_written_and_has_expired_since() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster =
-            one_node(&format!("{CONTINUOUS} hanzo.backup.interval.ms=7000 {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{CONTINUOUS} hanzo.backup.interval.ms=7000 {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         let mut all = vec![(cluster.produce("orders", 0, "before").await, "before".to_owned())];
         cluster.alter_config(&ConfigResource::topic("orders"), "retention.ms=2000").await;
@@ -115,7 +108,7 @@ fn a_lowered_retention_is_undone_with_what_was_written_and_has_expired_since() {
 fn a_deletion_does_not_wait_for_the_store_and_its_records_survive_a_crash() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         cluster.wait_for_tail(&[1]).await;
         set_store_down(&scratch, "store", true);
         let all = write_segments(&cluster, &[1], "").await;
@@ -140,7 +133,7 @@ fn a_deletion_does_not_wait_for_the_store_and_its_records_survive_a_crash() {
 fn commits_return_although_their_coordinator_saw_the_deletion_first() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = Cluster::with_controller(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        let cluster = Cluster::with_controller(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         cluster.create_topic("orders", &[&[1]], "").await;
         cluster.produce("orders", 0, "record").await;
         commit(&cluster, 1).await;
@@ -160,7 +153,7 @@ fn commits_return_although_their_coordinator_saw_the_deletion_first() {
 fn clients_cannot_use_a_topic_until_another_leader_has_completed_it() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = Cluster::with_controller(&format!("{CONTINUOUS} {}", scratch.store("store")), "").await;
+        let cluster = Cluster::with_controller(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
         let all = write_segments(&cluster, &[1, 2, 3], "").await;
         commit(&cluster, 16).await;
         delete(&cluster).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use stream_embedded::{Cluster, VirtualHost};
 
 async fn produce_fail_over_and_fetch() {
-    let cluster = Cluster::of_three("", "").await;
+    let cluster = Cluster::of_three("").await;
     cluster.create_topic("orders", &[&[1, 2, 3]], "min.insync.replicas=2").await;
     let first = cluster.produce("orders", 0, "before").await;
     cluster.kill(&[1]).await;

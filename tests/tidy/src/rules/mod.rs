@@ -8,6 +8,7 @@ pub mod links;
 pub mod machine_paths;
 pub mod modules;
 pub mod names;
+pub mod planted;
 pub mod purity;
 pub mod size;
 pub mod structure;

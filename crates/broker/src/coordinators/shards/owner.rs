@@ -8,7 +8,7 @@ use stream_coordinator::{
     Append, CoordinatorEvent, Effects, Leadership, Load, LoadId, LogState, Notice, OpenLog, Shards,
 };
 use stream_log::{CheckedBatch, ReadBound, ReadError};
-use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, limits, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, limits};
 use tokio::sync::oneshot;
 
 use super::mailbox::Mailbox;
@@ -283,9 +283,7 @@ impl<K: Kind> Owner<K> {
 /// Also when the runtime cancels the task: a thread that waits for an inspection would keep the process from exiting.
 impl<K: Kind> Drop for Owner<K> {
     fn drop(&mut self) {
-        if self.shards.has_stopped() || !planted::is("a-cancelled-coordinator-keeps-its-mailbox") {
-            self.mailbox.close();
-        }
+        self.mailbox.close();
     }
 }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use stream_coordinator::partition_for_group;
 use stream_types::share::{ShareKey, StateOperation, StateResult, StateWrite, StoredState};
-use stream_types::{ErrorCode, LeaderEpoch, Offset, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::Semaphore;
 
 use crate::context::Context;
@@ -87,9 +87,7 @@ impl ShareState {
         known_end: Option<Offset>,
     ) -> Result<StoredState, ErrorCode> {
         let mut truncation = self.last_truncation(key, leader_epoch).await?;
-        if let Some((truncation, known_end)) = truncation.as_mut().zip(known_end)
-            && !planted::is("share-state-knows-only-the-last-loss")
-        {
+        if let Some((truncation, known_end)) = truncation.as_mut().zip(known_end) {
             truncation.end_offset = truncation.end_offset.min(known_end);
         }
         let read = || async {

@@ -12,8 +12,8 @@ use stream_mirror::api::{Change, ChangeRequest, Changed, RESTORED, Refusal, Stat
 use stream_mirror::peer::PeerRequest;
 use stream_mirror::status::Round;
 use stream_mirror::{review, security, skip};
+use stream_types::WallMillis;
 use stream_types::mirror::MirrorState;
-use stream_types::{WallMillis, planted};
 
 use super::Mirrors;
 use super::security::Caller;
@@ -89,7 +89,7 @@ impl Mirrors {
         let (image, now) = (self.context.image(), self.context.clock.wall());
         let ends_at_once =
             request.topics.is_none() && image.is_mirroring() && !image.mirrors().any(|(_, it)| it.state.is_mirror());
-        if !ends_at_once || planted::is("mirroring-ends-without-a-new-round") {
+        if !ends_at_once {
             return Ok(());
         }
         self.status(true).await?;

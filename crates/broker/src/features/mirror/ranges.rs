@@ -9,7 +9,7 @@ use stream_metadata::config_def::retention_groups::{GROUPS_KEY, group_names};
 use stream_mirror::status::{Round, Unshared, missing_records};
 use stream_mirror::{SourceTopics, Survey};
 use stream_types::mirror::MirrorState;
-use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis, planted};
+use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 
 use super::Mirrors;
 use super::source::{Configs, Source};
@@ -101,9 +101,7 @@ impl Source {
                     .or_insert(format!("the start of {name} in the source is unknown"));
                 continue;
             };
-            if starts.iter().zip(&own_starts).all(|(start, own)| own <= start)
-                || planted::is("a-promotion-ignores-log-starts")
-            {
+            if starts.iter().zip(&own_starts).all(|(start, own)| own <= start) {
                 continue;
             }
             let unexpired = self.unexpired_starts(topic, config, survey.began.wall).await?;

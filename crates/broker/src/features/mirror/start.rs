@@ -19,7 +19,7 @@ use stream_mirror::skip::{self, Skips};
 use stream_mirror::status::Round;
 use stream_mirror::{SourceTopics, Survey, schema_ids, security};
 use stream_types::mirror::{GroupScope, MirrorState};
-use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid, planted};
+use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid};
 use tokio::time::timeout;
 
 use super::plan::{Planner, TopicPlan};
@@ -218,7 +218,7 @@ impl Mirrors {
         let mut topics = source.topics(None).await?;
         topics.retain(|it| it.error_code == 0 && !self.is_reserved(it) && !except.is_match(&it.name));
         let mut refused = missing_rejoins(&image, source, &topics).await?;
-        for topic in topics.iter().filter(|_| source.is_ours && !planted::is("a-promoted-topic-counts-as-moved")) {
+        for topic in topics.iter().filter(|_| source.is_ours) {
             if let Some(reason) = left_behind(&image, topic, late) {
                 refused.entry(topic.name.clone()).or_insert(reason.into());
             }

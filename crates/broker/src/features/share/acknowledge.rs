@@ -95,7 +95,7 @@ impl Queues {
 
 impl Applied {
     fn outcome(&self, state: &QueueState) -> Option<Result<(), AcknowledgeFailure>> {
-        if state.machine.as_ref().is_some_and(|machine| machine.may_confirm(self.version)) {
+        if state.machine.as_ref().is_some_and(|machine| machine.is_stored(self.version)) {
             return Some(Ok(()));
         }
         let code = match state.closed {

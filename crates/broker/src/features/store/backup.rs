@@ -13,7 +13,7 @@ use stream_remote::backup::{
 };
 use stream_store::backup::{Host, Schedule, Scope, read_blob, run};
 use stream_store::{Store, StoreError};
-use stream_types::{Offset, TopicPartition, WallMillis, planted};
+use stream_types::{Offset, TopicPartition, WallMillis};
 
 use super::StoreState;
 use crate::clock;
@@ -139,9 +139,7 @@ impl StoreState {
             let id = PartitionId { topic_id: partition.topic_id, index: partition.id.partition };
             let assigned = image.topics().by_id(id.topic_id).and_then(|topic| topic.partition(id.index));
             assigned.is_some_and(|assigned| assigned.leader == Some(self.context.node_id()))
-                && !covered
-                    .as_ref()
-                    .is_some_and(|covered| covered.includes(id) || planted::is("a-new-leader-vouches-for-the-former"))
+                && !covered.as_ref().is_some_and(|covered| covered.includes(id))
                 && self.contents(&image, &partition.id.topic) != Contents::Bounds
         });
         BackupLag { of_others: covered.map(|covered| covered.lag()), unprotected }
@@ -218,9 +216,7 @@ impl Host for BrokerHost {
             }
         }
         let mut cut = Cut::take(time, metadata, sources);
-        if !planted::is("a-backup-has-no-append-times") {
-            cut.add_append_times(state.context.clock.monotonic());
-        }
+        cut.add_append_times(state.context.clock.monotonic());
         if scope == Scope::Checkpoint {
             state.add_undos(&mut cut);
         }

@@ -8,7 +8,7 @@ use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
 use stream_store::backup::StoredPiece;
 use stream_store::tier::Manifests;
-use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition, planted};
+use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition};
 
 /// Why a log could not be restored.
 #[derive(Debug, thiserror::Error)]
@@ -104,7 +104,7 @@ impl TieredOutcomes {
         let is_it =
             |aborted: &AbortedTransaction| aborted.producer_id == open.producer_id && aborted.last_offset >= self.end;
         let outcome = if self.aborted.iter().any(is_it) { Outcome::Abort } else { Outcome::Commit };
-        (open.first_offset < self.end && !planted::is("a-restore-aborts-a-tiered-transaction")).then_some(outcome)
+        (open.first_offset < self.end).then_some(outcome)
     }
 }
 

@@ -16,7 +16,7 @@ use stream_log::{LogReader, delete, linked};
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicImage};
 use stream_remote::backup::{Contents, Cut, Manifest, PartitionId, PendingUndo, TopicState, Undo, UndoCause};
-use stream_types::{LeaderEpoch, Offset, planted};
+use stream_types::{LeaderEpoch, Offset};
 
 use super::StoreState;
 use crate::clock;
@@ -143,7 +143,7 @@ impl StoreState {
         cause: UndoCause,
         is_affected: impl Fn(&PartitionId) -> bool,
     ) -> Option<Change> {
-        let is_active = self.undos.is_active.load(Ordering::Acquire) && !planted::is("a-deletion-keeps-nothing");
+        let is_active = self.undos.is_active.load(Ordering::Acquire);
         // The source of an unfinished restore has all of it.
         self.undo_window_ms(image, &topic.name).filter(|_| is_active && !image.is_restoring(topic.id))?;
         let ids = topic.partitions.keys().map(|index| PartitionId { topic_id: topic.id, index: *index });

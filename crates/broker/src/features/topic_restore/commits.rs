@@ -14,7 +14,7 @@ use stream_metadata::MetadataImage;
 use stream_remote::backup::{PartitionId, Piece, Writer};
 use stream_store::{Concurrent, StoreError};
 use stream_types::mirror::{GroupOffset, OffsetChange, OffsetCopy};
-use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, WallMillis, limits, planted};
+use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, WallMillis, limits};
 
 use super::source::{Around, Source};
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
@@ -134,8 +134,7 @@ fn records(batch: &Batch) -> Vec<Record> {
 
 fn reads_of(around: &Around, log: PartitionId) -> Vec<Read> {
     let (mut reads, mut from) = (Vec::new(), Offset::ZERO);
-    let after = if planted::is("a-restore-misses-the-last-commits") { &[][..] } else { &around.after };
-    for backups in [&around.before[..], after] {
+    for backups in [&around.before, &around.after] {
         let entries = backups.iter().filter_map(|(manifest, _)| Some((manifest.writer, manifest.entry(log)?)));
         let Some((writer, entry)) =
             entries.max_by_key(|(writer, entry)| (writer.generation, entry.leader_epoch, entry.end))

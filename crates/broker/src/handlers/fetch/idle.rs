@@ -1,9 +1,8 @@
 //! Which partitions a follower's Fetch may skip (`fetch_sessions::idle`).
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset, planted};
+use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
 
 use super::{FetchPlan, PartitionFetch};
 use crate::broker::Broker;
@@ -23,7 +22,7 @@ pub(super) fn activate_due(
 ) -> Option<Arc<ChangedPartitions>> {
     let (mut session, cluster) = (session.lock()?, &broker.config.cluster);
     // A Fetch that skips a partition just before it is due can still wait for this long.
-    let wait = if planted::is("idle-partitions-ignore-the-fetch-wait") { Duration::ZERO } else { cluster.fetch_wait };
+    let wait = cluster.fetch_wait;
     let interval = cluster.replica_lag_max.min(cluster.session_timeout).saturating_sub(wait) / VISITS_PER_TIMEOUT;
     requested.extend(session.activate_due(now, broker_epoch, interval));
     session.idle_changes()

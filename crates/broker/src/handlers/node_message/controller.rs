@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use stream_rpc::to_json;
-use stream_types::{ErrorCode, NodeId, planted};
+use stream_types::{ErrorCode, NodeId};
 
 use crate::context::Context;
 
@@ -16,7 +16,7 @@ pub(super) async fn command(context: Arc<Context>, sender: NodeId, content: Byte
         biased;
         decided = context.controller.decide(command) => Ok(to_json(&decided?)),
         // A stopping node publishes no more replies. When the whole cluster stops, the command would wait for a leader, and delay the stop.
-        () = context.stopping.requested(), if !planted::is("a-forwarded-command-delays-the-stop") => Err(ErrorCode::NotController),
+        () = context.stopping.requested() => Err(ErrorCode::NotController),
     }
 }
 

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use stream_codec::Str;
-use stream_types::planted;
 
 use super::record::Record;
 use super::{Assignment, Transition};
@@ -61,7 +60,7 @@ impl Transition<'_> {
         }
         let mut is_waiting = false;
         for partition in target.into_iter().filter(|partition| !current.assigned.contains_key(partition)) {
-            if self.is_held_by_other(current, &partition) && !planted::is("a-partition-is-owned-by-two-members") {
+            if self.is_held_by_other(current, &partition) {
                 is_waiting = true;
             } else {
                 assigned.insert(partition, target_epoch);

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use stream_codec::Str;
-use stream_types::planted;
 
 use super::{Assignment, Durable, Role, Task, Tasks, Transition};
 
@@ -54,7 +53,7 @@ impl Durable {
     /// Whether the task would be active twice, or twice in the member's process.
     fn is_blocked(&self, member_id: &Str, (role, task): &(Role, Task)) -> bool {
         let process = |member_id: &Str| self.members.get(member_id).map(|member| &member.process_id);
-        let is_exclusive = *role == Role::Active && !planted::is("a-task-has-two-active-owners");
+        let is_exclusive = *role == Role::Active;
         let holders =
             self.holders.range((task.clone(), Role::Active, Str::EMPTY)..).take_while(|(held, ..)| held == task);
         let mut others = holders.filter(|(.., holder)| holder != member_id);

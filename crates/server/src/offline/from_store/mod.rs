@@ -34,7 +34,7 @@ use stream_remote::backup::{Metadata, Restored, Writer};
 use stream_store::archive::archived_ends;
 use stream_store::backup::{Spool, period, seal_tails, signs_of_life};
 use stream_store::{Owner, Store};
-use stream_types::{WallMillis, planted};
+use stream_types::WallMillis;
 
 use super::error::OfflineError;
 use super::restore::restore_logs;
@@ -194,7 +194,7 @@ fn write_first_backup(
     plan: &Plan,
     image: &MetadataImage,
 ) -> Result<(), OfflineError> {
-    if !has_version_4(image) || plan.has_damaged_piece || planted::is("a-restore-inherits-nothing") {
+    if !has_version_4(image) || plan.has_damaged_piece {
         return Ok(());
     }
     let partitions = plan.partitions.iter().filter(|one| one.has_backup);

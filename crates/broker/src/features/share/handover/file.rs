@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use stream_codec::batch::crc32c;
 use stream_rpc::to_json;
-use stream_types::{Uuid, WallMillis, planted};
+use stream_types::{Uuid, WallMillis};
 
 use super::Handover;
 use crate::features::share::Queues;
@@ -71,7 +71,7 @@ impl Queues {
             }
             handovers.push(handover);
         }
-        if handovers.is_empty() || planted::is("a-clean-stop-saves-no-handover") {
+        if handovers.is_empty() {
             return;
         }
         let json = to_json(&Content { directory_id: file.directory_id, saved_at: now.wall, handovers });

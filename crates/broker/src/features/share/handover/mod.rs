@@ -13,7 +13,7 @@ use stream_metadata::{MetadataImage, PartitionImage};
 use stream_partition::share::{SharePartition, Unavailable};
 use stream_rpc::{NodeRequest, json_content};
 use stream_types::share::ShareKey;
-use stream_types::{LeaderEpoch, Monotonic, Offset, planted};
+use stream_types::{LeaderEpoch, Monotonic, Offset};
 use stream_wire::node_message::MessageKind;
 use tokio::time::{sleep, timeout};
 
@@ -77,7 +77,7 @@ impl Queues {
     /// For a closed queue. It does nothing unless the leadership has changed.
     pub(super) fn hand_over(&self, queue: &Queue) {
         let current_epoch = queue.partition.leader_epoch();
-        if current_epoch == queue.led_epoch() || planted::is("a-leader-keeps-its-locks-to-itself") {
+        if current_epoch == queue.led_epoch() {
             return;
         }
         let now = self.context.clock.monotonic();
@@ -104,8 +104,7 @@ impl Queues {
         let now = self.context.clock.monotonic();
         let Some(handover) = self.handovers.take(now, &queue.key) else { return };
         // A later reader may have delivered these records. State without a reader is new, though a recreated group repeats state epochs.
-        let is_latest = last_reader.is_some_and(|epoch| (epoch..=queue.leader_epoch).contains(&handover.leader_epoch))
-            || planted::is("a-stale-handover-is-applied");
+        let is_latest = last_reader.is_some_and(|epoch| (epoch..=queue.leader_epoch).contains(&handover.leader_epoch));
         // A loss or a reset gives the offsets another meaning.
         let loss = partition_of(&self.context.image(), &queue.key).and_then(|partition| partition.recovery.loss);
         let has_lost = loss.is_some_and(|loss| loss.leader_epoch > handover.leader_epoch);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_rpc::{CallError, Lane, Route};
 use stream_types::share::ShareKey;
-use stream_types::{InFlight, LeaderEpoch, Monotonic, NodeId, planted};
+use stream_types::{InFlight, LeaderEpoch, Monotonic, NodeId};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -138,9 +138,6 @@ impl Queues {
             // A load in progress becomes the last reader of the state, so only its own handover would be valid afterwards.
             let queue = self.find(&key.group_id, (key.topic_id, key.partition));
             if queue.is_some_and(|queue| queue.lock().machine.is_none()) {
-                continue;
-            }
-            if kept.handover.receiver_epoch.is_some() && planted::is("an-unclaimed-handover-is-not-forwarded") {
                 continue;
             }
             kept.is_being_sent = true;
