@@ -10,7 +10,7 @@ from lib.broker import REPOSITORY, TOOLS
 HERE = Path(__file__).resolve().parent
 RECORDED = {
     "KafkaKeys": REPOSITORY / "crates" / "metadata" / "testdata" / "kafka_keys.tsv",
-    "StoredRecords": REPOSITORY / "crates" / "codec" / "tests" / "fixtures" / "stored-kafka.txt",
+    "StoredRecords": REPOSITORY / "crates" / "codec" / "tests" / "codec" / "fixtures" / "stored-kafka.txt",
 }
 
 

@@ -29,7 +29,7 @@ mod storage;
 mod validate;
 
 #[cfg(test)]
-#[path = "../tests/support/crash_disk.rs"]
+#[path = "../tests/quorum/support/crash_disk.rs"]
 mod crash_disk;
 
 pub use error::{ProposeError, QuorumError, StepError};

@@ -5,7 +5,7 @@
 //! makes every run repeatable, and [`run`] looks after the promises. Stable Rust, no instrumentation: `cargo test` runs
 //! a bounded number of inputs, `cargo run -p stream-fuzz` as many as one likes.
 
-#[path = "../../../crates/wire/tests/support/mod.rs"]
+#[path = "../../../crates/wire/tests/wire/support/mod.rs"]
 mod support;
 
 pub mod corpus;

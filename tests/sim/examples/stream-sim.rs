@@ -13,7 +13,7 @@ const USAGE: &str = "usage: stream-sim [SCENARIO] [--seed N | --seeds N | --long
   --seeds N      run N seeds of each scenario
   --long         run fresh seeds, twenty times as many as the tests do
   --from N       begin with this seed, not with 0 or a fresh one
-  --planted BUG  with a bug of tests/sim/tests/found.rs; needs `cargo run --features stream-sim/planted`";
+  --planted BUG  with a bug of tests/sim/tests/sim/found.rs; needs `cargo run --features stream-sim/planted`";
 
 #[derive(Default)]
 struct Options {

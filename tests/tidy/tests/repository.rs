@@ -5,7 +5,7 @@ use std::process::Command;
 use stream_tidy::repository::{Offence, Repository, root};
 use stream_tidy::rules::{
     deletions, dependencies, documentation, handlers, links, machine_paths, modules, names, planted, purity, size,
-    structure, todo, traps, unused, unwrap,
+    structure, test_programs, todo, traps, unused, unwrap,
 };
 
 fn assert_none(rule: &str, mut offences: Vec<Offence>) {
@@ -53,6 +53,11 @@ fn every_served_api_has_its_handler() {
 #[test]
 fn files_and_functions_stay_short() {
     assert_none("size", size::check(&Repository::load()));
+}
+
+#[test]
+fn a_package_has_one_test_program() {
+    assert_none("test programs", test_programs::check(&Repository::load()));
 }
 
 #[test]

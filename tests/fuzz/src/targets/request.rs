@@ -5,7 +5,7 @@ use stream_codec::{Decoder, Message, decode_body, to_bytes};
 use stream_wire::api::ApiKey;
 use stream_wire::{frame, header};
 
-use crate::support::{self, Random, for_each_api, random_message};
+use crate::support::{Random, for_each_api, random_message};
 
 /// Largest frame (bytes), as on a broker's listener.
 const FRAME_BYTES_MAX: usize = 100 * 1024 * 1024;

@@ -12,6 +12,7 @@ pub mod planted;
 pub mod purity;
 pub mod size;
 pub mod structure;
+pub mod test_programs;
 pub mod todo;
 pub mod traps;
 pub mod unused;

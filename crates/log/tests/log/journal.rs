@@ -1,0 +1,335 @@
+//! The journal, with a fault at every disk operation of a workload and of its replay.
+//!
+//! Oracle: after a crash each log holds a prefix of what was appended and not removed, and at least what was acknowledged.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use stream_log::delete::{Cause, Mark};
+use stream_log::disk::Disk;
+use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_log::journal::{self, Journal, JournalConfig, Replayed};
+use stream_log::{AppendOrigin, DirHealth, Log, LogError};
+use stream_types::{Offset, PartitionIndex, WallMillis};
+
+const DATA: &str = "data";
+const JOURNAL: &str = "data/hanzo-journal";
+const META: &str = "data/meta.properties";
+const FORMATTED: &[u8] = b"version=1\ncluster.id=c\nnode.id=1\n";
+const BLOCK: u64 = 4096;
+const RING_BLOCKS: u64 = 5;
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// Appends a record of this size to both logs, and commits.
+    Round(usize),
+    Maintain,
+    // The others act on the first log.
+    Truncate(usize),
+    Roll,
+    Close,
+}
+use Step::*;
+
+use crate::support::*;
+
+const DELETED: Mark = Mark::Deleted(Cause::Accepted);
+
+const WORKLOADS: [&[Step]; 3] = [
+    // The ring wraps inside a frame, and later is full.
+    &[Maintain, Round(2500), Round(2500), Maintain, Round(2500), Round(9), Round(2500), Round(9), Maintain, Round(9)],
+    &[Maintain, Round(50), Round(60), Truncate(1), Round(70), Round(9), Truncate(0), Round(80), Round(9)],
+    &[Round(9), Maintain, Round(9), Roll, Round(9), Round(9), Close],
+];
+
+struct Node {
+    memory: MemoryDisk,
+    disk: Arc<dyn Disk>,
+    health: Arc<DirHealth>,
+    journal: Arc<Journal>,
+    logs: Vec<Log>,
+    appended: [Vec<String>; 2],
+    acknowledged: [usize; 2],
+    journaled: usize,
+}
+
+fn dir(index: usize) -> PathBuf {
+    Path::new(DATA).join(format!("t-{index}"))
+}
+
+impl Node {
+    fn new(seed: u64) -> Node {
+        Node::with_ring(seed, RING_BLOCKS)
+    }
+
+    fn with_ring(seed: u64, blocks: u64) -> Node {
+        let memory = MemoryDisk::new(seed);
+        let disk: Arc<dyn Disk> = Arc::new(memory.clone());
+        disk.create_dir(DATA.as_ref()).and_then(|()| disk.sync_dir("".as_ref())).expect("creates");
+        disk.replace(META.as_ref(), FORMATTED).expect("formats");
+        let health = Arc::new(DirHealth::new(|| {}));
+        let journal = Arc::new(Journal::new(&disk, DATA.as_ref(), &health));
+        journal.enable(JournalConfig { bytes_max: blocks * BLOCK, disk_reserve_bytes: 0, id: seed });
+        let (logs, appended, acknowledged, journaled) = Default::default();
+        let mut node = Node { memory, disk, health, journal, logs, appended, acknowledged, journaled };
+        node.logs = vec![node.create_log(0), node.create_log(1)];
+        node
+    }
+
+    fn after(steps: &[Step]) -> Node {
+        let mut node = Node::new(1);
+        node.run(steps).expect("no fault is injected");
+        node
+    }
+
+    fn create_log(&self, index: usize) -> Log {
+        let partition = PartitionIndex(index as i32);
+        self.journal.release(TOPIC_ID, partition).expect("releases");
+        let mut log = create(&self.disk, &dir(index), config());
+        log.share_health(Arc::clone(&self.health));
+        log.share_journal(Arc::clone(&self.journal), partition);
+        log.sync_now().expect("syncs");
+        log
+    }
+
+    /// Works until the first error, except that maintenance may lack space.
+    fn run(&mut self, steps: &[Step]) -> Option<()> {
+        for step in steps {
+            match *step {
+                Round(bytes) => self.round(bytes)?,
+                Maintain => self.journal.maintain().err().is_none_or(|error| error.is_no_space()).then_some(())?,
+                Truncate(end) => {
+                    self.acknowledged[0] = end;
+                    self.logs[0].truncate_to(Offset(end as i64), WallMillis(0)).ok()?;
+                    self.appended[0].truncate(end);
+                }
+                Roll => self.logs[0].roll_now(WallMillis(0)).ok()?,
+                Close => self.logs.remove(0).close().and_then(|_| self.journal.close(false)).ok()?,
+            }
+        }
+        Some(())
+    }
+
+    fn round(&mut self, bytes: usize) -> Option<()> {
+        let mut works = Vec::new();
+        for (log, appended) in self.logs.iter_mut().zip(&mut self.appended) {
+            let text = format!("{:bytes$}", self.memory.operations());
+            appended.push(format!("{text}-0"));
+            log.append_one(now(0), EPOCH, checked(records(&text, 1, 0)), AppendOrigin::Client).ok()?;
+            works.push(log.take_sync()?);
+        }
+        let taken = self.journal.commit(works.iter());
+        assert_eq!(taken.is_err(), self.health.failure().is_some(), "a failed round takes the directory offline");
+        for (index, (work, is_taken)) in works.iter().zip(taken.ok()?).enumerate() {
+            if !is_taken {
+                work.run().ok()?;
+            }
+            self.logs[index].synced(work.up_to);
+            self.acknowledged[index] = work.up_to.0 as usize;
+            self.journaled += usize::from(is_taken);
+        }
+        Some(())
+    }
+
+    fn replay(&self) -> Result<Replayed, LogError> {
+        journal::replay(&*self.disk, DATA.as_ref(), || Ok(()))
+    }
+
+    fn stored(&self, index: usize) -> Vec<String> {
+        let log = open(&self.disk, &dir(index), config(), recovery(false, 0));
+        values(&log.reader(), 0).into_iter().map(|(_, value)| value).collect()
+    }
+
+    fn is_guarded(&self) -> bool {
+        self.disk.read(META.as_ref(), 1000).expect("reads") != FORMATTED
+    }
+
+    fn crash_and_check(&self, loss: Loss, case: &str) {
+        self.memory.crash(loss);
+        assert!(self.is_guarded() || self.disk.open(JOURNAL.as_ref()).is_err(), "{case}: a journal without its guard");
+        assert_eq!(self.replay().expect("replays").damage, None, "{case}");
+        self.memory.crash(Loss::Everything);
+        assert!(!self.is_guarded() && self.disk.open(JOURNAL.as_ref()).is_err(), "{case}");
+        for index in 0..2 {
+            let stored = self.stored(index);
+            assert!(stored.len() >= self.acknowledged[index], "{case}: log {index} lost acknowledged records");
+            assert!(self.appended[index].starts_with(&stored), "{case}: log {index} has other records");
+        }
+    }
+
+    fn damage_block(&self, block: u64) {
+        let file = self.disk.open(JOURNAL.as_ref()).expect("opens");
+        file.write_at(b"rot", block * BLOCK + 25).and_then(|()| file.sync_data()).expect("writes");
+    }
+}
+
+#[test]
+fn a_fault_at_any_operation_loses_no_acknowledged_record() {
+    for steps in WORKLOADS {
+        let whole = Node::after(steps);
+        assert!(whole.journaled >= 5, "the workload uses the journal");
+        for at in Node::new(1).memory.operations()..=whole.memory.operations() {
+            for fault in [Fault::PowerLoss, Fault::Io, Fault::HalfWritten] {
+                for (seed, loss) in (at * 4..).zip([Loss::Everything, Loss::Nothing, Loss::Random, Loss::Random]) {
+                    let mut node = Node::new(seed);
+                    node.memory.inject(at, fault);
+                    node.run(steps);
+                    node.crash_and_check(loss, &format!("{steps:?}, {fault:?} at {at}, {loss:?}"));
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn replay_can_be_interrupted_at_any_operation() {
+    for loss in [Loss::Everything, Loss::Nothing, Loss::Random] {
+        for after in 0.. {
+            let node = Node::after(&WORKLOADS[0][..6]);
+            node.memory.crash(Loss::Everything);
+            node.memory.inject(node.memory.operations() + after, Fault::PowerLoss);
+            let is_complete = node.replay().is_ok();
+            node.crash_and_check(loss, &format!("{loss:?} after {after}"));
+            if is_complete {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_round_is_one_write_and_one_sync_and_takes_late_appends_along() {
+    let mut node = Node::after(&[Maintain]);
+    let mut works = Vec::new();
+    for log in &mut node.logs {
+        append(log, records("early", 1, 0));
+        let mut work = log.take_sync().expect("has work");
+        append(log, records("late", 1, 0));
+        log.extend_sync(&mut work);
+        assert_eq!(work.up_to, Offset(2));
+        works.push(work);
+    }
+    let before = node.memory.operations();
+    assert_eq!(node.journal.commit(works.iter()).expect("commits"), [true, true]);
+    assert_eq!(node.memory.operations() - before, 2);
+    node.memory.crash(Loss::Everything);
+    node.replay().expect("replays");
+    assert_eq!(node.stored(1), ["early-0", "late-0"]);
+}
+
+#[test]
+fn damage_is_reported_and_a_torn_end_is_not() {
+    // The two copies of the header are blocks 0 and 1; each round has one of the next three.
+    for (blocks, is_damage, left) in
+        [(&[0][..], false, 3), (&[1], false, 3), (&[0, 1], true, 0), (&[3], true, 1), (&[4], false, 2)]
+    {
+        let node = Node::after(&[Maintain, Round(9), Round(9), Round(9)]);
+        node.memory.crash(Loss::Everything);
+        blocks.iter().for_each(|block| node.damage_block(*block));
+        assert_eq!(node.replay().expect("replays").damage.is_some(), is_damage, "{blocks:?}");
+        assert_eq!(node.disk.open(&Path::new(DATA).join(journal::DAMAGED_FILE)).is_ok(), is_damage);
+        assert_eq!(node.stored(0), node.appended[0][..left]);
+    }
+}
+
+#[test]
+fn replay_does_not_revive_compacted_records() {
+    let mut node = Node::after(&[Maintain, Round(9), Round(9), Round(9), Roll]);
+    compacted::commit(&mut node.logs[0]);
+    compacted::compact(&mut node.logs[0], 0, 0).expect("compacts");
+    node.appended[0].drain(..2);
+    node.acknowledged[0] = 1;
+    node.crash_and_check(Loss::Nothing, "compacted");
+}
+
+#[test]
+fn replay_does_not_recreate_a_deleted_partition() {
+    let mut node = Node::after(&[Maintain, Round(9)]);
+    node.logs.remove(0).retire(DELETED).expect("deletes");
+    node.memory.crash(Loss::Nothing);
+    assert_eq!(node.replay().expect("replays").segments, 1);
+    assert!(node.disk.list(&dir(0)).is_err());
+}
+
+#[test]
+fn a_partition_that_returns_gets_no_records_of_its_old_log() {
+    let mut node = Node::after(&[Maintain, Round(9)]);
+    let mut old = node.logs.remove(0);
+    append(&mut old, records("waiting", 1, 0));
+    let waiting = old.take_sync().expect("has work");
+    old.retire(DELETED).expect("deletes");
+    node.create_log(0);
+    assert_eq!(node.journal.commit([&waiting].into_iter()).expect("commits"), [false]);
+    (node.appended[0], node.acknowledged[0]) = (Vec::new(), 0);
+    node.crash_and_check(Loss::Everything, "returned");
+}
+
+#[test]
+fn a_journal_left_beside_a_restored_backup_is_not_replayed() {
+    let node = Node::after(&[Maintain, Round(9)]);
+    node.memory.crash(Loss::Everything);
+    node.disk.replace(META.as_ref(), FORMATTED).expect("restores");
+    let replayed = node.replay().expect("replays");
+    assert!(replayed.bytes == 0 && replayed.damage.is_some());
+}
+
+#[test]
+fn replay_finds_a_log_whose_first_process_was_killed_before_any_sync() {
+    let mut node = Node::after(&[Maintain]);
+    drop(create(&node.disk, &dir(2), config()));
+    let (disk, recovery) = (Arc::clone(&node.disk), stream_log::Recovery::default());
+    let mut log = Log::open(disk, &dir(2), TOPIC_ID, config(), recovery, WallMillis(0)).expect("opens");
+    log.share_journal(Arc::clone(&node.journal), PartitionIndex(2));
+    log.sync_now().expect("syncs");
+    node.logs = vec![log];
+    node.round(9).expect("commits");
+    node.memory.crash(Loss::Everything);
+    assert_eq!(node.replay().expect("replays").segments, 1);
+}
+
+#[test]
+fn a_missing_or_shortened_journal_is_reported() {
+    for length in [None, Some(0), Some(2 * BLOCK), Some(3 * BLOCK)] {
+        let node = Node::after(&[Maintain, Round(9), Round(9)]);
+        node.memory.crash(Loss::Everything);
+        let shorten = |length| node.disk.open(JOURNAL.as_ref())?.set_len(length);
+        length.map_or_else(|| node.disk.remove(JOURNAL.as_ref()), shorten).expect("damages");
+        let message = node.replay().expect("replays").damage_message("/".as_ref()).expect("it is reported");
+        assert_eq!(message.contains("is kept as"), length.is_some(), "{message}");
+        assert_eq!(node.replay().expect("replays"), Replayed::default());
+    }
+}
+
+/// Both logs have 300 KB in the journal.
+fn busy_node() -> Node {
+    let mut node = Node::with_ring(1, 1024);
+    for _ in 0..5 {
+        assert!(!node.journal.needs_write_back());
+        node.run(&[Maintain, Round(60_000)]).expect("no fault is injected");
+    }
+    assert_eq!(node.journaled, 10);
+    node
+}
+
+#[test]
+fn write_back_syncs_one_busy_segment_at_a_time() {
+    for count in 0..=2 {
+        let node = busy_node();
+        (0..count).for_each(|_| node.journal.write_back().unwrap());
+        assert_eq!(node.journal.needs_write_back(), count < 2);
+        node.memory.crash(Loss::Everything);
+        let has_records =
+            |index: &usize| node.disk.file_len(&dir(*index).join("00000000000000000000.log")).unwrap() > 0;
+        assert_eq!((0..2).filter(has_records).count(), count);
+        node.crash_and_check(Loss::Everything, "the journal has kept every entry");
+    }
+}
+
+#[test]
+fn a_failed_write_back_takes_the_directory_offline_and_frees_no_entry() {
+    let node = busy_node();
+    node.memory.inject(node.memory.operations(), Fault::Io);
+    assert!(node.journal.write_back().is_err() && node.health.failure().is_some());
+    assert!(node.journal.checkpoint().is_err());
+    node.crash_and_check(Loss::Everything, "a failed write-back");
+}

@@ -1,0 +1,25 @@
+//! The integration tests of `stream-log`, linked as one program.
+
+mod append_and_read;
+mod check;
+mod compacted_transactions;
+mod compaction;
+mod compaction_interrupted;
+mod crash;
+mod damage;
+mod dedup;
+mod derived_files;
+mod empty_offsets;
+mod hold;
+mod journal;
+mod maintain;
+mod old_lies;
+mod open_files;
+#[path = "../../../../tests/lib/own_process.rs"]
+mod own_process;
+mod repair;
+mod segment_checkpoint;
+mod set_aside;
+mod support;
+mod tiered;
+mod transactions;

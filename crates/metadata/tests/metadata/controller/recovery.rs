@@ -1,0 +1,325 @@
+//! Election by log comparison: the controller together with the brokers' reporters, on one partition with three replicas.
+
+use std::sync::Arc;
+
+use stream_metadata::controller::{
+    CreateTopics, ElectLeaders, ElectionType, FenceBroker, NewTopic, RegisterBroker, UnfenceBroker,
+};
+use stream_metadata::recovery::{LogReporter, compare_logs};
+use stream_metadata::{Command, Endpoint, MetadataImage, PartitionImage, SecurityProtocol, features};
+use stream_types::recovery::Shutdown::{Clean, Lossless, Lossy};
+use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
+use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
+
+use super::script::{CLUSTER, Cluster};
+
+const DISK: Uuid = Uuid([b'd'; 16]);
+const SPARE_DISK: Uuid = Uuid([b'e'; 16]);
+
+struct Brokers {
+    cluster: Cluster,
+    starts: u8,
+}
+
+impl Brokers {
+    fn new(is_enabled: bool, configs: &[(&str, &str)]) -> Brokers {
+        let mut brokers = Brokers { cluster: Cluster::new(1), starts: 0 };
+        if is_enabled {
+            brokers.cluster.image.replay_all(&features::bootstrap_records()).expect("the feature levels replay");
+        }
+        (1..=3).for_each(|id| brokers.start(id, Clean, |_| {}));
+        let configs = [("min.insync.replicas", "2")].iter().chain(configs);
+        let configs = configs.map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect();
+        let topics = vec![NewTopic { configs, ..NewTopic::new("orders", 1, 3) }];
+        brokers.run(&Command::CreateTopics(CreateTopics { topics, validate_only: false }));
+        (1..=3).for_each(|id| brokers.report(id, log(-1, 0)));
+        brokers
+    }
+
+    /// All brokers are down; 2 and 3 were the last to have every committed record.
+    fn all_down(configs: &[(&str, &str)]) -> Brokers {
+        let mut brokers = Brokers::new(true, configs);
+        (1..=3).for_each(|id| brokers.fence(id));
+        brokers
+    }
+
+    fn run(&mut self, command: &Command) {
+        let records = self.cluster.run(command).records;
+        let image = &self.cluster.image;
+        assert!(features::is_recovery_enabled(image) || records.iter().all(|record| record.api_key() < 10_000));
+        let mut rebuilt = MetadataImage::empty(CLUSTER);
+        rebuilt.replay_all(&image.to_records()).expect("a snapshot replays");
+        assert_eq!(*image, rebuilt);
+    }
+
+    fn epoch(&self, id: i32) -> i64 {
+        self.cluster.image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch)
+    }
+
+    fn start(&mut self, id: i32, shutdown: Shutdown, damage: impl FnOnce(&mut DirectoryClaim)) {
+        let logs = [("orders".to_owned(), [PartitionIndex(0)].into())].into();
+        let mut directory =
+            DirectoryClaim { id: DISK, broker_epoch: Some(self.epoch(id)), shutdown, is_copy: false, logs };
+        damage(&mut directory);
+        self.starts += 1;
+        let (name, host) = ("PLAINTEXT".to_owned(), "localhost".to_owned());
+        self.run(&Command::RegisterBroker(RegisterBroker {
+            broker_id: NodeId(id),
+            cluster_id: CLUSTER.to_owned(),
+            incarnation_id: Uuid([self.starts; 16]),
+            endpoints: vec![Endpoint { name, host, port: 9092, security_protocol: SecurityProtocol::Plaintext }],
+            features: features::supported(),
+            rack: None,
+            log_dirs: vec![DISK, SPARE_DISK],
+            fenced: true,
+            is_whole: shutdown != Lossy,
+            disks: Some(DiskClaim { directories: vec![directory], ..DiskClaim::default() }),
+            authenticates_clients: false,
+        }));
+        self.run(&Command::UnfenceBroker(UnfenceBroker { broker_id: NodeId(id), broker_epoch: self.epoch(id) }));
+    }
+
+    fn come_back(&mut self, id: i32, shutdown: Shutdown, position: LogPosition) {
+        self.start(id, shutdown, |_| {});
+        self.report(id, position);
+    }
+
+    fn fence(&mut self, id: i32) {
+        self.run(&Command::FenceBroker(FenceBroker { broker_id: NodeId(id), broker_epoch: self.epoch(id) }));
+    }
+
+    fn report(&mut self, id: i32, position: LogPosition) {
+        if let Some(command) = self.prepare_report(id, position) {
+            self.run(&command);
+        }
+    }
+
+    fn prepare_report(&self, id: i32, position: LogPosition) -> Option<Command> {
+        let local = LocalLog {
+            directory: Some(DISK),
+            position: Some(position),
+            leading_epoch: if self.leader() == Some(id) { self.partition().leader_epoch } else { LeaderEpoch::NONE },
+            is_following: self.leader().is_some_and(|leader| leader != id),
+            is_damaged: false,
+        };
+        let image = Arc::new(self.cluster.image.clone());
+        LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local)).command
+    }
+
+    fn report_unreadable(&mut self, id: i32, is_damaged: bool) {
+        let local = LocalLog {
+            directory: None,
+            position: None,
+            leading_epoch: LeaderEpoch::NONE,
+            is_following: false,
+            is_damaged,
+        };
+        let image = Arc::new(self.cluster.image.clone());
+        let polled = LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local));
+        self.run(&polled.command.expect("the partition has no leader"));
+    }
+
+    fn partition(&self) -> &PartitionImage {
+        self.cluster.image.topic("orders").and_then(|topic| topic.partition(PartitionIndex(0))).expect("it was created")
+    }
+
+    fn leader(&self) -> Option<i32> {
+        self.partition().leader.map(NodeId::get)
+    }
+
+    fn awaited(&self) -> Vec<i32> {
+        assert_eq!(self.leader(), None);
+        let awaited = compare_logs(&self.cluster.image, self.partition()).awaited;
+        (1..=3).filter(|id| awaited.contains(&NodeId(*id))).collect()
+    }
+
+    fn lost_from(&self) -> Option<i64> {
+        self.partition().recovery.loss.map(|loss| loss.end_offset.get())
+    }
+}
+
+fn log(last_epoch: i32, end_offset: i64) -> LogPosition {
+    LogPosition {
+        last_epoch: LeaderEpoch(last_epoch),
+        end_offset: Offset(end_offset),
+        start_offset: Offset::ZERO,
+        last_epoch_start: None,
+    }
+}
+
+#[test]
+fn brokers_with_several_directories_assign_their_replicas() {
+    assert_eq!(Brokers::new(true, &[]).partition().directories, [DISK; 3]);
+}
+
+#[test]
+fn the_most_complete_log_wins() {
+    let starting_at = |start, position| LogPosition { start_offset: Offset(start), ..position };
+    let cases = [
+        ([log(0, 900), log(1, 600), log(1, 500)], 2),
+        ([log(0, 600), log(0, 300), log(-1, 0)], 1),
+        ([log(0, 300), log(0, 300), starting_at(600, log(-1, 600))], 3),
+        ([log(0, 600), starting_at(100, log(0, 600)), log(0, 600)], 2),
+        ([log(1, 300), starting_at(600, log(0, 600)), log(1, 300)], 2),
+        ([log(0, 650), starting_at(600, log(1, 600)), log(1, 300)], 2),
+        // The metadata is older than this log.
+        ([log(40, 700), log(0, 600), log(0, 600)], 1),
+    ];
+    for (logs, winner) in cases {
+        let mut brokers = Brokers::all_down(&[]);
+        for (id, position) in (1..).zip(logs) {
+            assert_eq!(brokers.awaited(), (id..=3).collect::<Vec<_>>());
+            brokers.come_back(id, Lossy, position);
+        }
+        assert_eq!((brokers.leader(), brokers.lost_from()), (Some(winner), None), "{logs:?}");
+        assert!(logs.iter().all(|log| log.last_epoch < brokers.partition().leader_epoch));
+    }
+}
+
+#[test]
+fn only_a_verified_clean_shutdown_leads_at_once() {
+    let damages: [fn(&mut DirectoryClaim); 4] = [
+        |directory| directory.broker_epoch = Some(0),
+        |directory| directory.broker_epoch = Some(99),
+        |directory| directory.is_copy = true,
+        |directory| directory.logs.clear(),
+    ];
+    for damage in damages {
+        let mut brokers = Brokers::all_down(&[]);
+        brokers.start(3, Clean, damage);
+        brokers.come_back(3, Clean, log(0, 300));
+        assert_eq!(brokers.awaited(), [1, 2]);
+        brokers.start(2, Clean, |_| {});
+        assert_eq!(brokers.leader(), Some(2));
+    }
+}
+
+#[test]
+fn a_restored_broker_invalidates_the_reports_of_offline_replicas() {
+    for (is_copy, leader) in [(false, Some(2)), (true, None)] {
+        let mut brokers = Brokers::all_down(&[]);
+        brokers.come_back(3, Lossy, log(0, 400));
+        brokers.fence(3);
+        brokers.come_back(1, Lossy, log(0, 200));
+        brokers.start(2, Lossy, |directory| directory.is_copy = is_copy);
+        brokers.report(1, log(0, 200));
+        brokers.report(2, log(0, 400));
+        assert_eq!(brokers.leader(), leader);
+    }
+}
+
+#[test]
+fn an_intact_disk_needs_a_second_one() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(3, Lossless, log(0, 300));
+    assert_eq!(brokers.awaited(), [1, 2]);
+    brokers.come_back(2, Lossless, log(0, 600));
+    assert_eq!((brokers.leader(), brokers.lost_from()), (Some(2), None));
+}
+
+#[test]
+fn a_bound_replaces_a_replica_until_that_replicates_again() {
+    for (end_offset, has_returned, leader) in [(600, false, Some(3)), (599, false, None), (600, true, None)] {
+        let mut brokers = Brokers::new(true, &[]);
+        (1..=2).for_each(|id| brokers.fence(id));
+        brokers.report(3, log(0, 600));
+        if has_returned {
+            brokers.start(1, Clean, |_| {});
+            brokers.fence(1);
+        }
+        brokers.come_back(3, Lossy, log(0, end_offset));
+        assert_eq!(brokers.leader(), leader);
+    }
+}
+
+#[test]
+fn an_unclean_election_takes_the_best_running_replica_and_records_the_loss() {
+    for is_automatic in ["true", "false"] {
+        let mut brokers = Brokers::all_down(&[("unclean.leader.election.enable", is_automatic)]);
+        let force = Command::ElectLeaders(ElectLeaders { election: ElectionType::Unclean, partitions: None });
+        brokers.start(2, Lossy, |_| {});
+        brokers.come_back(1, Lossy, log(0, 300));
+        brokers.run(&force);
+        assert_eq!(brokers.leader(), None, "broker 2 has not reported yet");
+        brokers.report(2, log(0, 500));
+        assert_eq!(brokers.leader().is_some(), is_automatic == "true");
+        brokers.run(&force);
+        assert_eq!((brokers.leader(), brokers.lost_from()), (Some(2), Some(500)));
+    }
+}
+
+#[test]
+fn below_the_feature_level_no_partition_waits_for_reports() {
+    for shutdown in [Clean, Lossless, Lossy] {
+        let mut brokers = Brokers::new(false, &[]);
+        (1..=3).for_each(|id| brokers.fence(id));
+        (1..=3).for_each(|id| brokers.come_back(id, shutdown, log(0, 600)));
+        assert!(brokers.leader().is_some());
+        assert_eq!(brokers.partition().last_known_elr, []);
+    }
+}
+
+#[test]
+fn an_offline_replica_that_reported_a_later_log_start_is_awaited() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(3, Lossy, LogPosition { start_offset: Offset(40), ..log(0, 100) });
+    brokers.fence(3);
+    brokers.come_back(1, Lossy, log(0, 100));
+    brokers.come_back(2, Lossy, log(0, 100));
+    assert_eq!(brokers.awaited(), [3]);
+}
+
+#[test]
+fn a_replica_does_not_outgrow_its_bound() {
+    let mut brokers = Brokers::new(true, &[]);
+    let gets_records = |brokers: &Brokers| brokers.cluster.image.may_replicate_to(brokers.partition(), NodeId(1));
+    (1..=2).for_each(|id| brokers.fence(id));
+    assert!(!gets_records(&brokers));
+    let delayed = brokers.prepare_report(3, log(0, 600)).expect("the leader reports bounds");
+    brokers.run(&Command::UnfenceBroker(UnfenceBroker { broker_id: NodeId(1), broker_epoch: brokers.epoch(1) }));
+    assert!(gets_records(&brokers));
+    brokers.fence(1);
+    brokers.run(&delayed);
+    assert_eq!(brokers.partition().recovery.of(NodeId(1)).bound, None);
+}
+
+#[test]
+fn a_winner_is_told_of_the_deletion_that_it_missed() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(1, Lossy, log(0, 110));
+    (2..=3).for_each(|id| brokers.come_back(id, Lossy, LogPosition { start_offset: Offset(40), ..log(0, 100) }));
+    let log_start = brokers.partition().recovery.election.map(|election| election.log_start);
+    assert_eq!((brokers.leader(), log_start), (Some(1), Some(Offset(40))));
+}
+
+#[test]
+fn a_later_epoch_loses_if_a_bound_or_two_intact_logs_show_that_it_was_abandoned() {
+    let cases = [(Lossless, false, 90, 3), (Lossy, true, 90, 3), (Lossy, false, 90, 1), (Lossless, false, 100, 1)];
+    for (shutdown, has_bound, epoch_start, winner) in cases {
+        let mut brokers = Brokers::new(true, &[]);
+        (1..=3).for_each(|id| brokers.fence(id));
+        brokers.start(3, Clean, |_| {});
+        if has_bound {
+            brokers.report(3, log(0, 100));
+        }
+        brokers.fence(3);
+        brokers.come_back(1, shutdown, LogPosition { last_epoch_start: Some(Offset(epoch_start)), ..log(1, 105) });
+        brokers.come_back(2, shutdown, log(0, 99));
+        brokers.come_back(3, shutdown, log(0, 100));
+        assert_eq!(brokers.leader(), Some(winner), "{shutdown:?}, {has_bound}, {epoch_start}");
+    }
+}
+
+#[test]
+fn a_damaged_log_is_awaited_only_until_another_member_of_the_last_isr_is_back() {
+    let mut brokers = Brokers::all_down(&[]);
+    brokers.come_back(1, Lossy, log(0, 5));
+    brokers.start(3, Lossy, |_| {});
+    brokers.report_unreadable(3, true);
+    assert_eq!(brokers.awaited(), [2, 3]);
+    brokers.come_back(2, Lossy, log(0, 10));
+    brokers.report_unreadable(3, false);
+    assert_eq!(brokers.awaited(), [3], "a failed disk can come back");
+    brokers.report_unreadable(3, true);
+    assert_eq!((brokers.leader(), brokers.lost_from()), (Some(2), None));
+}

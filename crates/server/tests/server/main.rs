@@ -1,0 +1,5 @@
+//! The integration tests of `stream-server`, linked as one program.
+
+mod configuration;
+mod documents;
+mod start;

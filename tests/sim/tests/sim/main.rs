@@ -1,0 +1,5 @@
+//! The integration tests of `stream-sim`, linked as one program.
+
+#[cfg(feature = "planted")]
+mod found;
+mod kept;
