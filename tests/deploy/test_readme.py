@@ -97,6 +97,11 @@ def test_every_command_runs_as_it_stands(readme, tmp_path):
         "PATH": f"{home}/.cargo/bin:{TOOLS}/kafka/bin:{os.environ['PATH']}",
         **{name: value for name, value in os.environ.items() if name.startswith(("CARGO_", "RUSTUP_", "JAVA_"))},
     }  # fmt: skip
+    sources = REPOSITORY
+    # An ordinary build would take a quarter of an hour. `tests/run --ordinary` has one, and runs the commands in the checkout.
+    if cached_build := os.environ.get("STREAM_CACHED_BUILD"):
+        sources = Path(cached_build)
+        inside |= {"CARGO_INCREMENTAL": "1", "CARGO_TARGET_DIR": str(sources / "target"), "GIT_DIR": str(REPOSITORY / ".git")}
     # The copy has to be on another file system than what it is a copy of.
     outside = f"""
         set -e
@@ -104,7 +109,7 @@ def test_every_command_runs_as_it_stands(readme, tmp_path):
         cp {tmp_path}/script {tmp_path}/changes/new/script-of-readme
         mount -t overlay none -o lowerdir=/,upperdir={tmp_path}/changes/new,workdir={tmp_path}/changes/work {root}
         mount -t proc none {root}/proc && mount --rbind /dev {root}/dev && ip link set lo up
-        exec chroot {root} sh -c 'cd "$1" && exec bash /script-of-readme' sh {REPOSITORY}
+        exec chroot {root} sh -c 'cd "$1" && exec bash /script-of-readme' sh {sources}
     """
     done = subprocess.run(
         ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "bash", "-c", outside],

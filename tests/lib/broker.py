@@ -22,9 +22,13 @@ _COMPLAINT = re.compile(r"\b(WARN|ERROR|FATAL)\b|panicked at")
 
 
 def release_binary() -> Path:
-    """`hanzo-stream` as `cargo build --release --bin hanzo-stream` leaves it; `HANZO_STREAM_BINARY` names another one."""
-    target = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target"))
-    return Path(os.environ.get("HANZO_STREAM_BINARY", target / "release" / "hanzo-stream"))
+    """The optimised binary that `tests/run` built last; `HANZO_STREAM_BINARY` names another one."""
+    return Path(os.environ.get("HANZO_STREAM_BINARY", TOOLS / "bin" / "hanzo-stream"))
+
+
+def ordinary_binary() -> Path:
+    """What `cargo build --release` leaves in the checkout. Benchmarks measure this one, because an incremental build is slower."""
+    return REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target") / "release" / "hanzo-stream"
 
 
 class Broker:
@@ -202,7 +206,7 @@ class HanzoStream(Broker):
     def command(self) -> list[str]:
         binary = self.binary or release_binary()
         if not binary.exists():
-            raise FileNotFoundError(f"{binary} is missing: run `cargo build --release --bin hanzo-stream` first")
+            raise FileNotFoundError(f"{binary} is missing: run `tests/run --setup wire` first, or set HANZO_STREAM_BINARY")
         settings = {
             **self.listener_settings(),
             "hanzo.http.listener": f"{self.host}:{self.http_port}",

@@ -26,4 +26,4 @@ def test_the_broker_has_no_planted_bugs(broker_crates):
 
 
 def test_the_tests_add_no_feature_to_the_brokers_crates(broker_crates):
-    assert broker_crates - crates() == set(), "put the test's dependency behind a feature, and add that to test_features in tests/run"
+    assert broker_crates - crates() == set(), "put the test's dependency behind one of the test_features of tests/setup/cached-build.sh"

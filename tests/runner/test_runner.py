@@ -47,6 +47,16 @@ def test_each_test_is_counted_once(tmp_path, lanes):
     assert (tmp_path / "counts").read_text() == "1 2\n"
 
 
+@pytest.mark.parametrize("lanes", [0, 2])
+def test_a_files_cpu_time_includes_its_programs(tmp_path, lanes):
+    busy = [sys.executable, "-c", "import time\nwhile time.process_time() < 1: pass"]
+    (tmp_path / "test_busy.py").write_text(f"import subprocess\ndef test_it(request): request.addfinalizer(subprocess.Popen({busy}).wait)")
+    (tmp_path / "test_idle.py").write_text("def test_it(): pass")
+    _, output = run(sys.executable, "-m", "pytest", "-plib.file_times", "--file-times", f"-n{lanes}", cwd=tmp_path, PYTHONPATH=str(TESTS))
+    cpu = {name: float(seconds) for seconds, name in re.findall(r"[\d.]+ +([\d.]+)  test_(\w+)\.py", output)}
+    assert cpu["busy"] >= 1 > cpu["idle"], output
+
+
 def test_a_broker_that_only_exits_2_fails_the_authorization_tests(tmp_path):
     broker = tmp_path / "broker"
     broker.write_text("#!/bin/sh\necho refused\nexit 2\n")

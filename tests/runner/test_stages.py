@@ -1,63 +1,15 @@
 """What tests/run installs, runs and prints, in a checkout whose cargo, pytest and installers only record their calls."""
 
-import os
 import re
 import shutil
 import sys
 import tomllib
-from dataclasses import dataclass
 
 import pytest
 
 from runner.test_runner import TESTS, run
 
 TEST_FEATURES = " --features stream-types/planted,stream-rpc/paused-time,stream-schema/avro-oracle"
-# A call that matches $FAILS fails, and one that matches $WAITS lasts until the run has reported progress.
-STAND_IN = r"""#!/usr/bin/env bash
-call="${0#"$CHECKOUT/bin/"} $*${STREAM_SIM_SEEDS:+ seeds=$STREAM_SIM_SEEDS}${HANZO_STREAM_BINARY:+ binary=$HANZO_STREAM_BINARY}"
-echo "$call${KAFKA_OPTS:-}${HANZO_STREAM_PROFILE:-}${AWS_REGION:-}" >>"$CHECKOUT/calls"
-status=0
-[[ $call != ${FAILS:-} ]] || status=${STATUS:-1}
-if [[ $call == ${WAITS:-} ]]; then
-  echo '   Compiling slow v1.0.0 (path)'
-  until grep -q 'running: .*Compiling slow' "$CHECKOUT/output" || [ "$SECONDS" -gt 120 ]; do sleep 0.05; done
-fi
-case $call in
-  'cargo metadata'*) echo '{"target_directory":"/elsewhere","version":1}' ;;
-  *--no-run*) ;;
-  'cargo test'*) printf 'test result: ok. %d passed; %d failed; 0 ignored\n' 100 "$status" 20 "$status" ;;
-  *--counts=*) [ "$status" -eq 5 ] || echo "3 $status" >"${3#--counts=}" ;;
-esac
-exit "$status"
-"""
-
-
-@dataclass
-class Run:
-    status: int
-    lines: list[str]
-    calls: list[str]
-
-    def matching(self, pattern: str) -> list[str]:
-        return [call for call in self.calls if re.search(pattern, call)]
-
-
-@pytest.fixture
-def start(tmp_path):
-    installers = [path.relative_to(TESTS.parent) for path in (TESTS / "setup").rglob("*") if path.is_file() and os.access(path, os.X_OK)]
-    for name in [*installers, "bin/cargo", "tests/python-checks/run", ".tools/python/bin/python", ".tools/smoke/bin/python"]:
-        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / name).write_text(STAND_IN)
-        (tmp_path / name).chmod(0o755)
-    shutil.copy(TESTS / "run", tmp_path / "tests")
-    environment = {"CHECKOUT": str(tmp_path), "PATH": f"{tmp_path}/bin:{os.defpath}", "HANZO_STREAM_BINARY": "", "STREAM_SIM_SEEDS": ""}
-
-    def start(*arguments: str, **variables: str) -> Run:
-        (tmp_path / "calls").write_text("")
-        status, _ = run("sh", "-c", 'tests/run "$@" >output 2>&1', "sh", *arguments, cwd=tmp_path, **environment, **variables)
-        return Run(status, *((tmp_path / name).read_text().splitlines() for name in ("output", "calls")))
-
-    return start
 
 
 def test_the_default_run_uses_one_profile_and_one_installer(start):
@@ -121,25 +73,47 @@ def test_all_includes_the_default_run_and_repeats_nothing(start):
     unoptimised = done.matching("^cargo test(?!.*--release)")
     assert unoptimised == done.matching(TEST_FEATURES)
     assert [call.replace(TEST_FEATURES, "") for call in unoptimised] == default.matching("^cargo test")
-    assert len(done.matching("smoke/bin/python")) == 1 and len(set(done.calls)) == len(done.calls)
+    assert len(done.matching("smoke/bin/python")) == 1
+    work = done.matching("^(?!cargo metadata)")
+    assert len(set(work)) == len(work)
     assert done.matching("seeds=all") == done.matching("stream-sim/planted(?! --no-run)") != []
     assert "--timing=only" in done.matching("^cargo|pytest")[-1]
     assert (done.status, done.lines[-1]) == (0, "489 passed, 0 failed")
 
 
-def test_the_unoptimised_stages_of_a_run_have_the_same_features(start):
-    assert not start("--quick").matching("--features")
-    done = start("unit", "integration", "smoke")
-    assert done.matching("^cargo test") == done.matching(TEST_FEATURES)
+@pytest.mark.parametrize("arguments", ["--quick", "rust", "unit integration smoke", "--all"])
+def test_the_unoptimised_stages_share_one_variant_in_the_cached_build(start, arguments):
+    done = start(*arguments.split())
+    assert done.matching("^cargo test(?!.*--release)") == done.matching(TEST_FEATURES) != []
+    assert {line for line in done.cargo_directories if " ./cache/build-" not in line} <= {"fmt ."}
+
+
+@pytest.mark.parametrize("arguments", [[], ["--all", "--ordinary"]])
+def test_the_default_run_and_a_release_compile_in_the_checkout(start, arguments):
+    assert {line.split()[1] for line in start(*arguments).cargo_directories} == {"."}
+
+
+@pytest.mark.parametrize(("arguments", "is_free"), [("wire", True), ("wire unit", False), ("deploy", False)])
+def test_suites_hold_the_cached_build_only_if_cargo_runs_again(start, arguments, is_free):
+    done = start(*arguments.split(), HOOKED="*pytest*", HOOK='flock --nonblock "$CHECKOUT"/cache/build-*.lock true')
+    assert (done.status == 0) == is_free, done.lines
+
+
+def test_a_stage_prints_its_own_cpu_time(start):
+    done = start("unit", "sim", HOOKED="*--lib*", HOOK="python3 -c 'import time\nwhile time.process_time() < 2.2: pass'")
+    cpu = dict(re.findall(r"--- (\w+): passed in \d+ s, (\d+) s of CPU", "\n".join(done.lines)))
+    assert int(cpu["unit"]) > int(cpu["sim"])
 
 
 def test_all_enables_every_feature_that_a_test_requires(start):
     done = start("--all")
     for manifest in TESTS.parent.glob("*/*/Cargo.toml"):
         package = tomllib.loads(manifest.read_text())
-        for target in package.get("test", []):
-            for feature in target.get("required-features", []):
-                assert done.matching(f"--no-fail-fast .*{package['package']['name']}/{feature}"), target
+        features = [feature for target in package.get("test", []) for feature in target.get("required-features", [])]
+        for program in manifest.parent.glob("tests/*/main.rs"):
+            features += re.findall(r'cfg\(feature = "(.*)"\)', program.read_text())
+        for feature in features:
+            assert done.matching(f"--no-fail-fast .*{package['package']['name']}/{feature}"), manifest
 
 
 def test_the_shell_configures_no_broker_or_client(start):
@@ -160,7 +134,7 @@ def test_setup_runs_no_test(start):
 
 def test_a_suite_installs_only_what_it_needs_and_says_so_first(start):
     wire = start("wire")
-    assert wire.matching("setup/(?!dependencies|prune)") == ["tests/setup/prerequisites python", "tests/setup/python "]
+    assert wire.matching("setup/(?!copy-sources|dependencies|prune)") == ["tests/setup/prerequisites python", "tests/setup/python "]
     assert wire.lines[0].endswith(": python") and wire.lines[1].endswith("no system packages")
     kcat = start("kcat")
     assert kcat.matching("setup/debian") == ["tests/setup/debian kcat"]

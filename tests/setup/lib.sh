@@ -24,7 +24,7 @@ open_entry() {
   key=$({ echo "$cache"; uname -m; cat /etc/os-release "${@:2}"; } | sha256sum | cut -c1-16) || exit
   home=$cache/$1-$key
   exec {entry_lock}>"$home.lock"
-  flock "$entry_lock"
+  flock --nonblock "$entry_lock" || { say "waiting for another run that uses $home" >&2; flock "$entry_lock"; }
 }
 
 # is_complete: true if the open entry was installed to the end.

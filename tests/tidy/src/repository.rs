@@ -120,8 +120,12 @@ fn read(root: &Path, path: &str) -> Option<File> {
     Some(File { path: path.to_owned(), text })
 }
 
-/// The top of the repository.
+/// The top of the checkout. The cached build is a copy without git's files, so `tests/run` names the original.
 pub fn root() -> PathBuf {
+    if let Some(checkout) = std::env::var_os("STREAM_CHECKOUT") {
+        return checkout.into();
+    }
+
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.ancestors().nth(2).expect("this crate lies in tests/tidy").to_owned()
 }
