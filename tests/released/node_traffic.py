@@ -1,4 +1,4 @@
-"""Makes four brokers send the kinds of NodeMessage that came with 0.4.0 and 0.5.0, for record_messages.py.
+"""Makes four brokers send the kinds of NodeMessage that came with 0.4.0 or later, for record_messages.py.
 
 A broker sends nothing to itself. So most topics have a leader on every broker, and broker 1 is not the controller: it
 coordinates the mirrors, and completes the restore of a topic.
@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 
-from lib import mirror, queues, released
+from lib import backups, mirror, queues, released
 from lib.broker import WithVariables, release_binary, wait_for
 from lib.console_cluster import append, commit, place
 from lib.object_store import Directory
@@ -23,7 +23,7 @@ from lib.streams_group import StreamsGroup
 from lib.terminal import Terminal
 from lib.transactional import TransactionalProducer
 from released.record_features import create_held_segments, held_for, work_queue
-from released.record_recovery import BATCHES, damage_second_batch, wait_for_hole
+from released.record_recovery import BATCHES, damage_batch, wait_for_hole
 
 ON_EVERY_BROKER = [[1, 2, 4], [2, 4, 1], [3, 1, 2], [4, 1, 2]]
 # Waits until these kinds and commands are recorded.
@@ -73,6 +73,14 @@ def use_mirrors(cluster: Deployment, expect: Expect) -> None:
         mirror.mirror(cluster, "start", "events", "--rejoin")
         mirror.catch_up(cluster)
         mirror.mirror(cluster, "promote", "events", "--force")
+
+        # A rejoin that would truncate looks for torn transactions.
+        mirror.mirror(source, "start", "events", "--rejoin")
+        mirror.catch_up(source)
+        mirror.mirror(source, "promote", "events", "--force")
+        for partition in range(4):
+            append(cluster, "events", partition, [b"not copied"])
+        mirror.mirror(cluster, "start", "events", "--rejoin", "--dry-run")
 
         cluster.command("topics", "delete", "events", "--yes")
         mirror.mirror(cluster, "start", "--all", "--except", ".*")
@@ -133,7 +141,7 @@ def repair_logs(cluster: Deployment, expect: Expect) -> None:
             append(cluster, topic, 0, values)
     cluster.brokers[4].stop()
     for topic in ("repaired", "lost"):
-        damage_second_batch(cluster.brokers[4].data, topic)
+        damage_batch(cluster.brokers[4].data, topic)
     restart(cluster, 4)
     with cluster.connect(4) as connection:
         for topic in ("repaired", "lost"):
@@ -143,6 +151,55 @@ def repair_logs(cluster: Deployment, expect: Expect) -> None:
     cluster.command("cluster", "set-aside", "--delete-all")
     cluster.command("topics", "delete", "lost", "--yes")
     expect(76, 77, 126, 127)
+
+
+def report_replicas(cluster: Deployment, expect: Expect) -> None:
+    """Broker 4 verifies the replica that a reassignment keeps, loses the beginning of a log, and accepts a loss without a follower."""
+    for topic, replicas in (("shrunk", [4, 2]), ("beginning", [4]), ("forced", [4, 2])):
+        place(cluster, topic, [replicas])
+        for values in BATCHES[1:] if topic == "beginning" else BATCHES:
+            append(cluster, topic, 0, values)
+    reassign(cluster, "shrunk", [4])
+    expect("ReportReplica", "Verified")
+
+    for number in (2, 4):
+        cluster.brokers[number].stop()
+    for topic in ("beginning", "forced"):
+        damage_batch(cluster.brokers[4].data, topic)
+    cluster.start(4)
+    with cluster.connect(4) as connection:
+        for topic in ("beginning", "forced"):
+            fetch(connection, topic, 0)
+    wait_for_hole(cluster, "forced")
+    cluster.command("cluster", "accept-loss", "forced-0", "--force")
+    expect("AcceptsLoss", "LosesBeginning")
+    cluster.command("topics", "purge", "beginning", "--yes")
+    expect("DeletedBelow")
+
+    restart(cluster, 2)
+    for topic in ("shrunk", "beginning", "forced"):
+        cluster.command("topics", "delete", topic, "--yes")
+
+
+def replace_a_broker(cluster: Deployment, expect: Expect) -> None:
+    """Three transactions are open in the backup of broker 4. Their coordinators know what has become of them."""
+    partition = Partition(place(cluster, "unreplicated", [[4]], {"remote.storage.enable": "true"}), 0)
+    with Router(cluster.connect, list(cluster.brokers)) as router:
+        committed, aborted, ongoing = (TransactionalProducer(router, name) for name in ("committed", "aborted", "ongoing"))
+        for producer in (committed, aborted, ongoing):
+            producer.must(producer.init)
+            producer.must(producer.produce, partition, b"record")
+        cluster.command("backup", "now")
+        cluster.brokers[4].stop()
+        backups.lose_volume(cluster.brokers[4])
+        committed.must(committed.end, True)
+        aborted.must(aborted.end, False)
+
+    cluster.start(4)
+    expect(92)
+    append(cluster, *partition, [b"after the restore"])
+    restart(cluster, 4)
+    cluster.command("topics", "delete", partition.topic, "--yes")
 
 
 def undo_a_deletion(cluster: Deployment, expect: Expect) -> None:
@@ -215,10 +272,7 @@ def administer(cluster: Deployment, expect: Expect) -> None:
     # A broker deletes a replica that was moved away in its absence once the leader confirms its last batch.
     append(cluster, place(cluster, "moved", [[1, 4]]), 0, [b"record"])
     cluster.brokers[4].stop()
-    with cluster.connect() as connection:
-        topics = [{"name": "moved", "partitions": [{"partition_index": 0, "replicas": [1, 2]}]}]
-        connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=topics)
-    wait_for(lambda: cluster.partitions("moved")[0].replicas == [1, 2], SECONDS, "the reassignment ends")
+    reassign(cluster, "moved", [1, 2])
     restart(cluster, 4)
 
     admin = cluster.admin()
@@ -250,6 +304,13 @@ def administer(cluster: Deployment, expect: Expect) -> None:
     expect(84, 85, 86, 87, "Renew", "TakeOver")
 
 
+def reassign(cluster: Deployment, topic: str, replicas: list[int]) -> None:
+    with cluster.connect() as connection:
+        topics = [{"name": topic, "partitions": [{"partition_index": 0, "replicas": replicas}]}]
+        connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=topics)
+    wait_for(lambda: cluster.partitions(topic)[0].replicas == replicas, SECONDS, "the reassignment ends")
+
+
 def restart(cluster: Deployment, number: int) -> None:
     """The broker leads its partitions again afterwards."""
     cluster.brokers[number].stop()
@@ -268,7 +329,7 @@ def send_all(cluster: Deployment, expect: Expect) -> None:
         restart(cluster, 1)
     # Broker 4 has no replica, and so reads the schemas from their leader.
     place(cluster, "_schemas", [[1, 2, 3]], {"cleanup.policy": "compact"})
-    for step in (use_mirrors, use_retention_holds, use_queues, use_groups_and_transactions):
+    for step in (use_mirrors, report_replicas, replace_a_broker, use_retention_holds, use_queues, use_groups_and_transactions):
         step(cluster, expect)
     for step in (hand_over_a_queue, repair_logs, undo_a_deletion, confirm_on_another_broker, administer):
         step(cluster, expect)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from lib import archive, backups, journal, released, seen
 from lib.broker import wait_for
+from lib.clock import Clock
 from lib.group_members import BareGroup
 from lib.object_store import Directory
 from lib.production import OneNode, deployed
@@ -33,6 +34,14 @@ SCHEMA = {"type": "object", "required": ["id"]}
 def client_view(node: OneNode) -> dict:
     node.command("groups", "list")  # waits for the coordinators
     return seen.in_short({**node.client(), "log_level": 0})
+
+
+def start_at(node: OneNode, at: float) -> None:
+    """Sets the wall clock, by which transactions time out and downtime is measured."""
+    clock = Clock(node.directory)
+    clock.shift(at - time.time())
+    node.brokers[1].variables = clock.variables
+    node.start()
 
 
 def record_killed_node(directory: Path, release: Path) -> None:

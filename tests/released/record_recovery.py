@@ -29,6 +29,13 @@ def continuous_settings(store: Directory) -> dict[str, str]:
     return SETTINGS | backups.CONTINUOUS | store.settings() | intervals
 
 
+def restore_lost_volume(node: OneNode) -> None:
+    backups.lose_volume(node.brokers[1])
+    # Without --force, it would watch the store for a running broker.
+    assert "warning" not in backups.run(node.brokers[1], "restore", "--force")
+    node.start()
+
+
 def fill_checkpoint(node: OneNode) -> None:
     append(node, node.create_topic("orders"), 0, [b"in the checkpoint"])
     node.create_topic("purged")
@@ -72,8 +79,8 @@ def record_continuous_backup(directory: Path, release: Path) -> None:
         released.save(release / "continuous", directory, ["node-1/data", "store"], {"seen": view})
 
 
-def damage_second_batch(data: Path, topic: str) -> None:
-    """The topic has `BATCHES`."""
+def damage_batch(data: Path, topic: str) -> None:
+    """Damages the batch `BATCHES[1]` of the topic."""
     [segment] = data.glob(f"{topic}-0/*.log")
     content = segment.read_bytes()
     assert b"damaged" in content
@@ -99,7 +106,7 @@ def record_hole(directory: Path, release: Path) -> None:
                 append(node, topic, 0, values)
         node.kill()
         for topic in topics:
-            damage_second_batch(data, topic)
+            damage_batch(data, topic)
         node.start()
         for topic in topics:
             wait_for_hole(node, topic)

@@ -4,19 +4,17 @@
 """
 
 import os
-import time
 
 import pytest
 
 from lib import journal, released
 from lib.broker import wait_for
-from lib.clock import Clock
 from lib.committed import read_committed
 from lib.group_members import BareGroup, assigned
 from lib.production import OneNode, deployed
 from lib.router import SECONDS, Router
 from lib.transactional import TransactionalProducer
-from released.record_node import KILLED_SETTINGS, LEDGER, TRANSACTION_TIMEOUT_MS, client_view
+from released.record_node import KILLED_SETTINGS, LEDGER, TRANSACTION_TIMEOUT_MS, client_view, start_at
 
 
 @pytest.fixture(params=released.having("node-killed"), ids=lambda recording: recording.parent.name)
@@ -33,14 +31,6 @@ def node(recorded, tmp_path):
         yield node
         node.stop()
     assert node.unexpected_complaints() == []
-
-
-def start(node: OneNode, at: float) -> None:
-    """Transactions time out by the wall clock."""
-    clock = Clock(node.directory)
-    clock.shift(at - time.time())
-    node.brokers[1].variables = clock.variables
-    node.start()
 
 
 def lose_power(node: OneNode, recorded: dict) -> None:
@@ -62,7 +52,7 @@ def test_it_opens_whole_and_its_clients_go_on(node, recorded, ending):
         lose_power(node, recorded)
     if "replay-journal" in ending:
         journal.replay(node.brokers[1].data)
-    start(node, recorded["time"] + 1)
+    start_at(node, recorded["time"] + 1)
     assert client_view(node) == recorded["seen"]
     assert values(node) == [[b"committed"]] * 2
 
@@ -84,7 +74,7 @@ def test_it_opens_whole_and_its_clients_go_on(node, recorded, ending):
 
 
 def test_its_open_transaction_is_aborted_after_the_timeout(node, recorded):
-    start(node, recorded["time"] + TRANSACTION_TIMEOUT_MS / 1000 + 1)
+    start_at(node, recorded["time"] + TRANSACTION_TIMEOUT_MS / 1000 + 1)
     with Router.of_address(node.bootstrap) as router:
         producer = TransactionalProducer(router, "open", **recorded["open_transaction"])
         wait_for(lambda: producer.describe().transaction_state == "CompleteAbort", SECONDS, "the transaction is aborted")

@@ -1,18 +1,17 @@
 """A created queue and the saved event ids of a release stay in effect. record_queue.py recorded them."""
 
 import json
-import time
 
 import pytest
 
 from lib import released
-from lib.clock import Clock
 from lib.committed import read_committed
 from lib.production import OneNode, deployed
 from lib.queues import Worker
 from lib.router import Partition
 from released.record_cluster import ENDINGS
 from released.record_features import EVENT_IDS, WINDOW_MS, send_events, work_queue
+from released.record_node import start_at
 from released.record_queue import describe_queue, queue_node, tiering_node
 
 QUEUES = [recording for ending in ENDINGS for recording in released.having(f"queue-{ending}")]
@@ -20,10 +19,7 @@ QUEUES = [recording for ending in ENDINGS for recording in released.having(f"que
 
 def start_soon_after(node: OneNode, recorded: dict) -> None:
     """At that time the released task's delay is over, and neither dead letters nor event ids have expired."""
-    clock = Clock(node.directory)
-    clock.shift(recorded["time"] + WINDOW_MS / 2000 - time.time())
-    node.brokers[1].variables = clock.variables
-    node.start()
+    start_at(node, recorded["time"] + WINDOW_MS / 2000)
 
 
 @pytest.mark.parametrize("recording", QUEUES, ids=lambda recording: f"{recording.parent.name}-{recording.name}")

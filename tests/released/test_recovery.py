@@ -12,7 +12,7 @@ from lib.produce import fetch
 from lib.production import OneNode, deployed
 from lib.router import Partition, Router, error_name
 from released.record_node import client_view
-from released.record_recovery import BATCHES, HOLE_SETTINGS, ORDERS, continuous_settings, wait_for_hole
+from released.record_recovery import BATCHES, HOLE_SETTINGS, ORDERS, continuous_settings, restore_lost_volume, wait_for_hole
 
 DELETED = Partition("deleted", 0)
 
@@ -28,13 +28,6 @@ def node(recorded, tmp_path):
     with deployed(OneNode(tmp_path, continuous_settings(Directory(tmp_path / "store")))) as node:
         yield node
     assert node.unexpected_complaints() == []
-
-
-def restore_lost_volume(node: OneNode) -> None:
-    backups.lose_volume(node.brokers[1])
-    # Without --force, it would watch the store for a running broker.
-    assert "warning" not in backups.run(node.brokers[1], "restore", "--force")
-    node.start()
 
 
 def test_its_store_alone_restores_the_tail_and_the_deleted_topic(node, recorded):

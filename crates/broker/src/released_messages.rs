@@ -67,6 +67,11 @@ fn a_request_and_a_response_of_every_kind_are_as_in_b86c5f6() {
     check_exchanges(include_str!("../../../tests/released/b86c5f6/node-messages.txt"), 59);
 }
 
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_10e1386() {
+    check_exchanges(include_str!("../../../tests/released/10e1386/node-messages.txt"), 60);
+}
+
 /// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
 fn check_exchanges(recorded: &str, kind_count: usize) {
     let lines: Vec<&str> = recorded.lines().collect();
@@ -211,6 +216,13 @@ fn check_exchange_of_b86c5f6(kind: MessageKind, request: &Bytes, response: &Byte
             check::<Vec<String>>(request);
             check::<Vec<stream_client::SetAsideCopy>>(response);
         }
+        _ => check_exchange_of_10e1386(kind, request, response),
+    }
+}
+
+fn check_exchange_of_10e1386(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    match kind {
+        MessageKind::LastTransactions => check_call::<transactions::LastTransactionsRequest>(kind, request, response),
         _ => panic!("no release sends {kind:?}"),
     }
 }
