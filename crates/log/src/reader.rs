@@ -279,6 +279,11 @@ impl LogReader {
         self.view.read().last_stable().offset()
     }
 
+    /// Whether a transaction is open, or its marker is not committed yet.
+    pub fn has_unstable_transaction(&self) -> bool {
+        self.view.read().transactions.first_unstable().is_some()
+    }
+
     /// The offset up to which everything is durable: what the recovery point checkpoint says.
     pub fn synced_offset(&self) -> Offset {
         self.view.read().synced

@@ -304,6 +304,23 @@ impl<Token> Replica<Token> {
         self.state.lock().assignment == *assignment
     }
 
+    /// Whether this is an in-sync follower that `min.insync.replicas` may need to commit the marker of an open transaction. Followers
+    /// cannot count on each other: they may all leave at the same time.
+    pub fn is_needed_for_markers(&self) -> bool {
+        if !self.is_following() || !self.reader().is_some_and(|reader| reader.has_unstable_transaction()) {
+            return false;
+        }
+
+        let state = self.state.lock();
+        state.min_insync_replicas > 1 && state.replica_config.is_some_and(|config| state.is_in_sync(config.node))
+    }
+
+    /// Whether this broker leads, and the partition would be under min ISR without it.
+    pub fn leads_at_min_isr(&self) -> bool {
+        let mut state = self.state.lock();
+        state.leader().is_some() && state.assignment.isr.len() <= state.min_insync_replicas
+    }
+
     pub(crate) fn note_role(&self, state: &ReplicaState<Token>) {
         self.mirror_state.store(state.assignment.mirror.map_or(-1, |mirror| mirror.state as i8), Memory::Release);
         let epoch = state.leading_epoch();

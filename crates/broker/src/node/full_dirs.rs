@@ -1,7 +1,7 @@
 //! A full log directory: others lead and acknowledge what this broker has no room for, as long as there are any.
 //!
 //! Replicas there fetch no records until space is free (`replication`), and then catch up and rejoin the ISR. Meanwhile they fetch their
-//! leaders' log starts, so that retention frees space.
+//! leaders' log starts, so that retention frees space. Replicas that may use the reserve go on for longer (`disk_space`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,9 +31,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
 
 async fn follow_log_starts(broker: &Broker) {
     let (image, mut followers) = (broker.image(), broker.partitions.all());
-    followers.retain(|partition| {
-        partition.is_following() && partition.reader().is_some_and(|reader| broker.disk_space.is_full_at(&reader.dir()))
-    });
+    followers.retain(|partition| partition.is_following() && broker.disk_space.is_full_for(partition));
     let query = |partition: Arc<Partition>| {
         Query::new(&image, partition.topic_id, partition.id.partition, None).map(|query| (partition, query))
     };
@@ -52,12 +50,17 @@ fn full(broker: &Broker) -> Vec<(Uuid, PartitionIndex)> {
     let image = broker.image();
     let mut partitions = broker.partitions.all();
     partitions.retain(|partition| {
+        // A successor could commit nothing, and its older high watermark would hide records until there is room.
+        if partition.leads_at_min_isr() {
+            return false;
+        }
+
         let assigned =
             image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
         let has_others =
             assigned.is_some_and(|assigned| assigned.isr.len() > 1 && assigned.isr.contains(&broker.node_id()));
         // A log that could not be opened may lack the same room.
-        has_others && partition.reader().is_none_or(|reader| broker.disk_space.is_full_at(&reader.dir()))
+        has_others && (partition.reader().is_none() || broker.disk_space.is_full_for(partition))
     });
     partitions.iter().map(|partition| (partition.topic_id, partition.id.partition)).collect()
 }

@@ -206,11 +206,9 @@ impl Fetcher {
         let mut last_keep_alive = self.clock.monotonic();
         let (mut partitions, mut version) = self.partitions();
         let mut session = FetchSession::begin(&partitions);
-        let mut was_full = false;
         loop {
-            let is_full = self.settings.disk_space.is_any_full();
-            if is_full != was_full {
-                was_full = is_full;
+            // On a full disk, an idle replica can run out of room at any time. It then stays due until it has room again.
+            if self.settings.disk_space.is_any_full() {
                 session.mark_all_due(&partitions);
             }
             let (newest, newest_version) = self.partitions();
@@ -296,6 +294,7 @@ impl Fetcher {
                 if self.settings.is_throttled(partition) {
                     self.settings.throttle.copied(self.clock.monotonic(), records.len());
                 }
+                self.settings.disk_space.record_replicated(partition, records.len());
                 let fetched = Box::new(FetchedPartition { position, result, records, samples });
                 let (reply, done) = oneshot::channel();
                 let (partition, log_dirs) = (Arc::clone(partition), Arc::clone(&self.log_dirs));

@@ -61,7 +61,7 @@ pub(crate) struct FetchSettings {
     pub(crate) partition_bytes_max: i32,
     /// `replica.fetch.response.max.bytes`
     pub(crate) response_bytes_max: i32,
-    /// Replicas in a full directory do not fetch.
+    /// Replicas that have no room do not fetch.
     pub(crate) disk_space: Arc<DiskSpace>,
     /// `follower.replication.throttled.rate`
     pub(crate) throttle: Arc<Throttle>,
@@ -72,9 +72,7 @@ pub(crate) struct FetchSettings {
 impl FetchSettings {
     /// How long nothing is to be copied to this partition, if so.
     fn must_wait(&self, partition: &Partition, now: Monotonic) -> Option<Duration> {
-        let is_full = self.disk_space.is_any_full()
-            && partition.reader().is_some_and(|reader| self.disk_space.is_full_at(&reader.dir()));
-        if partition.pauses_fetch() || is_full {
+        if partition.pauses_fetch() || self.disk_space.is_full_for(partition) {
             return Some(STORAGE_BACKOFF);
         }
         let is_held_back = self.is_throttled(partition) && !self.throttle.has_room(now);

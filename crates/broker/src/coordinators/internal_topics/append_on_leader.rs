@@ -116,7 +116,7 @@ fn admit(context: &Context, request: &AppendRequest) -> Result<Arc<Partition>, E
     let partition =
         context.partition(image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?, partition.get())?;
     // The reserve is for what the cluster cannot work without.
-    if partition.reader().is_some_and(|reader| !context.disk_space.admits(&reader.dir(), request.batch.len())) {
+    if !context.disk_space.admits(&partition, request.batch.len()) {
         return Err(ErrorCode::KafkaStorageError);
     }
     Ok(partition)

@@ -154,11 +154,10 @@ impl Mirrors {
         let records =
             append.batches.iter().map(|batch| batch.header()).filter(|header| !header.attributes.is_control());
         let bytes: usize = records.map(|header| header.body_size()).sum();
-        let result = match led.partition.reader() {
-            Some(reader) if bytes > 0 && !self.context.disk_space.admits(&reader.dir(), bytes) => {
-                Err("the log directory is full".to_owned())
-            }
-            _ => led.partition.append_mirrored(append).await,
+        let result = if bytes > 0 && !self.context.disk_space.admits(&led.partition, bytes) {
+            Err("the log directory is full".to_owned())
+        } else {
+            led.partition.append_mirrored(append).await
         };
         if let Err(error) = result {
             led.state.lock().machine.on_error(self.context.clock.monotonic(), error);

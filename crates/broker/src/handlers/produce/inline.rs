@@ -157,7 +157,7 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
     }
     // The reserve is for Kafka's own topics and the metadata log.
     let bytes = records.map_or(0, Records::len);
-    if partition.reader().is_some_and(|reader| !broker.disk_space.admits(&reader.dir(), bytes)) {
+    if !broker.disk_space.admits(partition, bytes) {
         let message = "the log directory is full; records are accepted again when space is free".to_owned();
         return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
     }

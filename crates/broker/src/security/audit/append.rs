@@ -67,13 +67,16 @@ pub(crate) async fn append_forwarded(
 async fn append(context: &Context, batch: &AuditBatch) -> Result<(), ErrorCode> {
     let id = context.image().topic(&batch.topic).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let partition = context.partitions.get(id, PartitionIndex(0)).ok_or(ErrorCode::NotLeaderOrFollower)?;
-    let reader = partition.reader().ok_or(ErrorCode::NotLeaderOrFollower)?;
+    if partition.reader().is_none() {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+
     let mut builder = BatchBuilder::new();
     for (timestamp, json) in &batch.events {
         builder.push(*timestamp, None, Some(json.as_bytes()), &[]);
     }
     // The reserve is for what the cluster cannot work without.
-    if !context.disk_space.admits(&reader.dir(), builder.size()) {
+    if !context.disk_space.admits(&partition, builder.size()) {
         return Err(ErrorCode::KafkaStorageError);
     }
     internal_topics::append(&partition, builder).await.map(drop)
