@@ -59,8 +59,13 @@ impl FollowError {
 }
 
 impl<Token> Replica<Token> {
-    /// The next position to fetch; `None` if this replica does not follow, has to sync first, or is being reset or recovered.
+    /// The next position to fetch; `None` if this replica does not follow, has to sync first, is offline, or is being reset or recovered.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
+        // A fetch at the leader's log end would put the replica back into the ISR.
+        if self.is_offline() {
+            return None;
+        }
+
         // A reset can move the start below the saved one. With that, the replica would join the ISR and still have deleted records.
         let log_start = self.saved_log_start().min(self.reader()?.log_start());
         let state = self.state.lock();

@@ -2,6 +2,7 @@
 //!
 //! - Its logs reject everything with KAFKA_STORAGE_ERROR. Requests that wait for one of its syncs fail at once.
 //! - The controller takes the leadership of its partitions away, so that clients are not sent here for them.
+//! - Its replicas stop fetching, so they stay out of the ISR.
 //! - The groups and transactional ids that it stores have no coordinator any more.
 //! - With the directory of the metadata log, or the last one, the process ends with status 4, as Kafka halts.
 
@@ -9,15 +10,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_host::Exit;
+use stream_metadata::Command;
 use stream_metadata::controller::OfflineLogDirs;
-use stream_metadata::{Command, Reply};
 use stream_partition::FailedDir;
+use stream_types::{PartitionIndex, Uuid};
 
 use crate::broker::Broker;
 use crate::tasks;
 
-/// The backoff after the controller has not accepted the report.
-const REPORT_BACKOFF: Duration = Duration::from_secs(1);
+/// How often the metadata is compared with the directories that have failed.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits for failures until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
@@ -62,12 +64,17 @@ fn give_up(broker: &Broker) {
     for partition in &partitions {
         partition.refuse_waiting();
     }
+
+    // Idle replicas would stay in their fetch sessions, where the leaders take them for caught up.
+    broker.replication.reconnect();
+
     broker.groups.lose(&partitions);
     broker.transactions.coordinator.lose(&partitions);
     broker.share_state.coordinator.lose(&partitions);
 }
 
-/// Retries until the controller accepts the report, which needs a leader and this broker's registration.
+/// Reports the directories whenever the metadata does not show them as offline, until the broker stops. One accepted report is not
+/// enough: a Fetch from before the failure can still put a replica back into the ISR, and a new registration lists every directory.
 async fn report_to_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
     loop {
         let all = broker.partitions.all();
@@ -80,11 +87,26 @@ async fn report_to_controller(broker: Arc<Broker>, failed: Vec<FailedDir>) {
             broker_epoch: broker.broker_epoch(),
             failed: failed.iter().map(held_by).collect(),
         };
-        if let Ok(Reply::OfflineLogDirs(Ok(_))) = broker.controller.submit(Command::OfflineLogDirs(command)).await {
-            return;
+        if !command.failed.iter().all(|(dir, partitions)| is_recorded(&broker, *dir, partitions)) {
+            // What fails is reported again.
+            let _ = broker.controller.submit(Command::OfflineLogDirs(command)).await;
         }
-        if !broker.stopping.sleep(REPORT_BACKOFF).await {
+
+        if !broker.stopping.sleep(REPORT_INTERVAL).await {
             return;
         }
     }
+}
+
+/// Whether the metadata has the directory as offline, and these replicas in it. A replica that joins the ISR is assigned to another.
+fn is_recorded(broker: &Broker, dir: Uuid, partitions: &[(Uuid, PartitionIndex)]) -> bool {
+    let image = broker.image();
+    let node = broker.node_id();
+    if image.broker(node).is_some_and(|registration| registration.has_online_dir(dir)) {
+        return false;
+    }
+
+    let mut states =
+        partitions.iter().filter_map(|(topic_id, index)| image.topics().by_id(*topic_id)?.partition(*index));
+    states.all(|state| state.leader != Some(node) && state.directory_of(node).is_none_or(|assigned| assigned == dir))
 }

@@ -33,7 +33,7 @@ pub(crate) use throttle::Throttle;
 /// The most partitions that may wait for a review of their ISR.
 const REVIEWS_MAX: usize = 1024;
 
-/// When a partition is looked at again that is being recovered, or for which there is no room on its disk.
+/// When a partition is looked at again that is offline or being recovered, or for which there is no room on its disk.
 const STORAGE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A partition by topic id, so that a recreated topic is a different one.
@@ -72,7 +72,7 @@ pub(crate) struct FetchSettings {
 impl FetchSettings {
     /// How long nothing is to be copied to this partition, if so.
     fn must_wait(&self, partition: &Partition, now: Monotonic) -> Option<Duration> {
-        if partition.pauses_fetch() || self.disk_space.is_full_for(partition) {
+        if partition.is_offline() || partition.pauses_fetch() || self.disk_space.is_full_for(partition) {
             return Some(STORAGE_BACKOFF);
         }
         let is_held_back = self.is_throttled(partition) && !self.throttle.has_room(now);
@@ -199,7 +199,7 @@ impl Replication {
         self.settings.throttle.set_rate(rate("follower.replication.throttled.rate"));
     }
 
-    /// Starts a full Fetch from every leader, after logs were reset.
+    /// Starts a full Fetch from every leader, after logs were reset or have gone offline.
     pub(crate) fn reconnect(&self) {
         self.state.lock().fetchers.values().for_each(|fetcher| fetcher.reconnect());
     }
