@@ -72,3 +72,21 @@ def test_its_replicas_stay_offline(cluster, fail):
         wait_for_isr(cluster, {3}, topic)
         write(cluster, range(10, 20), topic)
         assert read(cluster, topic) == list(range(20))
+
+
+def test_the_broker_restarts_before_and_after_the_repair(cluster):
+    broker = cluster.brokers[1]
+    fail_by_permissions(cluster)
+    broker.stop()
+    start(cluster, 1)
+    for topic in REPLICAS.keys() - FAILED:
+        wait_for_isr(cluster, {1, 2, 3}, topic)
+    assert_offline(cluster)
+
+    broker.stop()
+    subprocess.run(["chmod", "-R", "u+w", broker.log_dirs[1]], check=True)
+    start(cluster, 1)
+    for topic in FAILED:
+        wait_for_isr(cluster, {1, 2, 3}, topic)
+    cluster.lead("busy-b", 1)
+    assert read(cluster, "busy-b") == list(range(20))

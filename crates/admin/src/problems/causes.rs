@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stream_client::{Finding, Topic};
 
-use super::problem::kind::{BROKER_DOWN, HUNG_LOG_DIRECTORY, OFFLINE_PARTITION};
+use super::problem::kind::{BROKER_DOWN, FAILED_LOG_DIRECTORY, HUNG_LOG_DIRECTORY, OFFLINE_PARTITION};
 use super::problem::{Explains, Problem};
 use crate::moving::Moving;
 use crate::text::{list, partitions};
@@ -112,6 +112,12 @@ pub(super) fn add_findings(problems: &mut Vec<Problem>, findings: Vec<(i32, Find
                 problems.iter_mut().find(|one| one.kind == BROKER_DOWN && one.explains == Explains::Broker(broker))
         {
             (fenced.kind, fenced.name, fenced.message) = (finding.kind, finding.name, finding.message);
+        } else if finding.kind == FAILED_LOG_DIRECTORY
+            && let Some(failed) = problems
+                .iter_mut()
+                .find(|one| one.explains == Explains::OfflineReplicas(broker) && one.name == finding.name)
+        {
+            failed.message = finding.message;
         } else if finding.is_problem {
             merge(problems, finding);
         } else {

@@ -195,11 +195,15 @@ fn report_missing_dirs(broker: &Broker) {
         if offline == 0 && !is_listed && broker.log_dirs.give_up(&dir, false).is_ok() {
             continue;
         }
+
+        let (state, remedy) = match broker.log_dirs.startup_failure(&dir) {
+            Some(reason) => (format!("has failed ({reason})"), "repair its disk"),
+            None => ("is missing".to_owned(), "mount its disk, or put it back into log.dirs"),
+        };
         let dir = dir.display();
         tracing::error!(
-            "log directory {dir} is missing, and {offline} partitions that are in no other directory are offline: \
-             mount its disk, or put it back into log.dirs, and restart; to continue without it: hanzo-stream cluster \
-             log-dirs --forget {dir}"
+            "log directory {dir} {state}, and {offline} partitions that are in no other directory are offline: \
+             {remedy}, and restart; to continue without it: hanzo-stream cluster log-dirs --forget {dir}"
         );
     }
 }

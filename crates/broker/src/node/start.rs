@@ -97,9 +97,9 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
     let suspension_cause =
         startup_retry.retry(|error: &NodeError| error.is_retriable, async || prepare(&config)).await?;
     let data_dir = startup_retry.retry(DataDirError::may_pass, async || data_dir::open(&*host, &config)).await;
-    let data_dir = data_dir.map_err(NodeError::configuration)?;
+    let mut data_dir = data_dir.map_err(NodeError::configuration)?;
     let (disk_watch, disk) = DiskWatch::new(host.disk(), data_dir.paths());
-    let (log_dirs, disk_space) = load_log_dirs(&host, &config, &disk, &data_dir)?;
+    let (log_dirs, disk_space) = load_log_dirs(&host, &config, &disk, &mut data_dir)?;
     let static_config = registry::static_config(http_sockets.registry.as_ref(), &config);
     let (controller, images) = start_controller(&host, &config, &data_dir, &static_config, &disk, clock)?;
     let metadata = Metadata::new(&data_dir.cluster_id, controller.clone());
@@ -299,7 +299,7 @@ fn load_log_dirs(
     host: &Arc<dyn Host>,
     config: &ServerConfig,
     disk: &Arc<dyn Disk>,
-    data_dir: &DataDir,
+    data_dir: &mut DataDir,
 ) -> Result<(Arc<LogDirs>, Arc<DiskSpace>), NodeError> {
     let log_dirs = LogDirs::load(host, disk, data_dir).map_err(NodeError::storage)?;
     log_dirs.start_journals(config.journal_bytes_max, config.disk_reserve_bytes);

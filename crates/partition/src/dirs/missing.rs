@@ -1,4 +1,4 @@
-//! Log directories that this node had and does not find: a disk that is not mounted, or one that was taken off `log.dirs`.
+//! Log directories that this node had and cannot use at startup: a disk that has failed or is not mounted, or one that was taken off `log.dirs`.
 //!
 //! Which partitions were in them is not known, but it follows: a topic of the metadata log whose partition is in no directory that is
 //! there. It stays offline until every missing directory is back after a restart, or is given up. Topics that are created meanwhile

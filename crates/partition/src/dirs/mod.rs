@@ -10,6 +10,7 @@ mod checkpoints;
 mod close;
 mod extents_file;
 mod journals;
+mod load;
 mod log_start;
 mod missing;
 mod notes;
@@ -30,19 +31,18 @@ use parking_lot::Mutex;
 use stream_log::delete::{self, Cause, Mark};
 use stream_log::disk::{Disk, DiskVolume};
 use stream_log::journal::{Journal, Replayed};
-use stream_log::{
-    DirHealth, DiskError, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, log_dir, read_topic_id,
-};
+use stream_log::{DirHealth, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, read_topic_id};
 use stream_types::{Monotonic, Offset, PartitionIndex, TopicPartition, Uuid};
 
 use crate::{Replica, Unsynced};
 use missing::MissingDirs;
-use notes::{Notes, load_notes};
+use notes::Notes;
 use previous_run::PreviousRun;
 
 pub use extents_file::EXTENTS;
 pub use journals::replay_journal;
 pub use known::KnownDir;
+pub use load::LoadedDir;
 pub use missing::GiveUpError;
 pub use notes::TOPIC_IDS;
 pub use previous_run::RunFacts;
@@ -171,64 +171,6 @@ pub struct FailedDir {
 }
 
 impl LogDirs {
-    /// Replays the journal of every log directory, and takes away the mark of a clean shutdown: from now on a crash is known as one.
-    /// `metadata_index` is the directory that also holds the metadata log, `missing` those that this node had and does not find.
-    ///
-    /// # Errors
-    /// When one cannot be read, or the mark cannot be removed.
-    pub fn load(
-        disk: &Arc<dyn Disk>,
-        held: Vec<HeldDir>,
-        metadata_index: usize,
-        missing: Vec<KnownDir>,
-        listener: Arc<dyn LogDirListener>,
-    ) -> Result<LogDirs, LogError> {
-        let here = held.iter().map(|dir| KnownDir::new(dir.id, &dir.path)).collect();
-        let missing = MissingDirs::new(held[metadata_index].path.clone(), here, missing);
-        let mut dirs = Vec::new();
-        let mut places = Places::default();
-        let (mut all_notes, mut damaged_checkpoints, mut reassigned) = (Vec::new(), Vec::new(), Vec::new());
-        for (index, held) in held.into_iter().enumerate() {
-            let path = &held.path;
-            let replayed = replay_journal(&**disk, path)?;
-            let marked = delete::marked(&**disk, path)?;
-            reassigned.extend(ReassignedLog::load(&**disk, &marked));
-            listener.remove(marked.deleted);
-            let partitions = log_dir::partitions(&**disk, path)?;
-            let (notes, removed_logs) = load_notes(&**disk, path, &partitions, &mut damaged_checkpoints)?;
-            let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
-            all_notes.push(notes);
-            places.counts.push(partitions.len());
-            for (id, _) in partitions {
-                if let Some(other) = places.found.insert(id.clone(), Found { dir: index, topic_id: None }) {
-                    places.copies.entry(id).or_insert_with(|| vec![other.dir]).push(index);
-                }
-            }
-            let volume = disk.volume(path).map_err(|source| DiskError {
-                operation: "open the volume of",
-                path: path.clone(),
-                source: Arc::new(source),
-            })?;
-            let notified = Arc::clone(&listener);
-            let health = Arc::new(DirHealth::new(move || notified.dir_failed()));
-            let clean = log_dir::take_clean_shutdown(&**disk, path)?;
-            let journal = Arc::new(Journal::new(disk, path, &health));
-            dirs.push(OneDir { held, clean, previous, volume, health, journal, replayed });
-        }
-        Ok(LogDirs {
-            disk: Arc::clone(disk),
-            dirs,
-            metadata_index,
-            places: Mutex::new(places),
-            missing,
-            notes_at_start: all_notes.clone(),
-            notes: Mutex::new(all_notes),
-            damaged_checkpoints,
-            reassigned: Mutex::new(reassigned),
-            listener,
-        })
-    }
-
     /// The checkpoint files that were damaged at startup.
     pub fn damaged_checkpoints(&self) -> &[LogError] {
         &self.damaged_checkpoints
@@ -451,6 +393,11 @@ impl LogDirs {
         };
         let (mut deleted, mut stray) = (Vec::new(), Vec::new());
         for LeftOver { id, dir, is_old, is_unassigned } in unknown {
+            // A directory may have failed while its logs were opened. The next start finds these again.
+            if self.dirs[dir].health.failure().is_some() {
+                continue;
+            }
+
             let dir = self.partition_dir(dir, &id);
             // One that cannot be read is kept for the operator.
             let topic_id = read_topic_id(&*self.disk, &dir).ok().flatten();

@@ -10,6 +10,7 @@ mod credentials;
 mod damage;
 mod dedup;
 pub(crate) mod duplicate_broker;
+mod failed_disk;
 mod feature_level;
 mod growth;
 mod hung_disk;
@@ -45,6 +46,7 @@ type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
 const SOURCES: &[Source] = &[
     // In the order in which they are shown.
     recovery::findings,
+    failed_disk::findings,
     hung_disk::findings,
     slow_disk::findings,
     min_isr::findings,

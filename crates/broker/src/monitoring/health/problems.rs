@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use stream_admin::problems::{Certificate, ClusterFacts, LogDirFacts, PartitionFacts, Symptoms, rank};
 use stream_client::{ClientError, Quorum, QuorumReplica};
 use stream_metadata::MetadataImage;
+use stream_partition::dirs::known::one_line;
 use stream_quorum::ReplicaStatus;
 use stream_types::{ErrorCode, NodeId};
 
@@ -99,7 +100,9 @@ fn unhealthy_partitions(broker: &Broker, image: &MetadataImage) -> Vec<Partition
 fn log_dirs(broker: &Broker) -> Vec<LogDirFacts> {
     let own = || LogDirFacts { broker: broker.node_id().get(), ..LogDirFacts::default() };
     let full = broker.disk_space.known().filter(|(_, _, is_full)| *is_full);
-    let offline = 0..broker.log_dirs.offline().len() + broker.log_dirs.missing().len();
-    let failed = offline.map(|_| LogDirFacts { failure: Some(String::new()), ..own() });
+    // With their paths, so that each counts as one problem together with its finding.
+    let offline = broker.log_dirs.offline().into_iter().map(|dir| one_line(&dir.path)).chain(broker.log_dirs.missing());
+    let failed =
+        offline.map(|path| LogDirFacts { path: path.display().to_string(), failure: Some(String::new()), ..own() });
     full.map(|_| LogDirFacts { free_bytes: Some(0), ..own() }).chain(failed).collect()
 }

@@ -6,7 +6,8 @@
 //! - The metadata log is in whichever directory it is; a new one begins in the first. Partitions without it are refused on a sole
 //!   voter: they would be those of an empty cluster. Any other node copies the log again, under a new directory id.
 //! - Directories with secrets are closed to other users of the machine.
-//! - A directory that this node had and does not find is missing: the empty place where its disk should be is left alone.
+//! - A directory that this node had and does not find is missing: the empty place where its disk should be is left alone. So is one that it
+//!   had and cannot read or write, unless that holds the metadata log.
 //! - The cluster id is that of the directories; a new cluster takes the one that was given, or a random one. A node that never
 //!   joined its cluster accepts another id.
 
@@ -16,6 +17,7 @@ mod metadata_log;
 mod permissions;
 mod unjoined;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -56,8 +58,10 @@ pub struct DataDir {
     pub directory_id: Uuid,
     /// Those that are there, in the order of `log.dirs`; never empty.
     pub log_dirs: Vec<LogDir>,
-    /// Those that this node had, and that are not there.
+    /// Those that this node had, and that are not there or have failed.
     pub(crate) missing: Vec<KnownDir>,
+    /// The system's error for each of those that has failed, by its path there.
+    pub(crate) failures: BTreeMap<PathBuf, String>,
     /// Whether the cluster id was made or taken just now.
     pub(crate) is_new: bool,
     /// Whether the metadata log is lost, and has to be copied from the other nodes.
@@ -90,6 +94,19 @@ impl DataDir {
     /// Their ids.
     pub(crate) fn directory_ids(&self) -> Vec<Uuid> {
         self.log_dirs.iter().map(|dir| dir.id).collect()
+    }
+
+    /// Goes on without the directory at `index`, which then counts as missing.
+    pub(crate) fn set_failed(&mut self, index: usize, reason: String) {
+        assert!(index != self.metadata_index, "a node needs its metadata log");
+        let dir = self.log_dirs.remove(index);
+        if index < self.metadata_index {
+            self.metadata_index -= 1;
+        }
+
+        let known = KnownDir::new(dir.id, &dir.path);
+        self.failures.insert(known.path.clone(), reason);
+        self.missing.push(known);
     }
 }
 
@@ -185,7 +202,11 @@ pub(crate) fn open(host: &dyn Host, config: &ServerConfig) -> Result<DataDir, Da
 /// # Errors
 /// When a directory cannot be used.
 pub fn format(host: &dyn Host, config: &ServerConfig, cluster_id: Option<String>) -> Result<DataDir, DataDirError> {
-    format_dirs(host, config, cluster_id, false)
+    let mut data_dir = format_dirs(host, config, cluster_id, false)?;
+    match data_dir.failures.pop_first() {
+        Some((dir, reason)) => Err(unusable(&dir, "use")(io::Error::other(reason))),
+        None => Ok(data_dir),
+    }
 }
 
 fn format_dirs(
@@ -292,6 +313,13 @@ impl Candidate {
     }
 }
 
+/// The directories that can be used, and the others as in [`DataDir`].
+struct Inspected {
+    candidates: Vec<Candidate>,
+    missing: Vec<KnownDir>,
+    failures: BTreeMap<PathBuf, String>,
+}
+
 fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -> Result<DataDir, DataDirError> {
     let copy = wanted.has_peers.then(|| metadata_log::place_for_copy(disk, &wanted.dirs)).flatten();
     let holder = copy.map_or_else(|| metadata_log::find(disk, &wanted.dirs), |index| Ok(Some(index)));
@@ -304,14 +332,14 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
     };
     // Directories that have data are looked at before anything is made of an empty place.
     let (blank, filled): (Vec<_>, Vec<_>) = wanted.dirs.iter().partition(|dir| is_blank(disk, dir));
-    let mut candidates = filled.into_iter().map(|dir| inspect(disk, dir)).collect::<Result<Vec<_>, _>>()?;
+    // A metadata log that seems lost may be in the very directory that cannot be read.
+    let is_needed = |dir: &Path| copy.is_some() || matches!(holder, Ok(Some(index)) if wanted.dirs[index] == dir);
+    let Inspected { mut candidates, mut missing, failures } = inspect_all(disk, &filled, &known, is_needed)?;
     if holder.is_ok() {
         unjoined::accept_cluster_id(disk, wanted, &known, &mut candidates)?;
     }
     let cluster = check(wanted, &candidates)?;
     let metadata_index = holder?.unwrap_or(0);
-    let is_there = |known: &KnownDir| candidates.iter().any(|candidate| candidate.directory_id() == Some(known.id));
-    let mut missing: Vec<KnownDir> = known.iter().filter(|known| !is_there(known)).cloned().collect();
     if let Some(dir) = copy.map(|index| &wanted.dirs[index]) {
         // A crash may have come after it got a new id.
         missing.retain(|missing| missing.path != known::one_line(dir));
@@ -355,7 +383,39 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
         known::write(disk, holder, &now_known).map_err(unusable(holder, "write hanzo-log-dirs of"))?;
     }
     let directory_id = log_dirs[metadata_index].id;
-    Ok(DataDir { cluster_id, metadata_index, directory_id, log_dirs, missing, is_new, copies_metadata: copy.is_some() })
+    let copies_metadata = copy.is_some();
+    Ok(DataDir { cluster_id, metadata_index, directory_id, log_dirs, missing, failures, is_new, copies_metadata })
+}
+
+/// Inspects the directories that are not blank. One that fails counts as missing if the node had a disk there, and can start without it.
+fn inspect_all(
+    disk: &dyn Disk,
+    dirs: &[&PathBuf],
+    known: &[KnownDir],
+    is_needed: impl Fn(&Path) -> bool,
+) -> Result<Inspected, DataDirError> {
+    let mut candidates = Vec::new();
+    let mut failed = Vec::new();
+    for dir in dirs {
+        match inspect(disk, dir) {
+            Err(DataDirError::Unusable { dir, action, error }) if !is_needed(&dir) => failed.push((dir, action, error)),
+            inspected => candidates.push(inspected?),
+        }
+    }
+
+    let is_there = |known: &KnownDir| candidates.iter().any(|candidate| candidate.directory_id() == Some(known.id));
+    let missing: Vec<KnownDir> = known.iter().filter(|known| !is_there(known)).cloned().collect();
+
+    let mut failures = BTreeMap::new();
+    for (dir, action, error) in failed {
+        // Only a directory that is missing keeps its partitions from restarting empty.
+        let path = known::one_line(&dir);
+        if !missing.iter().any(|missing| missing.path == path) {
+            return Err(DataDirError::Unusable { dir, action, error });
+        }
+        failures.insert(path, format!("cannot {action} the directory: {error}"));
+    }
+    Ok(Inspected { candidates, missing, failures })
 }
 
 /// The id of the metadata log's directory is that of a voter, whose votes are lost.

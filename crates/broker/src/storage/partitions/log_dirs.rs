@@ -1,6 +1,6 @@
 //! The log directories of this broker, with the thread that removes their files and the listener for their failures.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use stream_log::LogError;
 use stream_log::disk::Disk;
 use stream_log::journal::JournalConfig;
 use stream_metadata::MetadataImage;
+use stream_partition::dirs::LoadedDir;
 use stream_partition::{GiveUpError, HeldDir, LogDirListener, Unsynced};
 use stream_types::{Monotonic, Offset, TopicPartition, Uuid};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -34,6 +35,7 @@ pub(crate) struct LogDirs {
     /// Held while a directory is given up.
     turn: Semaphore,
     strays: Mutex<Vec<PathBuf>>,
+    startup_failures: BTreeMap<PathBuf, String>,
 }
 
 #[derive(Debug)]
@@ -62,16 +64,31 @@ impl Deref for LogDirs {
 
 impl LogDirs {
     /// Scans every log directory, and removes the clean shutdown marker, so that a later crash is recognized.
+    /// One whose disk fails becomes a missing directory of `data_dir`.
     ///
     /// # Errors
-    /// When one cannot be read, or the mark cannot be removed.
-    pub(crate) fn load(host: &Arc<dyn Host>, disk: &Arc<dyn Disk>, data_dir: &DataDir) -> Result<LogDirs, LogError> {
-        let held = data_dir.log_dirs.iter();
-        let held = held.map(|dir| HeldDir { path: dir.path.clone(), id: dir.id, is_known: dir.is_known }).collect();
+    /// When that is the directory of the metadata log, or a new one.
+    pub(crate) fn load(
+        host: &Arc<dyn Host>,
+        disk: &Arc<dyn Disk>,
+        data_dir: &mut DataDir,
+    ) -> Result<LogDirs, LogError> {
         let events = Arc::new(DirEvents { remover: Remover::new(host, disk), failed: Notify::new() });
         let listener = Arc::clone(&events) as Arc<dyn LogDirListener>;
+
+        let mut loaded = Vec::new();
+        while let Some(dir) = data_dir.log_dirs.get(loaded.len()) {
+            let index = loaded.len();
+            let is_needed = index == data_dir.metadata_index || !dir.is_known;
+            let held = HeldDir { path: dir.path.clone(), id: dir.id, is_known: dir.is_known };
+            match LoadedDir::load(disk, held, &listener) {
+                Err(LogError::Disk(error)) if !is_needed => data_dir.set_failed(index, error.to_string()),
+                result => loaded.push(result?),
+            }
+        }
+
         let missing = data_dir.missing.clone();
-        let dirs = stream_partition::LogDirs::load(disk, held, data_dir.metadata_index, missing, listener)?;
+        let dirs = stream_partition::LogDirs::new(disk, loaded, data_dir.metadata_index, missing, listener);
         Ok(LogDirs {
             dirs,
             relocations: Relocations::default(),
@@ -79,7 +96,13 @@ impl LogDirs {
             all_given_up: Notify::new(),
             turn: Semaphore::new(1),
             strays: Mutex::default(),
+            startup_failures: data_dir.failures.clone(),
         })
+    }
+
+    /// The system's error, if this directory is missing because it failed at startup.
+    pub(crate) fn startup_failure(&self, missing: &Path) -> Option<&str> {
+        self.startup_failures.get(missing).map(String::as_str)
     }
 
     /// Reports what was replayed or damaged, and lets the logs use the journals.
