@@ -1,7 +1,7 @@
 //! One partition replica on this broker: its state machine, its worker, and the requests that wait for it.
 
 use std::io;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering as Memory};
 
@@ -288,6 +288,8 @@ impl Partition {
         let may_truncate = matches!(fetched.result, FetchResult::Diverging { .. } | FetchResult::OutOfRange { .. });
         let reader = self.reader().filter(|reader| may_truncate && !self.is_loss_accepted(reader.latest_epoch()));
         let committed_end = reader.map_or(Offset::ZERO, |reader| reader.high_watermark());
+        let uncommitted = reader.map(|reader| committed_end..reader.log_end());
+
         let followed = writer.follow(
             context.clock.now(),
             fetched,
@@ -295,7 +297,11 @@ impl Partition {
             |end| log_dirs.write_end(self, end),
         );
         self.report_set_aside_unasked(writer.log(), committed_end);
+        if let Some(uncommitted) = uncommitted {
+            self.report_truncation(uncommitted, fetched.position);
+        }
         drop(writer);
+
         if may_truncate && self.pauses_fetch() {
             self.schedule_recovery();
         }
@@ -304,6 +310,19 @@ impl Partition {
         }
         let (next_fetch, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
         Ok((next_fetch, self.carry_out(effects)))
+    }
+
+    /// Logs which of the offsets that were `uncommitted` are gone. It is no warning, because any failover can do this.
+    fn report_truncation(&self, uncommitted: Range<Offset>, position: FetchPosition) {
+        let Some(reader) = self.reader() else { return };
+        let first = reader.log_end().max(uncommitted.start);
+        if first < uncommitted.end {
+            let last = uncommitted.end.get() - 1;
+            let FetchPosition { leader, current_leader_epoch, .. } = position;
+            tracing::info!(target: "partitions", partition = %self.id,
+                "truncated the uncommitted offsets {first} to {last} to match broker {leader}, the leader in epoch \
+                 {current_leader_epoch}; records among them that were written with acks=1 or acks=0 are lost");
+        }
     }
 
     /// The committed offsets that this replica lacks, if it is a follower.
