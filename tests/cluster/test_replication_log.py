@@ -2,6 +2,7 @@
 
 import pytest
 
+from lib import strace
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.produce import produce
@@ -37,3 +38,23 @@ def test_a_former_leader_names_the_offsets_that_it_truncates(own_cluster):
     (line,) = wait_for(lambda: lines_with(cluster, "acks=1"), 30, "the truncation is logged")
     assert "offsets 10 to 14 to match broker 2" in line
     assert f"{TOPIC}-0" in line
+
+
+def test_a_follower_that_cannot_append_leaves_the_isr_once(own_cluster, tmp_path):
+    """Under min ISR the high watermark stands still, so the follower keeps fetching at it."""
+    if reason := strace.why_not(tmp_path):
+        pytest.skip(reason)
+    cluster = start_cluster(own_cluster, settings={"replica.lag.time.max.ms": "2000"})
+    create(cluster, [1, 2])
+    write(cluster, range(10))
+
+    follower = cluster.brokers[2]
+    segment = follower.data / f"{TOPIC}-0" / f"{0:020}.log"
+    with strace.Injected(follower.pid, tmp_path, "pwritev,pwrite64:error=EDQUOT", path=segment) as fault:
+        before = len(lines_with(cluster, "removing it from the ISR"))
+        write_to_leader_only(cluster, 1)
+        wait_for(lambda: lines_with(cluster, "removing it from the ISR")[before:], 60, "the removal")
+        attempts = fault.injected()
+        wait_for(lambda: fault.injected() >= attempts + 20, 60, "twenty more fetches", every=0.1)
+        assert len(lines_with(cluster, "removing it from the ISR")) == before + 1
+    wait_for_isr(cluster, {1, 2})

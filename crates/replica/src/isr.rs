@@ -126,7 +126,8 @@ impl<Token> Leader<Token> {
             self.isr.iter().partition(|node| self.lags(**node, now, replica_lag_max));
         let joins = |(node, progress): (&NodeId, &Progress)| {
             let epoch = registered(*node).filter(|epoch| *epoch == progress.broker_epoch)?;
-            self.may_join(*node).then_some((*node, epoch))
+            // Under min ISR the high watermark stands still. A follower that is stuck there would join and leave at every review.
+            (self.may_join(*node) && !self.lags(*node, now, replica_lag_max)).then_some((*node, epoch))
         };
         let joining: Vec<(NodeId, i64)> = self.followers.iter().filter_map(joins).collect();
         isr.extend(joining.iter().map(|(node, _)| node));
@@ -343,6 +344,21 @@ mod tests {
              15 append 20      => hw=10
              15 fetch 2 20     => hw=10
              16 accept 3 1,2   => hw=20",
+        );
+    }
+
+    #[test]
+    fn a_follower_that_would_be_removed_at_once_does_not_join() {
+        check(
+            FlushPolicy::Auto,
+            "0  accept 2 1,2   => hw=0
+             0  fetch 3 0      => hw=0
+             20 fetch 2 0      => hw=0
+             20 append 5       => hw=0
+             20 fetch 3 0      => hw=0
+             20 review         => hw=0 keep
+             21 fetch 3 5      => hw=0
+             21 review         => hw=0 propose 1,2,3 at 2",
         );
     }
 

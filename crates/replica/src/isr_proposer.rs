@@ -26,6 +26,8 @@ pub struct IsrEffects {
     pub sync: Vec<PartitionKey>,
     /// Unless it is empty, send one AlterPartition, then call [`IsrProposer::responded`] or [`IsrProposer::request_failed`].
     pub request: Vec<(PartitionKey, IsrProposal)>,
+    /// Whether the request repeats one that has failed.
+    pub is_retry: bool,
 }
 
 /// Schedules the ISR changes of one broker.
@@ -97,6 +99,7 @@ impl IsrProposer {
         if !self.pending.is_empty() {
             if self.retry_at.take_if(|at| *at <= now).is_some() {
                 effects.request.clone_from(&self.pending);
+                effects.is_retry = true;
             }
             return effects;
         }

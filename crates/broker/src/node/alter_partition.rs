@@ -20,11 +20,14 @@ pub(super) async fn run(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<P
         while let Ok(partition) = to_review.try_recv() {
             proposer.review(key(&partition));
         }
-        let IsrEffects { sync, request } = poll(&broker, &mut proposer);
+        let IsrEffects { sync, request, is_retry } = poll(&broker, &mut proposer);
         for partition in sync.into_iter().filter_map(|(topic_id, index)| broker.partitions.get(topic_id, index)) {
             partition.sync_at_once();
         }
         if !request.is_empty() {
+            if !is_retry {
+                log_removals(&broker, &request);
+            }
             send(&broker, &mut proposer, request).await;
             continue;
         }
@@ -51,7 +54,6 @@ fn poll(broker: &Broker, proposer: &mut IsrProposer) -> IsrEffects {
 }
 
 async fn send(broker: &Broker, proposer: &mut IsrProposer, request: Vec<(PartitionKey, IsrProposal)>) {
-    log_removals(broker, &request);
     let mut partitions = Vec::with_capacity(request.len());
     for ((topic_id, index), IsrProposal { isr, joining, incomplete, leader_epoch, partition_epoch, .. }) in request {
         partitions.push(InSyncReplicas { topic_id, index, leader_epoch, partition_epoch, isr, joining, incomplete });
