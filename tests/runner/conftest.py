@@ -53,7 +53,7 @@ def start(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(STAND_IN)
         (tmp_path / name).chmod(0o755)
-    for name in ("run", "setup/lib.sh", "setup/cached-build.sh"):
+    for name in ("run", "setup/lib.sh", "setup/cached-build.sh", "setup/cached-build.toml"):
         shutil.copy(TESTS / name, tmp_path / "tests" / name)
     (tmp_path / "bin/python3").symlink_to(os.path.realpath(sys.executable))
     environment = {"CHECKOUT": str(tmp_path), "PATH": f"{tmp_path}/bin:{os.defpath}", "HANZO_STREAM_BINARY": "", "STREAM_SIM_SEEDS": ""}

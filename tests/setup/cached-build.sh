@@ -18,6 +18,7 @@ open_cached_build() {
   open_entry build /dev/null
   STREAM_CACHED_BUILD=$home/tree
   mkdir -p "$STREAM_CACHED_BUILD"
+  install -D --mode 644 "$setup_dir/cached-build.toml" "$home/.cargo/config.toml"
   limit_cached_build
   "$setup_dir/copy-sources" "$repository" "$STREAM_CACHED_BUILD"
   CARGO_TARGET_DIR=$STREAM_CACHED_BUILD/target "$setup_dir/dependencies" restore
@@ -26,7 +27,7 @@ open_cached_build() {
 
 # Cargo never removes what it no longer needs. Starting again costs our own crates only: the others are restored from their cache entry.
 limit_cached_build() {
-  local target=$STREAM_CACHED_BUILD/target limit=${TEST_BUILD_MEGABYTES:-20000} size
+  local target=$STREAM_CACHED_BUILD/target limit=${TEST_BUILD_MEGABYTES:-35000} size
   [[ $limit =~ ^[0-9]+$ ]] || { say "TEST_BUILD_MEGABYTES must be a number, not '$limit'" >&2; exit 2; }
   [ -d "$target" ] || return 0
 
