@@ -13,6 +13,7 @@ from lib.rest import Rest
 from lib.wire import Connection
 
 CORRUPT_MESSAGE, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR = 2, 3, 6, 56
+OUT_OF_ORDER_SEQUENCE_NUMBER = 45
 
 pytestmark = pytest.mark.timeout(180)
 
@@ -65,6 +66,32 @@ def test_a_batch_that_was_damaged_in_transit(shared_cluster, topic_name):
         for sequence in (0, 2):
             assert produce(connection, topic, batch(sequence).replace(b"record", b"rec0rd")).error_code == CORRUPT_MESSAGE
             check_retry_in_order(connection, topic, sequence, KAFKA_STORAGE_ERROR)
+
+
+@pytest.mark.parametrize("error", [CORRUPT_MESSAGE, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER])
+def test_a_retry_of_the_later_batch_gives_up_the_rejected_one(shared_cluster, topic_name, error):
+    cluster, topic = shared_cluster, topic_name()
+
+    def create_with_leader(leader: int) -> None:
+        cluster.create_topic(topic, 1)
+        cluster.wait_until_in_sync(topic)
+        cluster.lead(topic, leader)
+
+    with cluster.connect(1) as connection, cluster.connect(1) as other:
+        if error != UNKNOWN_TOPIC_OR_PARTITION:
+            create_with_leader(1 if error == CORRUPT_MESSAGE else 2)
+        assert produce(connection, topic, batch(0).replace(b"record", b"rec0rd")).error_code == error
+        if error == UNKNOWN_TOPIC_OR_PARTITION:
+            create_with_leader(1)
+        cluster.lead(topic, 1)
+        wait_until_leading(connection, topic)
+
+        # Only a repetition on one connection counts.
+        assert [produce(each, topic, batch(1)).error_code == 0 for each in (other, connection, connection)] == [False, False, True]
+
+        # Now the log knows the producer, and accepts no gap in its sequence.
+        assert produce(connection, topic, batch(2).replace(b"record", b"rec0rd")).error_code == CORRUPT_MESSAGE
+        assert [produce(connection, topic, batch(3)).error_code for _ in range(2)] == [KAFKA_STORAGE_ERROR, OUT_OF_ORDER_SEQUENCE_NUMBER]
 
 
 def test_librdkafka_loses_nothing_while_a_dead_letter_cannot_be_written(own_cluster, topic_name):

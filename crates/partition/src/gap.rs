@@ -4,6 +4,9 @@
 //! know the producer, it would accept the second batch, and the first would be lost. If it does, it would return
 //! OUT_OF_ORDER_SEQUENCE_NUMBER; clients then bump their epoch and resend what may already be stored. So the second batch gets a
 //! retriable error too, and the producer retries both in order.
+//!
+//! A producer with limited retries gives up on a batch and goes on, without telling the broker. A timer cannot distinguish that from a
+//! slow retry, but the order of requests can: a producer retries its oldest batch first ([`Gap::record_arrival`]).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +19,8 @@ use crate::append::Refusal;
 
 /// How long a retry is awaited: longer than the next batch can wait for its dead letters, shorter than clients' delivery timeouts.
 const RETRY_WAIT: Duration = Duration::from_secs(60);
+/// Later batches that renew the wait. A producer has at most five batches in flight, and one of them is the missing one.
+const RENEWALS_MAX: u8 = 4;
 /// How often expired gaps are removed.
 pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Producers whose rejected batches one table remembers.
@@ -29,21 +34,73 @@ pub(crate) struct Gap {
     /// The error for later batches.
     error: ErrorCode,
     pub(crate) until: Monotonic,
+    /// How many later batches have renewed `until` since the first one was last rejected.
+    renewals: u8,
+    last_arrival: Option<Arrival>,
+}
+
+/// Identifies a client connection of this broker process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConnectionId(pub u64);
+
+/// A batch that the broker has received, whatever became of it.
+#[derive(Debug, Clone, Copy)]
+struct Arrival {
+    connection: ConnectionId,
+    base_sequence: Sequence,
 }
 
 impl Gap {
     pub(crate) fn new(now: Monotonic, header: &BatchHeader, error: ErrorCode) -> Gap {
-        Gap { first: header.base_sequence, end: header.last_sequence().plus(1), error, until: now.plus(RETRY_WAIT) }
+        Gap {
+            first: header.base_sequence,
+            end: header.last_sequence().plus(1),
+            error,
+            until: now.plus(RETRY_WAIT),
+            renewals: 0,
+            last_arrival: None,
+        }
     }
 
     pub(crate) fn merge(&mut self, other: Gap) {
         if !is_after(other.first, self.first) {
-            (self.first, self.error) = (other.first, other.error);
+            self.first = other.first;
+            self.error = other.error;
+            self.renewals = 0;
         }
         if is_after(other.end, self.end) {
             self.end = other.end;
         }
         self.until = self.until.max(other.until);
+        self.last_arrival = other.last_arrival.or(self.last_arrival);
+    }
+
+    /// Stops waiting for the batches that the producer has given up. It must see every batch, in the order of its connection.
+    pub(crate) fn record_arrival(&mut self, connection: ConnectionId, base_sequence: Sequence) {
+        let Some(last) = self.last_arrival.replace(Arrival { connection, base_sequence }) else { return };
+
+        // A sequence that does not rise begins a round of retries, so this is the oldest batch that the producer still has.
+        // Two connections have no order: a request of a closed one can be read after its retry.
+        let is_oldest = connection == last.connection && !is_after(base_sequence, last.base_sequence);
+        if is_oldest && is_after(base_sequence, self.first) {
+            // The log still checks the sequence, so a producer that it knows gets OUT_OF_ORDER_SEQUENCE_NUMBER, as from Kafka.
+            self.first = base_sequence;
+        }
+    }
+
+    /// Adds a batch that has to wait behind the missing one.
+    fn add_later_batch(&mut self, now: Monotonic, header: &BatchHeader) {
+        let end = header.last_sequence().plus(1);
+        if !is_after(end, self.end) {
+            return;
+        }
+        self.end = end;
+
+        // Each batch in flight may have waited for its dead letters. More renewals would lock out a producer that keeps sending.
+        if self.renewals < RENEWALS_MAX {
+            self.renewals += 1;
+            self.until = self.until.max(now.plus(RETRY_WAIT));
+        }
     }
 }
 
@@ -93,6 +150,13 @@ impl Gaps {
         }
     }
 
+    /// See [`Gap::record_arrival`].
+    pub(crate) fn record_arrival(&mut self, connection: ConnectionId, header: &BatchHeader) {
+        if let Some(gap) = self.gaps.get_mut(&key(header)) {
+            gap.record_arrival(connection, header.base_sequence);
+        }
+    }
+
     /// The batch was rejected for good, so later batches do not wait for it.
     pub(crate) fn abandon(&mut self, header: &BatchHeader) {
         if let Some(gap) = self.gaps.get_mut(&key(header)).filter(|gap| gap.first == header.base_sequence) {
@@ -123,11 +187,7 @@ impl Gaps {
         if !is_after(gap.end, gap.first) {
             self.gaps.remove(&key(header));
         } else if is_after(header.base_sequence, gap.first) {
-            let later = Gap::new(now, header, gap.error);
-            // Retries do not prolong the wait: the producer may have given up on the missing batch.
-            if is_after(later.end, gap.end) {
-                gap.merge(later);
-            }
+            gap.add_later_batch(now, header);
             return Err(gap.error);
         } else if header.base_sequence == gap.first {
             gap.first = header.last_sequence().plus(1);
@@ -194,6 +254,49 @@ mod tests {
         assert!(!passes(&mut gaps, 100, 7, 2));
         assert!(!passes(&mut gaps, 150, 7, 1));
         assert!(passes(&mut gaps, 160, 7, 1));
+    }
+
+    /// Which of these batches pass, each a connection and a sequence, after those of `rejected` found too few replicas.
+    fn outcomes(rejected: &[(u64, i32)], later: &[(u64, i32)]) -> Vec<bool> {
+        let mut gaps = Gaps::default();
+        for &(connection, sequence) in rejected {
+            gaps.record_arrival(ConnectionId(connection), &header(7, sequence));
+            gaps.note(Monotonic::default(), &header(7, sequence), &Refusal::NotEnoughReplicas);
+        }
+
+        let mut outcomes = Vec::new();
+        for &(connection, sequence) in later {
+            gaps.record_arrival(ConnectionId(connection), &header(7, sequence));
+            outcomes.push(passes(&mut gaps, 0, 7, sequence));
+        }
+        outcomes
+    }
+
+    #[test]
+    fn a_round_of_retries_gives_up_the_batches_before_it() {
+        assert_eq!(outcomes(&[(1, 0)], &[(1, 1), (1, 1), (1, 2)]), [false, true, true]);
+        assert_eq!(outcomes(&[(1, 0), (1, 1), (1, 2)], &[(1, 1), (1, 2)]), [true, true]);
+        assert_eq!(outcomes(&[(1, i32::MAX - 1), (1, i32::MAX)], &[(1, 0), (1, i32::MAX)]), [false, true]);
+    }
+
+    #[test]
+    fn a_batch_that_is_still_retried_is_not_overtaken() {
+        assert_eq!(outcomes(&[(1, 0), (1, 1), (1, 0)], &[(1, 1), (1, 0), (1, 1)]), [false, true, true]);
+        assert_eq!(outcomes(&[(1, 0), (1, 1), (1, 2), (1, 1)], &[(1, 2), (1, 1), (1, 2)]), [false, true, true]);
+    }
+
+    #[test]
+    fn another_connection_proves_nothing() {
+        assert_eq!(outcomes(&[(1, 0), (2, 0), (2, 1)], &[(1, 1), (2, 0), (2, 1)]), [false, true, true]);
+    }
+
+    #[test]
+    fn only_four_later_batches_renew_the_wait() {
+        let mut gaps = Gaps::default();
+        gaps.note(Monotonic::default(), &header(7, 0), &Refusal::NotLeader);
+
+        let first_stored = (1..100).find(|&second| passes(&mut gaps, second, 7, second as i32));
+        assert_eq!(first_stored, Some(64));
     }
 
     #[test]

@@ -35,6 +35,7 @@ pub use dirs::{
     ReassignedState, Relocation, RunFacts,
 };
 pub use follow::{FetchedPartition, FollowError, NextFetch};
+pub use gap::ConnectionId;
 pub use mirror::MirrorAppend;
 pub use open::{OpenPlan, Opened, Shared, Unsynced};
 pub use reject::{EarlyRejections, TopicRef};

@@ -10,7 +10,7 @@ use stream_codec::batch::BatchHeader;
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, ProducerEpoch, ProducerId, Uuid, limits};
 
 use crate::append::Refusal;
-use crate::gap::{GAPS_MAX, Gap, SWEEP_INTERVAL};
+use crate::gap::{ConnectionId, GAPS_MAX, Gap, SWEEP_INTERVAL};
 use crate::replica::Replica;
 
 impl<Token> Replica<Token> {
@@ -18,7 +18,13 @@ impl<Token> Replica<Token> {
     ///
     /// # Errors
     /// When the log is not open, this replica does not lead, or the topic is read-only.
-    pub fn admit(&self, now: Monotonic, header: Option<&BatchHeader>) -> Result<(), Refusal> {
+    pub fn admit(&self, now: Monotonic, connection: ConnectionId, header: Option<&BatchHeader>) -> Result<(), Refusal> {
+        // Only here do batches pass in the order of their connection: afterwards some are rejected while earlier ones are still queued.
+        let header = header.filter(|header| is_tracked(header));
+        if let Some(header) = header {
+            self.gaps.lock().record_arrival(connection, header);
+        }
+
         let refusal = match self.reader() {
             Some(_) if self.is_leading() => match self.mirror_refusal(false) {
                 Some(refusal) => refusal,
@@ -27,7 +33,7 @@ impl<Token> Replica<Token> {
             Some(_) => self.not_leading(),
             None => Refusal::NotOpen,
         };
-        if let Some(header) = header.filter(|header| is_tracked(header)) {
+        if let Some(header) = header {
             self.gaps.lock().note(now, header, &refusal);
         }
         Err(refusal)
@@ -77,7 +83,14 @@ struct Table {
 
 impl EarlyRejections {
     /// Records that a batch was rejected because there is no replica for it.
-    pub fn record(&self, now: Monotonic, topic: TopicRef, index: PartitionIndex, header: &BatchHeader) {
+    pub fn record(
+        &self,
+        now: Monotonic,
+        connection: ConnectionId,
+        topic: TopicRef,
+        index: PartitionIndex,
+        header: &BatchHeader,
+    ) {
         if !is_tracked(header) || matches!(&topic, TopicRef::Name(name) if name.len() > limits::TOPIC_NAME_CHARS_MAX) {
             return;
         }
@@ -88,7 +101,9 @@ impl EarlyRejections {
             table.gaps.pop_first();
         }
         let gap = Gap::new(now, header, ErrorCode::NotLeaderOrFollower);
-        table.gaps.entry((header.producer_id, header.producer_epoch, index, topic)).or_insert(gap).merge(gap);
+        let known = table.gaps.entry((header.producer_id, header.producer_epoch, index, topic)).or_insert(gap);
+        known.record_arrival(connection, header.base_sequence);
+        known.merge(gap);
         self.has_any.store(true, Ordering::Release);
     }
 

@@ -36,6 +36,13 @@ def produce(bootstrap: str, topic: str, codec: str, idempotent: bool) -> int:
     return acknowledged
 
 
+def send(bootstrap: str, topic: str) -> None:
+    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "retries": 3, **secure()})
+    for line in sys.stdin:
+        producer.produce(topic, line.strip(), on_delivery=lambda error, _: say(error=str(error or "")))
+        producer.flush()
+
+
 def consumer_of(bootstrap: str, group: str) -> Consumer:
     """librdkafka reads with read_committed by default."""
     protocol = {"group.protocol": "consumer"} if CONSUMER_PROTOCOL else {"session.timeout.ms": 10_000, "heartbeat.interval.ms": 500}
@@ -137,4 +144,4 @@ def share(bootstrap: str, topic: str, group: str, count: int) -> None:
                 raise error
 
 
-run(produce, member, seek, copy, share)
+run(produce, member, seek, copy, share, send)

@@ -73,7 +73,7 @@ def steps():
         say(done=True)
 
 
-def run(produce, member, seek, copy, share=None) -> None:
+def run(produce, member, seek, copy, share=None, send=None) -> None:
     """Calls the command that the arguments name."""
     command, *arguments = sys.argv[1:]
     if command == "produce":
@@ -88,5 +88,7 @@ def run(produce, member, seek, copy, share=None) -> None:
         copy(*arguments)
     elif command == "share" and share:
         share(*arguments[:3], int(arguments[3]))
+    elif command == "send" and send:
+        send(*arguments)
     else:
         sys.exit(f"unknown command {command}")

@@ -177,6 +177,8 @@ func run(arguments []string) error {
 			return err
 		}
 		return runSteps(copier)
+	case "send":
+		return sendLines(library.(sending).sender(arguments[1], arguments[2]))
 	case "share":
 		return library.(franzGo).share(arguments[1], arguments[2], arguments[3], must(strconv.Atoi(arguments[4])))
 	case "seek":

@@ -44,6 +44,7 @@ public final class Driver {
     public static void main(String[] arguments) throws Exception {
         switch (arguments[0]) {
             case "produce" -> produce(arguments[1], arguments[2], arguments[3], arguments[4].equals("1"));
+            case "send" -> send(arguments[1], arguments[2]);
             case "member" -> member(arguments[1], arguments[2], arguments[3]);
             case "seek" -> seek(arguments[1], new TopicPartition(arguments[2], Integer.parseInt(arguments[3])),
                 Long.parseLong(arguments[4]), Integer.parseInt(arguments[5]));
@@ -95,6 +96,24 @@ public final class Driver {
             }
         }
         say(JSON.createObjectNode().put("produced", sent.size()));
+    }
+
+    private static void send(String bootstrap, String topic) throws Exception {
+        Properties settings = settings(bootstrap);
+        settings.put("enable.idempotence", true);
+        settings.put("retries", 3);
+        try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+             var lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8))) {
+            for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+                String failure = "";
+                try {
+                    producer.send(new ProducerRecord<>(topic, line.getBytes(StandardCharsets.UTF_8))).get();
+                } catch (java.util.concurrent.ExecutionException error) {
+                    failure = error.getCause().toString();
+                }
+                say(JSON.createObjectNode().put("error", failure));
+            }
+        }
     }
 
     private static KafkaConsumer<byte[], byte[]> consumer(String bootstrap, String group) throws java.io.IOException {

@@ -129,8 +129,10 @@ fn a_batch_does_not_overtake_one_that_lacked_replicas() {
         let refused = producer.send(&producer.batch(0, "second")).await.expect_err("too few replicas are in sync");
         assert_eq!(refused.code(), Some(ErrorCode::NotEnoughReplicas));
         cluster.alter_config(&ConfigResource::topic("orders"), "min.insync.replicas=1").await;
-        never("it overtakes", producer.produce(1, "third")).await;
-        assert_eq!([producer.produce(0, "second").await, producer.produce(1, "third").await], [1, 2]);
+        cluster.produce("orders", 0, "of another producer").await;
+        let later = producer.send(&producer.batch(1, "third")).await.expect_err("it must not overtake");
+        assert_eq!(later.code(), Some(ErrorCode::NotEnoughReplicas));
+        assert_eq!([producer.produce(0, "second").await, producer.produce(1, "third").await], [2, 3]);
     });
 }
 
@@ -143,7 +145,8 @@ fn a_batch_does_not_overtake_one_that_arrived_corrupt() {
         *corrupt.last_mut().expect("it has bytes") ^= 1;
         let refused = producer.send(&corrupt.into()).await.expect_err("its checksum is wrong");
         assert_eq!(refused.code(), Some(ErrorCode::CorruptMessage));
-        never("it overtakes", producer.produce(1, "third")).await;
+        let later = producer.send(&producer.batch(1, "third")).await.expect_err("it must not overtake");
+        assert_eq!(later.code(), Some(ErrorCode::KafkaStorageError));
         assert_eq!([producer.produce(0, "second").await, producer.produce(1, "third").await], [1, 2]);
     });
 }

@@ -73,7 +73,8 @@ impl Submission {
                             } else {
                                 TopicRef::Name(Box::from(&*topic_slots.name))
                             };
-                            broker.partitions.early_rejections.record(now, topic, PartitionIndex(data.index), &header);
+                            let index = PartitionIndex(data.index);
+                            broker.partitions.early_rejections.record(now, self.connection, topic, index, &header);
                         }
                         let outcome = AppendOutcome::refused(error, None);
                         self.fail_slot(slot, format_args!("{}-{}", topic_slots.name, data.index), outcome);
@@ -102,7 +103,7 @@ impl Submission {
                 self.transactional.push((slot, *header));
             }
         }
-        if let Err(refusal) = partition.admit(now, header.as_ref()) {
+        if let Err(refusal) = partition.admit(now, self.connection, header.as_ref()) {
             return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
         }
         match self.validate_inline(&partition, records, budget) {

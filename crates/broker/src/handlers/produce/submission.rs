@@ -6,6 +6,7 @@ use bytes::Bytes;
 use stream_codec::Str;
 use stream_codec::batch::{BatchBuilder, BatchHeader};
 use stream_log::CheckedBatch;
+use stream_partition::ConnectionId;
 use stream_wire::produce::ProduceRequest;
 
 use super::verify::Unverified;
@@ -19,6 +20,7 @@ use crate::storage::partitions::{
 /// A request's batches on their way to the logs.
 pub(super) struct Submission {
     pub(super) broker: Arc<Broker>,
+    pub(super) connection: ConnectionId,
     pub(super) version: i16,
     pub(super) buffer_bytes: usize,
     pub(super) acks: Acks,
@@ -58,6 +60,7 @@ impl Submission {
     ) -> Submission {
         Submission {
             broker: Arc::clone(broker),
+            connection: ConnectionId(request.session.number),
             version: request.version(),
             buffer_bytes: request.buffer_bytes,
             acks,
