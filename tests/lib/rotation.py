@@ -32,8 +32,13 @@ class Record:
 
 
 def read_entries() -> list[Entry]:
+    try:
+        lines = (TESTS / "rotation.txt").read_text(encoding="utf-8-sig").splitlines()
+    except (OSError, UnicodeError) as error:
+        sys.exit(f"cannot read tests/rotation.txt: {error}")
+
     entries = []
-    for number, line in enumerate((TESTS / "rotation.txt").read_text().splitlines(), 1):
+    for number, line in enumerate(lines, 1):
         place = f"tests/rotation.txt:{number}"
         match line.partition("#")[0].split():
             case []:
@@ -48,6 +53,10 @@ def read_entries() -> list[Entry]:
         if any(other.path == entry.path for other in entries):
             sys.exit(f"{place}: {entry.path} is listed twice")
         entries.append(entry)
+
+    for part in PARTS:
+        if not any(entry.part == part and not entry.only_timing for entry in entries):
+            sys.exit(f"tests/rotation.txt: part {part} has no whole file")
     return entries
 
 
@@ -84,7 +93,7 @@ def load_record(path: Path) -> Record:
     except (FileNotFoundError, TypeError, ValueError):
         pass
 
-    print(f"tests/run: {path} is missing or damaged, so the rotation starts again")
+    print(f"tests/run: {path} has no record of a pass, so the day of the commit picks the part")
     record = first_record()
     # Saved before any test runs: the commit that fixes a failure may be of another day.
     save_record(record, path)

@@ -134,7 +134,12 @@ def test_ci_refuses_another_selection(start, arguments):
 
 @pytest.mark.parametrize(
     ("lines", "message"),
-    [("4 {0}", "1: expected a part"), ("1 wire/test_gone.py", "1: there is no file"), ("1 {0}\n2 {0} timing", "is listed twice")],
+    [
+        ("4 {0}", "1: expected a part"),
+        ("1 wire/test_gone.py", "1: there is no file"),
+        ("1 {0}\n2 {0} timing", "is listed twice"),
+        ("\ufeff1 {0}\r\n", "part 2 has no whole file"),
+    ],
 )
 def test_a_mistake_in_the_list_stops_the_run(start, checkout, lines, message):
     (checkout / "tests/rotation.txt").write_text(lines.format(files_of(1)[0]))
