@@ -70,6 +70,8 @@ def test_the_stateful_set_is_the_one_that_runs_today(base):
         "KAFKA_CFG_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9094",
         "KAFKA_CFG_LOG_RETENTION_HOURS": "168",
         "KAFKA_CFG_AUTO_CREATE_TOPICS_ENABLE": "false",
+        "KAFKA_CFG_HANZO_DISK_PRIORITY_TOPICS": "llm_usage,billing_events,audit_log",
+        "KAFKA_CFG_HANZO_DISK_PRIORITY_HEADROOM_BYTES": str(2 << 30),
     }
     assert broker["resources"] == {"requests": {"memory": "1Gi", "cpu": "500m"}, "limits": {"memory": "2Gi", "cpu": "1000m"}}
     [claim] = stateful_set["spec"]["volumeClaimTemplates"]

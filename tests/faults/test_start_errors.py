@@ -235,6 +235,8 @@ BAD_SETTINGS = {
     "log.retention.ms": ["soon"],
     "hanzo.flush.policy": ["sometimes"],
     "hanzo.disk.reserve.bytes": ["-1", "10%"],
+    "hanzo.disk.priority.headroom.bytes": ["-1", "2Gi"],
+    "hanzo.disk.priority.topics": ["billing_*", "llm_usage audit_log"],
     "compression.type": ["brotli"],
     "node.id": ["-1", "one"],
     "listeners": ["localhost", "PLAINTEXT://localhost:99999", "PLAINTEXT://localhost:-1", "NOSUCH://localhost:9092", "PLAINTEXT://[::1"],

@@ -64,6 +64,8 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.console.path.prefix",
     "hanzo.console.trusted.proxies",
     "hanzo.deletion.suspended",
+    "hanzo.disk.priority.headroom.bytes",
+    "hanzo.disk.priority.topics",
     "hanzo.disk.reserve.bytes",
     "hanzo.disk.timeout.ms",
     "hanzo.drained.brokers",

@@ -14,6 +14,7 @@ mod classify;
 mod cluster;
 mod connections;
 mod declared;
+mod disk_priority;
 mod environment;
 mod ephemeral;
 mod error;
@@ -47,6 +48,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use disk_priority::DiskPriority;
 pub use share_state::ShareStateSettings;
 use stream_client::properties;
 pub use stream_metadata::SecurityProtocol;
@@ -323,6 +325,8 @@ pub struct ServerConfig {
     pub memory_bytes: u64,
     /// `hanzo.disk.reserve.bytes`
     pub disk_reserve_bytes: u64,
+    /// `hanzo.disk.priority.*`
+    pub disk_priority: DiskPriority,
     /// `hanzo.journal.bytes`
     pub journal_bytes_max: u64,
     /// `hanzo.set.aside.max.bytes`
@@ -357,6 +361,11 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
+    /// The free space at which a log directory is full for topics without priority: the reserve and the headroom.
+    pub fn disk_floor_bytes(&self) -> u64 {
+        self.disk_reserve_bytes.saturating_add(self.disk_priority.headroom_bytes)
+    }
+
     /// Every key that was given or inferred, as DescribeConfigs shows it under STATIC_BROKER_CONFIG.
     pub fn static_config(&self) -> BTreeMap<String, String> {
         self.settings.iter().map(|(key, setting)| (key.to_owned(), setting.text.clone())).collect()

@@ -351,6 +351,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
         journal_bytes_max: reader.long("hanzo.journal.bytes")? as u64,
         disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
+        disk_priority: super::DiskPriority::read(reader)?,
         audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),
         metrics: metrics_settings(reader)?,
         declared,

@@ -217,6 +217,10 @@ kinds! {
     114 MirrorPeer: Broker, ClusterAction, Exempt;
     /// This cluster's role and epoch, and the demoted partitions that the receiver leads, for the other cluster of a pair.
     115 MirrorRole: Broker, DescribeCluster, Apply;
+    /// AppendRecords for the dead letters of a priority topic, which may use the disk's headroom.
+    120 AppendPriorityRecords: Broker, ClusterAction, Exempt;
+    /// Whether the receiver's replica of a partition has room for producers.
+    121 ReplicaHasRoom: Broker, ClusterAction, Exempt;
     /// The records that a broker has set aside.
     126 ListSetAside: Broker, DescribeCluster, Apply;
     /// Deletes some of them. The request has their paths.

@@ -48,6 +48,9 @@ spec:
             - {name: KAFKA_CFG_LISTENERS, value: "PLAINTEXT://:9092,CONTROLLER://:9094"}
             - {name: KAFKA_CFG_LOG_RETENTION_HOURS, value: "168"}
             - {name: KAFKA_CFG_AUTO_CREATE_TOPICS_ENABLE, value: "false"}
+            # The last 2 GiB of the volume are kept for these topics, so that no other topic can stop them.
+            - {name: KAFKA_CFG_HANZO_DISK_PRIORITY_TOPICS, value: "llm_usage,billing_events,audit_log"}
+            - {name: KAFKA_CFG_HANZO_DISK_PRIORITY_HEADROOM_BYTES, value: "2147483648"}
           resources:
             requests: {memory: 1Gi, cpu: 500m}
             limits: {memory: 2Gi, cpu: 1000m}

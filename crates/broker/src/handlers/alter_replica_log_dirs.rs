@@ -100,11 +100,11 @@ fn relocate(broker: &Broker, topic: &str, index: i32, to: &Path) -> Result<(), E
 fn has_room(broker: &Broker, partition: &Partition, to: &Path, bytes: u64) -> bool {
     let known = broker.disk_space.known().find(|(path, space, _)| *path == to && space.total_bytes > 0);
     let free =
-        known.map_or(u64::MAX, |(_, space, _)| space.free_bytes.saturating_sub(broker.config.disk_reserve_bytes));
+        known.map_or(u64::MAX, |(_, space, _)| space.free_bytes.saturating_sub(broker.config.disk_floor_bytes()));
     if free < bytes {
         tracing::warn!(
             partition = %partition.id,
-            "the partition is not moved to log directory {}: it has {bytes} bytes, and {free} are free there above hanzo.disk.reserve.bytes",
+            "the partition is not moved to log directory {}: it has {bytes} bytes, and {free} are free there above hanzo.disk.reserve.bytes and any headroom",
             to.display()
         );
     }

@@ -104,6 +104,7 @@ impl Publisher {
             self.change_configs(&before, image);
             self.warn_of_unused_keys(&before, image);
             self.broker.client_metrics.follow(image);
+            self.broker.disk_space.floors.follow(image);
             self.broker.replication.throttle(&self.broker.static_config, image);
             self.broker.store.remote_reads.configure(&self.broker.static_config, image);
             let (config, listeners) = (&self.broker.static_config, &self.broker.config.listeners);

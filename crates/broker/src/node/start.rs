@@ -55,7 +55,9 @@ use crate::security::quotas::ClientQuotas;
 use crate::stopping::Stopping;
 use crate::storage::data_dir::{self, DataDir, DataDirError};
 use crate::storage::disk_watch::DiskWatch;
-use crate::storage::partitions::{DiskSpace, Flusher, LogDirs, Partition, PartitionTable, WorkerContext, Workers};
+use crate::storage::partitions::{
+    DiskSpace, Flusher, LogDirs, Partition, PartitionTable, SpaceFloors, WorkerContext, Workers,
+};
 use crate::tasks::{self, LazyRuntime};
 use crate::telemetry::clients::Clients;
 use crate::telemetry::history::History;
@@ -303,7 +305,8 @@ fn load_log_dirs(
 ) -> Result<(Arc<LogDirs>, Arc<DiskSpace>), NodeError> {
     let log_dirs = LogDirs::load(host, disk, data_dir).map_err(NodeError::storage)?;
     log_dirs.start_journals(config.journal_bytes_max, config.disk_reserve_bytes);
-    Ok((Arc::new(log_dirs), Arc::new(DiskSpace::new(Arc::clone(host), &data_dir.paths(), config.disk_reserve_bytes))))
+    let floors = SpaceFloors::new(config.disk_reserve_bytes, &config.disk_priority, config.audit_topic.as_deref());
+    Ok((Arc::new(log_dirs), Arc::new(DiskSpace::new(Arc::clone(host), &data_dir.paths(), floors))))
 }
 
 /// The HTTP ports that are on.

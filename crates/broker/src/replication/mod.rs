@@ -4,6 +4,7 @@
 
 mod fetch_session;
 mod fetcher;
+pub(crate) mod has_room;
 pub(crate) mod leader_logs;
 pub(crate) mod log_ranges;
 mod remote_starts;

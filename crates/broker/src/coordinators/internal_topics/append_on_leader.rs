@@ -53,22 +53,48 @@ impl NodeRequest for AppendRequest {
     type Response = ();
 }
 
-/// The request, with the fallback to Produce.
-struct Append(AppendRequest);
+/// The same for the dead letters of a priority topic, which may use the disk's headroom.
+#[derive(Debug)]
+pub(crate) struct PriorityAppend(AppendRequest);
 
-/// Appends the records as one batch, and returns once it is committed.
+impl Content for PriorityAppend {
+    fn encode(&self) -> Bytes {
+        self.0.encode()
+    }
+
+    fn decode(content: Bytes) -> Option<PriorityAppend> {
+        AppendRequest::decode(content).map(PriorityAppend)
+    }
+}
+
+impl NodeRequest for PriorityAppend {
+    const KIND: MessageKind = MessageKind::AppendPriorityRecords;
+    type Response = ();
+}
+
+/// Either request, with the fallbacks for older releases.
+#[derive(Clone)]
+struct Append {
+    request: AppendRequest,
+    has_priority: bool,
+}
+
+/// Appends dead letters of the topic `source` as one batch, and returns once it is committed.
 ///
 /// # Errors
 /// [`CallError::Rejected`] has the code of Produce.
 pub(crate) async fn append_on_leader(
     context: &Context,
+    source: &str,
     partition: TopicPartition,
     route: Route,
     builder: BatchBuilder,
 ) -> Result<(), CallError> {
-    let call = Append(AppendRequest { partition, batch: build(builder).map_err(CallError::rejected)? });
-    let local = || async { submit(&admit(context, &call.0)?, trusted(call.0.batch.clone())?).await.map(drop) };
-    context.router.call_leader(&call.0.partition, route, Some(new_topic_backoff()), &call, local).await
+    let request = AppendRequest { partition, batch: build(builder).map_err(CallError::rejected)? };
+    let call = Append { request, has_priority: context.config.disk_priority.includes(source) };
+
+    let local = || async { submit(&admit(context, &call)?, trusted(call.request.batch.clone())?).await.map(drop) };
+    context.router.call_leader(&call.request.partition, route, Some(new_topic_backoff()), &call, local).await
 }
 
 /// As [`append_on_leader`], but the topic's limits apply on this broker too.
@@ -77,13 +103,16 @@ pub(crate) async fn append_on_leader(
 /// The same.
 pub(crate) async fn append_checked(
     context: &Arc<Context>,
+    source: &str,
     partition: TopicPartition,
     route: Route,
     batch: Bytes,
 ) -> Result<(), CallError> {
     let request = AppendRequest { partition, batch };
-    let local = || serve_append(Arc::clone(context), request.clone());
-    context.router.call_leader(&request.partition, route, Some(new_topic_backoff()), &request, local).await
+    let call = Append { request, has_priority: context.config.disk_priority.includes(source) };
+
+    let local = || serve_append(Arc::clone(context), call.clone());
+    context.router.call_leader(&call.request.partition, route, Some(new_topic_backoff()), &call, local).await
 }
 
 fn new_topic_backoff() -> Backoff {
@@ -94,10 +123,10 @@ fn new_topic_backoff() -> Backoff {
 ///
 /// # Errors
 /// As Produce.
-pub(crate) async fn serve_append(context: Arc<Context>, request: AppendRequest) -> Result<(), ErrorCode> {
-    let partition = admit(&context, &request)?;
+async fn serve_append(context: Arc<Context>, append: Append) -> Result<(), ErrorCode> {
+    let partition = admit(&context, &append)?;
     let (rules, now) = (partition.rules(), context.clock.wall());
-    let checked = spawn_blocking(isolated_fn(move || CheckedBatch::check(request.batch, &rules, now))).await;
+    let checked = spawn_blocking(isolated_fn(move || CheckedBatch::check(append.request.batch, &rules, now))).await;
     let batch =
         checked.map_err(|_| ErrorCode::UnknownServerError)?.map_err(|error| error_map::check_error(&error).error)?;
     if batch.header().has_producer_id() || batch.header().attributes.is_transactional() {
@@ -107,8 +136,8 @@ pub(crate) async fn serve_append(context: Arc<Context>, request: AppendRequest) 
 }
 
 /// The local replica, if the batch may go there.
-fn admit(context: &Context, request: &AppendRequest) -> Result<Arc<Partition>, ErrorCode> {
-    let TopicPartition { topic, partition } = &request.partition;
+fn admit(context: &Context, append: &Append) -> Result<Arc<Partition>, ErrorCode> {
+    let TopicPartition { topic, partition } = &append.request.partition;
     if InternalTopic::named(context, topic).is_some_and(|topic| topic.writers() != Writers::BrokersAndClients) {
         return Err(ErrorCode::InvalidTopicException);
     }
@@ -116,7 +145,7 @@ fn admit(context: &Context, request: &AppendRequest) -> Result<Arc<Partition>, E
     let partition =
         context.partition(image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?, partition.get())?;
     // The reserve is for what the cluster cannot work without.
-    if !context.disk_space.admits(&partition, request.batch.len()) {
+    if !context.disk_space.admits_dead_letters(&partition, append.has_priority, append.request.batch.len()) {
         return Err(ErrorCode::KafkaStorageError);
     }
     Ok(partition)
@@ -126,14 +155,32 @@ impl Call for Append {
     type Response = ();
 
     async fn send(&self, peer: Peer<'_>) -> Result<(), CallError> {
-        match self.0.send(peer).await {
-            Err(CallError::Unsupported) => self.0.produce(peer).await,
+        if self.has_priority {
+            match PriorityAppend(self.request.clone()).send(peer).await {
+                // That release has no headroom either.
+                Err(CallError::Unsupported) => {}
+                result => return result,
+            }
+        }
+
+        match self.request.send(peer).await {
+            Err(CallError::Unsupported) => self.request.produce(peer).await,
             result => result,
         }
     }
 }
 
+impl PriorityAppend {
+    pub(crate) async fn serve(self, context: Arc<Context>) -> Result<(), ErrorCode> {
+        serve_append(context, Append { request: self.0, has_priority: true }).await
+    }
+}
+
 impl AppendRequest {
+    pub(crate) async fn serve(self, context: Arc<Context>) -> Result<(), ErrorCode> {
+        serve_append(context, Append { request: self, has_priority: false }).await
+    }
+
     async fn produce(&self, peer: Peer<'_>) -> Result<(), CallError> {
         let records = Some(Records::from(self.batch.clone()));
         let partition_data = vec![PartitionProduceData { index: self.partition.partition.get(), records }];

@@ -14,7 +14,7 @@ use crate::controller::LEADERLESS_MAX;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 pub(crate) use append::{append, submit};
-pub(crate) use append_on_leader::{AppendRequest, append_checked, append_on_leader, serve_append};
+pub(crate) use append_on_leader::{AppendRequest, PriorityAppend, append_checked, append_on_leader};
 
 /// A topic that is created on its first use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,6 +1,7 @@
 //! A hold never fills a disk. A broker whose log directory is nearly full picks the oldest held segments there, and has their leaders
 //! delete them: followers cannot advance a log start.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +19,7 @@ use super::{Hold, PartitionKey, RetentionGroups, key_of};
 use crate::storage::partitions::Partition;
 
 const GIB: u64 = 1024 * 1024 * 1024;
-/// A directory is nearly full with less than this part of its size free above the reserve, and less than these bytes.
+/// A directory is nearly full with less than this part of its size free above a topic's floor, and less than these bytes.
 const NEARLY_FULL_PART: u64 = 20;
 const NEARLY_FULL_BYTES: u64 = 2 * GIB;
 /// It is low on space with less than this part. That is a risk with less than these bytes, or than are held there.
@@ -48,7 +49,7 @@ impl RetentionGroups {
     /// Whether the next retention check cannot wait for its interval.
     pub(crate) fn is_check_urgent(&self) -> bool {
         self.has_release.swap(false, Ordering::Relaxed)
-            || self.nearly_full().any(|(dir, _)| !self.replicas_in(dir).is_empty())
+            || self.nearly_full().iter().any(|(replicas, _)| !replicas.is_empty())
     }
 
     /// After a retention check that has freed what it could, and a new measurement of the disks.
@@ -56,7 +57,7 @@ impl RetentionGroups {
         let (now, mut released_at) = (self.context.clock.monotonic(), self.released_at.lock());
         let is_due = released_at.is_none_or(|at| now.since(at) >= RELEASE_INTERVAL);
         // One directory at a time: several may be on one file system.
-        if is_due && self.nearly_full().any(|(dir, lacking)| self.release(dir, lacking)) {
+        if is_due && self.nearly_full().into_iter().any(|(replicas, lacking)| self.release(replicas, lacking)) {
             *released_at = Some(now);
         }
     }
@@ -79,7 +80,8 @@ impl RetentionGroups {
     }
 
     pub(super) fn is_at_risk(&self, space: Space, held_bytes: u64) -> bool {
-        self.lacking(space, (space.total_bytes / LOW_PART).min(held_bytes.max(LOW_BYTES))) > 0
+        let margin = (space.total_bytes / LOW_PART).min(held_bytes.max(LOW_BYTES));
+        lacking(space, self.context.disk_space.floors.ordinary, margin) > 0
     }
 
     /// The held replicas in a directory. A reassignment to a disk that is too small must not cost records.
@@ -94,26 +96,33 @@ impl RetentionGroups {
         partitions
     }
 
-    /// With the bytes that each lacks.
-    fn nearly_full(&self) -> impl Iterator<Item = (&Path, u64)> {
-        let lacking = |space: Space| self.lacking(space, (space.total_bytes / NEARLY_FULL_PART).min(NEARLY_FULL_BYTES));
-        self.context
-            .disk_space
-            .known()
-            .map(move |(dir, space, _)| (dir, lacking(space)))
-            .filter(|(_, bytes)| *bytes > 0)
+    /// The held replicas of each nearly full directory, with the bytes that it lacks.
+    ///
+    /// Each topic counts from its own floor. So a hold does not get its own topic refused, and the headroom never costs a priority topic
+    /// its held records.
+    fn nearly_full(&self) -> Vec<(Vec<Arc<Partition>>, u64)> {
+        let floors = &self.context.disk_space.floors;
+        let mut found = Vec::new();
+        for (dir, space, _) in self.context.disk_space.known() {
+            let margin = (space.total_bytes / NEARLY_FULL_PART).min(NEARLY_FULL_BYTES);
+
+            // The highest floor first: what ordinary topics give up may be enough.
+            for floor in BTreeSet::from([floors.priority, floors.ordinary]).into_iter().rev() {
+                let bytes = lacking(space, floor, margin);
+                if bytes > 0 {
+                    let mut replicas = self.replicas_in(dir);
+                    replicas.retain(|replica| floors.of_topic(&replica.id.topic).max(floors.priority) == floor);
+                    found.push((replicas, bytes));
+                }
+            }
+        }
+        found
     }
 
-    /// What has to be freed to have `margin` bytes above the reserve. Nothing where the size is unknown.
-    fn lacking(&self, space: Space, margin: u64) -> u64 {
-        let wanted = self.context.config.disk_reserve_bytes.saturating_add(margin);
-        if space.total_bytes == 0 { 0 } else { wanted.saturating_sub(space.free_bytes) }
-    }
-
-    /// Returns whether the directory has segments that can go.
-    fn release(self: &Arc<Self>, dir: &Path, lacking: u64) -> bool {
+    /// Returns whether the replicas have segments that can go.
+    fn release(self: &Arc<Self>, replicas: Vec<Arc<Partition>>, lacking: u64) -> bool {
         let (image, mut candidates) = (self.context.image(), Vec::new());
-        for partition in self.replicas_in(dir) {
+        for partition in replicas {
             let state =
                 image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
             let mut holds = self.holds.lock();
@@ -159,6 +168,11 @@ impl Hold {
             self.read_to()
         }
     }
+}
+
+/// What has to be freed to have `margin` bytes above `floor`. Nothing where the size is unknown.
+fn lacking(space: Space, floor: u64, margin: u64) -> u64 {
+    if space.total_bytes == 0 { 0 } else { floor.saturating_add(margin).saturating_sub(space.free_bytes) }
 }
 
 fn is_in(partition: &Partition, log_dir: &Path) -> bool {

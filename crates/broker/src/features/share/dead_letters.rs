@@ -114,7 +114,7 @@ impl Queues {
         let (batch, count, due) = built.await.map_err(Failure::Rejected)?;
         if let Some(batch) = batch {
             let _room = self.memory.reserve_for_download(batch.len());
-            append_checked(&self.context, target.clone(), ROUTE, batch)
+            append_checked(&self.context, &queue.partition.id.topic, target.clone(), ROUTE, batch)
                 .await
                 .map_err(|error| Failure::of(&target, &error))?;
             queue.totals.lock().dead_letters += u64::from(count);

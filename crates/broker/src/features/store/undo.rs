@@ -310,11 +310,11 @@ impl StoreState {
         }
     }
 
-    /// Whether the free space is within a margin of the disk's reserve: a twentieth of the disk, and at most `margin_bytes_max`.
+    /// Whether the free space is within a margin of the first refusal: a twentieth of the disk, and at most `margin_bytes_max`.
     pub(crate) fn is_short_of_space(&self, log_dir: &Path, margin_bytes_max: u64) -> bool {
         let Ok(Some(space)) = self.context.host.space(log_dir) else { return false };
         let margin = (space.total_bytes / 20).min(margin_bytes_max);
-        space.free_bytes <= self.context.config.disk_reserve_bytes.saturating_add(margin)
+        space.free_bytes <= self.context.config.disk_floor_bytes().saturating_add(margin)
     }
 
     fn report_loss(&self, undo: &Undo, reason: &str) {

@@ -94,7 +94,8 @@ impl Validation {
         InternalTopic::DeadLetters { name, source }.ensure(context).await.map_err(|error| error.code)?;
         let count = context.image().topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?.partition_count();
         let index = PartitionIndex(partition_for_key(source.as_bytes(), i32::try_from(count).unwrap_or(1)));
-        append_on_leader(context, TopicPartition::new(name, index), ROUTE, batch).await.map_err(|error| match error {
+        let target = TopicPartition::new(name, index);
+        append_on_leader(context, source, target, ROUTE, batch).await.map_err(|error| match error {
             CallError::Unreachable(_) | CallError::TimedOut => {
                 tracing::warn!("the leader of {name}-{index} cannot be reached: {error}");
                 ErrorCode::LeaderNotAvailable

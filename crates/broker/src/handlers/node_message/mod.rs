@@ -30,7 +30,7 @@ use super::in_process;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::context::{PermitPool, TakePlanRequest};
-use crate::coordinators::internal_topics::{self, AppendRequest};
+use crate::coordinators::internal_topics::{AppendRequest, PriorityAppend};
 use crate::coordinators::transactions::{LastTransactionsRequest, RejectedBatch};
 use crate::features::lag::BacklogsRequest;
 use crate::features::mirror::PeerRequest;
@@ -38,6 +38,7 @@ use crate::features::registry::{ForwardedRequest, ReadRequest};
 use crate::features::store::ArchiveGroupRequest;
 use crate::monitoring::health::{duplicate_broker, known_nodes};
 use crate::net::{Pending, Session};
+use crate::replication::has_room;
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
 use crate::security::audit;
 use crate::security::credentials::RedundantCredentialsRequest;
@@ -111,9 +112,9 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
                 async move { audit::append_forwarded(&broker, &listener.name, sender, content).await },
             )
         }
-        MessageKind::AppendRecords => {
-            serve(request, content, |append: AppendRequest| internal_topics::serve_append(context(), append))
-        }
+        MessageKind::AppendRecords => serve(request, content, |append: AppendRequest| append.serve(context())),
+        MessageKind::AppendPriorityRecords => serve(request, content, |append: PriorityAppend| append.serve(context())),
+        MessageKind::ReplicaHasRoom => ready(decode(content).map(|query| has_room::serve(&broker, &query).encode())),
         MessageKind::ReadSchemas => {
             serve(request, content, |read: ReadRequest| async move { broker.schemas.serve_read(read).await })
         }

@@ -1,10 +1,7 @@
 //! How much room the log directories have.
 //!
-//! When no more than `hanzo.disk.reserve.bytes` is free, producers are refused in that directory. The reserve is for the metadata log and
-//! the broker's own writes. Appends resume once more is free.
-//!
-//! Each [`SpaceClass`] has a floor of free space at which it stops. Leaders and followers apply the same floors: a write that only its
-//! leader has room for would never be committed.
+//! A directory is full when ordinary topics are refused there. Other writes go on down to their own floors ([`SpaceFloors`]). Appends
+//! resume once more is free.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,48 +10,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use stream_host::{Host, Space};
 use stream_log::set_aside::Kept;
-use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
 
 use super::partition::Partition;
-
-/// The last quarter of the reserve, up to this much, is left to the metadata log and the checkpoints.
-const METADATA_BYTES_MAX: u64 = 16 * 1024 * 1024;
-
-/// How much of a filling disk a write may use.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum SpaceClass {
-    /// Stops at the reserve.
-    Ordinary,
-    /// Replication without which an open transaction could not end. A leader that has room sends records too, so this stops early enough
-    /// to leave some for the internal topics.
-    OpenTransaction,
-    /// The state of the coordinators and the schema registry.
-    Internal,
-}
-
-impl SpaceClass {
-    const ALL: [SpaceClass; 3] = [SpaceClass::Ordinary, SpaceClass::OpenTransaction, SpaceClass::Internal];
-
-    fn of_topic(topic: &str) -> SpaceClass {
-        if is_internal_topic(topic) || topic == SCHEMAS_TOPIC { SpaceClass::Internal } else { SpaceClass::Ordinary }
-    }
-
-    fn of_replica(partition: &Partition) -> SpaceClass {
-        match SpaceClass::of_topic(&partition.id.topic) {
-            SpaceClass::Ordinary if partition.is_needed_for_markers() => SpaceClass::OpenTransaction,
-            class => class,
-        }
-    }
-
-    /// The free space at which this class stops.
-    fn floor_bytes(self, reserve_bytes: u64) -> u64 {
-        match self {
-            SpaceClass::Ordinary => reserve_bytes,
-            SpaceClass::OpenTransaction => reserve_bytes / 2,
-            SpaceClass::Internal => (reserve_bytes / 4).min(METADATA_BYTES_MAX),
-        }
-    }
-}
+use super::space_floors::SpaceFloors;
 
 #[derive(Debug)]
 struct Dir {
@@ -68,17 +26,24 @@ struct Dir {
     set_aside: Mutex<Vec<Kept>>,
 }
 
+impl Dir {
+    /// `is_full` comes first: before a measurement, `free_bytes` is 0.
+    fn is_at(&self, floor: u64) -> bool {
+        self.is_full.load(Ordering::Relaxed) && self.free_bytes.load(Ordering::Relaxed) <= floor
+    }
+}
+
 /// The room in every log directory.
 #[derive(Debug)]
 pub(crate) struct DiskSpace {
     host: Arc<dyn Host>,
-    reserve_bytes: u64,
+    pub(crate) floors: SpaceFloors,
     dirs: Vec<Dir>,
 }
 
 impl DiskSpace {
     /// Nothing is known before the first [`DiskSpace::refresh`] or the first batch.
-    pub(crate) fn new(host: Arc<dyn Host>, log_dirs: &[PathBuf], reserve_bytes: u64) -> DiskSpace {
+    pub(crate) fn new(host: Arc<dyn Host>, log_dirs: &[PathBuf], floors: SpaceFloors) -> DiskSpace {
         let dir = |path: &PathBuf| Dir {
             path: path.clone(),
             is_full: AtomicBool::new(false),
@@ -87,7 +52,7 @@ impl DiskSpace {
             free_bytes: AtomicU64::new(0),
             set_aside: Mutex::default(),
         };
-        DiskSpace { host, reserve_bytes, dirs: log_dirs.iter().map(dir).collect() }
+        DiskSpace { host, floors, dirs: log_dirs.iter().map(dir).collect() }
     }
 
     /// Whether this partition's log directory was full at the last measurement.
@@ -109,18 +74,31 @@ impl DiskSpace {
 
     /// Whether this replica has to stop replicating, and to leave its partition to others, by the last measurement.
     pub(crate) fn is_full_for(&self, partition: &Partition) -> bool {
-        if !self.is_any_full() {
-            return false;
-        }
+        self.is_any_full() && self.is_at_floor(partition, self.floors.of_replica(partition))
+    }
 
+    /// Whether producers would be refused here, by the last measurement.
+    pub(crate) fn refuses_producers(&self, partition: &Partition) -> bool {
+        self.is_at_floor(partition, self.floors.of_topic(&partition.id.topic))
+    }
+
+    fn is_at_floor(&self, partition: &Partition, floor: u64) -> bool {
         let dir = partition.reader().and_then(|reader| self.dir_of(&reader.dir()));
-        dir.is_some_and(|dir| self.refuses(dir, SpaceClass::of_replica(partition)))
+        dir.is_some_and(|dir| dir.is_at(floor))
     }
 
     /// Whether a producer's batch of this size may go to the partition.
     pub(crate) fn admits(&self, partition: &Partition, bytes: usize) -> bool {
-        let class = SpaceClass::of_topic(&partition.id.topic);
-        partition.reader().is_none_or(|reader| self.admits_at(&reader.dir(), class, bytes))
+        let floor = self.floors.of_topic(&partition.id.topic);
+        partition.reader().is_none_or(|reader| self.admits_at(&reader.dir(), floor, bytes))
+    }
+
+    /// The same for the broker's own dead letters. Those of a priority topic use the headroom, because its batch waits for them.
+    pub(crate) fn admits_dead_letters(&self, partition: &Partition, has_priority: bool, bytes: usize) -> bool {
+        if !has_priority {
+            return self.admits(partition, bytes);
+        }
+        partition.reader().is_none_or(|reader| self.admits_at(&reader.dir(), self.floors.priority, bytes))
     }
 
     /// Counts what a follower has fetched. It could otherwise fill the whole reserve between two periodic measurements.
@@ -132,19 +110,14 @@ impl DiskSpace {
         }
     }
 
-    fn admits_at(&self, partition_dir: &Path, class: SpaceClass, bytes: usize) -> bool {
+    fn admits_at(&self, partition_dir: &Path, floor: u64, bytes: usize) -> bool {
         let Some(dir) = self.dir_of(partition_dir) else { return true };
-        if self.refuses(dir, class) {
+        if dir.is_at(floor) {
             return false;
         }
 
         self.charge(dir, bytes);
-        !self.refuses(dir, class)
-    }
-
-    fn refuses(&self, dir: &Dir, class: SpaceClass) -> bool {
-        dir.is_full.load(Ordering::Relaxed)
-            && dir.free_bytes.load(Ordering::Relaxed) <= class.floor_bytes(self.reserve_bytes)
+        !dir.is_at(floor)
     }
 
     /// Usually one subtraction; it measures again once enough was written that a floor may be reached.
@@ -199,18 +172,34 @@ impl DiskSpace {
                 return;
             }
         };
+
+        let free = space.free_bytes;
+        let is_full = free <= self.floors.ordinary;
         dir.total_bytes.store(space.total_bytes, Ordering::Relaxed);
-        dir.free_bytes.store(space.free_bytes, Ordering::Relaxed);
-        let room = Room::of(space.free_bytes, self.reserve_bytes);
-        dir.budget.store(room.budget, Ordering::Relaxed);
-        if dir.is_full.swap(room.is_full, Ordering::Relaxed) == room.is_full {
-            return;
+        dir.budget.store(i64::try_from(self.floors.budget(free)).unwrap_or(i64::MAX), Ordering::Relaxed);
+        let free_before = dir.free_bytes.swap(free, Ordering::Relaxed);
+        let was_full = dir.is_full.swap(is_full, Ordering::Relaxed);
+
+        let has_crossed_reserve = (free <= self.floors.priority) != (free_before <= self.floors.priority);
+        if is_full != was_full || (is_full && has_crossed_reserve) {
+            self.log_change(&dir.path, free);
         }
-        let (path, free, reserve) = (dir.path.display(), space.free_bytes, self.reserve_bytes);
-        if room.is_full {
+    }
+
+    fn log_change(&self, path: &Path, free: u64) {
+        let path = path.display();
+        let reserve = self.floors.priority;
+        let headroom = self.floors.ordinary - reserve;
+
+        if free <= reserve {
             tracing::warn!(
                 "log directory {path} is full: {free} bytes are free, hanzo.disk.reserve.bytes is {reserve}; records \
                  are rejected until more is free"
+            );
+        } else if free <= self.floors.ordinary {
+            tracing::warn!(
+                "log directory {path} is full: {free} bytes are free, hanzo.disk.priority.headroom.bytes is {headroom} above a reserve \
+                 of {reserve}; only priority topics take records until more is free"
             );
         } else {
             tracing::info!("log directory {path} has room again: {free} bytes are free, records are accepted again");
@@ -218,52 +207,33 @@ impl DiskSpace {
     }
 }
 
-/// What follows from the free space.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Room {
-    is_full: bool,
-    budget: i64,
-}
-
-impl Room {
-    /// Half of what is above the next floor may be written unseen: segments reserve space ahead.
-    fn of(free_bytes: u64, reserve_bytes: u64) -> Room {
-        let floors = SpaceClass::ALL.map(|class| class.floor_bytes(reserve_bytes));
-        let next_floor = floors.into_iter().filter(|floor| *floor < free_bytes).max();
-        let above = next_floor.map_or(0, |floor| free_bytes - floor);
-        Room { is_full: free_bytes <= reserve_bytes, budget: i64::try_from(above / 2).unwrap_or(i64::MAX) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use stream_config::DiskPriority;
+
     use super::*;
 
-    #[test]
-    fn the_reserve_is_not_for_producers() {
-        assert_eq!(Room::of(100, 60), Room { is_full: false, budget: 20 });
-        assert_eq!(Room::of(60, 60), Room { is_full: true, budget: 15 });
-        assert_eq!(Room::of(25, 60), Room { is_full: true, budget: 5 });
-        assert_eq!(Room::of(15, 60), Room { is_full: true, budget: 0 });
-        assert_eq!(Room::of(0, 60), Room { is_full: true, budget: 0 });
-        assert_eq!(Room::of(1, 0), Room { is_full: false, budget: 0 });
-        assert_eq!(Room::of(0, 0), Room { is_full: true, budget: 0 });
+    fn disk_space(log_dirs: &[PathBuf], reserve_bytes: u64) -> DiskSpace {
+        let priority = DiskPriority { topics: Vec::new(), headroom_bytes: 0 };
+        DiskSpace::new(crate::linux_host(), log_dirs, SpaceFloors::new(reserve_bytes, &priority, None))
     }
 
     #[test]
     fn a_full_directory_refuses_and_a_roomy_one_takes() {
         let here = vec![std::env::temp_dir()];
         let partition = here[0].join("t-0");
-        let roomy = DiskSpace::new(crate::linux_host(), &here, 0);
-        assert!(roomy.admits_at(&partition, SpaceClass::Ordinary, 1000));
+        let roomy = disk_space(&here, 0);
+        assert!(roomy.admits_at(&partition, roomy.floors.ordinary, 1000));
         assert!(!roomy.refresh());
-        let full = DiskSpace::new(crate::linux_host(), &here, u64::MAX);
-        assert!(!full.admits_at(&partition, SpaceClass::Ordinary, 1));
-        assert!(full.admits_at(&partition, SpaceClass::Internal, 1));
+
+        let full = disk_space(&here, u64::MAX);
+        assert!(!full.admits_at(&partition, full.floors.ordinary, 1));
+        assert!(full.admits_at(&partition, full.floors.of_topic("__consumer_offsets"), 1));
         assert!(full.refresh());
+
         // Other directories are not its business.
-        let two = DiskSpace::new(crate::linux_host(), &[here[0].clone(), "/nowhere".into()], u64::MAX);
-        assert!(!two.admits_at(&partition, SpaceClass::Ordinary, 1));
-        assert!(two.admits_at("/elsewhere/t-0".as_ref(), SpaceClass::Ordinary, 1));
+        let two = disk_space(&[here[0].clone(), "/nowhere".into()], u64::MAX);
+        assert!(!two.admits_at(&partition, two.floors.ordinary, 1));
+        assert!(two.admits_at("/elsewhere/t-0".as_ref(), two.floors.ordinary, 1));
     }
 }

@@ -130,6 +130,15 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .live()
         .doc("Whether retention, compaction and deletion in the object store are suspended.")
         .note("Only the dynamic value for all brokers counts; `recover-metadata` sets it (docs/recovery.md), and an adoption may."),
+    long("hanzo.disk.priority.headroom.bytes", "0")
+        .from(0)
+        .honoured()
+        .doc("How much of each log directory, above hanzo.disk.reserve.bytes, only priority topics and internal topics may use.")
+        .note("Within it, other topics are rejected as on a full disk (docs/storage.md)."),
+    list("hanzo.disk.priority.topics", "")
+        .honoured()
+        .doc("Names of the topics that may use hanzo.disk.priority.headroom.bytes.")
+        .note("Give all brokers the same list. It has no effect while the headroom is 0."),
     long("hanzo.disk.reserve.bytes", "67108864")
         .from(0)
         .honoured()
