@@ -5,8 +5,10 @@ import subprocess
 import pytest
 
 from lib import strace
+from lib.batch import Batch
 from lib.broker import wait_for
-from lib.recovery import SETTINGS, ask, create, read, start, wait_for_isr, write
+from lib.produce import produce
+from lib.recovery import CONTROLLER, SETTINGS, ask, create, read, start, start_cluster, wait_for_isr, write
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -90,3 +92,25 @@ def test_the_broker_restarts_before_and_after_the_repair(cluster):
         wait_for_isr(cluster, {1, 2, 3}, topic)
     cluster.lead("busy-b", 1)
     assert read(cluster, "busy-b") == list(range(20))
+
+
+def test_a_failure_is_reported_when_the_controller_is_back(own_cluster, tmp_path):
+    if reason := strace.why_not(tmp_path):
+        pytest.skip(reason)
+    cluster = start_cluster(own_cluster, dedicated_controller=True, disks=2)
+    broker = cluster.brokers[1]
+    for topic in ("led-a", "led-b"):
+        create(cluster, [1, 2, 3], topic)
+        write(cluster, range(10), topic)
+    cluster.kill(CONTROLLER)
+
+    segment = broker.log_dirs[1] / "led-b-0" / f"{0:020}.log"
+    with strace.Injected(broker.pid, tmp_path, "pwritev,pwrite64:error=EIO", path=segment), cluster.connect(1) as connection:
+        assert produce(connection, "led-b", Batch([b"refused"]).encode()).error_code != 0
+    # Kafka would stop the whole broker after a while.
+    write(cluster, range(10, 20), "led-a")
+
+    start(cluster, CONTROLLER)
+    wait_for_isr(cluster, {2, 3}, "led-b")
+    write(cluster, range(10, 20), "led-b")
+    assert read(cluster, "led-b") == list(range(20))

@@ -69,3 +69,18 @@ def test_a_protocol_in_lower_case_and_a_capitalised_boolean_are_read(own_broker,
     connection = ("--bootstrap-server", broker.bootstrap, "--command-config", "client.properties")
     planned = run(tmp_path, "plan", "topics.yaml", *connection)
     assert planned.returncode == 0 and "+ schema orders-value" in planned.stdout, planned
+
+
+def test_listener_names_in_lower_case_serve(own_broker, tmp_path):
+    broker = own_broker({})
+    broker.settings |= {
+        "listeners": f"external://{broker.bootstrap},controller://{broker.host}:{broker.controller_port}",
+        "advertised.listeners": f"external://{broker.bootstrap}",
+        "listener.security.protocol.map": "external:PLAINTEXT,controller:PLAINTEXT",
+        "inter.broker.listener.name": "external",
+        "controller.listener.names": "controller",
+    }
+    broker.start()
+
+    created = run(tmp_path, "topics", "create", "orders", "--bootstrap-server", broker.bootstrap)
+    assert created.returncode == 0, created
