@@ -28,7 +28,17 @@ impl Log {
             return false;
         }
         let limit = self.config.segment_bytes_max.min(i32::MAX as u64);
-        segment.size() + bytes > limit || self.is_too_old(max_timestamp, now) || self.is_index_full()
+        segment.size() + bytes > limit
+            || self.is_too_old(max_timestamp, now)
+            || self.is_index_full()
+            || self.is_purged()
+    }
+
+    /// Whether the log start has reached the log end. One more record in the active segment would keep all of it on the disk.
+    /// The snapshot that a roll writes keeps the producers' state when retention removes that segment.
+    fn is_purged(&self) -> bool {
+        let view = self.reader.view.read();
+        view.log_start >= view.end.offset
     }
 
     /// `segment.ms` counts from the first batch's timestamp to that of what comes, if both are known.
@@ -61,14 +71,14 @@ impl Log {
     }
 
     /// Rolls an active segment that has records older than `segment.ms`, so that it can be compacted
-    /// or deleted though nobody writes to it, or one that is past local retention. Whether it did.
+    /// or deleted though nobody writes to it, or one that is purged or past local retention. Whether it did.
     pub fn roll_if_due(&mut self, now: WallMillis) -> Result<bool, LogError> {
         self.check_online()?;
         if self.active.segment.size() == 0 {
             return Ok(false);
         }
         self.activate().map_err(|error| self.storage_failed(error))?;
-        let is_due = self.is_too_old(now.0, now) || self.is_past_local_retention(now)?;
+        let is_due = self.is_purged() || self.is_too_old(now.0, now) || self.is_past_local_retention(now)?;
         if is_due {
             self.roll_now(now)?;
         }

@@ -82,7 +82,12 @@ impl<Token> Replica<Token> {
     /// When the log is offline.
     pub fn follow_log_start(&self, log: &mut Log, epoch: LeaderEpoch, log_start: Offset) -> Result<(), LogError> {
         let is_following = matches!(&self.state.lock().role, Role::Following(follower) if follower.epoch() == epoch);
-        if is_following { follow_log_start(log, log_start.min(log.reader().high_watermark())) } else { Ok(()) }
+        if !is_following {
+            return Ok(());
+        }
+
+        follow_purge(log, log_start)?;
+        follow_log_start(log, log_start.min(log.reader().high_watermark()))
     }
 
     /// What retention may delete here. A damaged log may start too late, and has to keep its start while another replica may be intact.
@@ -382,6 +387,7 @@ impl<Token> Writer<'_, Token> {
                     return idle();
                 }
                 self.replica.dedup.configure(now, log);
+                follow_purge(log, leader_start)?;
                 append(log, now, &records, horizon, &fetched.samples)?;
             }
             FollowerAction::BackOff => return idle(),
@@ -463,6 +469,20 @@ fn follow_log_start(log: &mut Log, log_start: Offset) -> Result<(), LogError> {
         log.advance_log_start(log_start)?;
     }
     Ok(())
+}
+
+/// Moves the log start to the log end if the leader has deleted all of this log's offsets. That frees the active segment, provided
+/// that it comes before the next append.
+fn follow_purge(log: &mut Log, leader_start: Offset) -> Result<(), LogError> {
+    let reader = log.reader();
+    let log_end = reader.log_end();
+    if leader_start < log_end {
+        return Ok(());
+    }
+
+    // A follower's high watermark is one fetch behind, and stays there while its disk is full. A leader deletes only committed offsets.
+    reader.set_high_watermark(log_end);
+    follow_log_start(log, log_end)
 }
 
 /// Where an empty log has to begin to take these records, if that is before its start: DeleteRecords may have left the leader's log
