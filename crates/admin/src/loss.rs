@@ -45,6 +45,8 @@ pub struct LossEstimate {
     pub groups: BTreeSet<String>,
     /// The offsets behind the counts, which a confirmation compares.
     pub deletion: Deletion,
+    /// Whether the only cause is that tiering is turned off. Scripts do not confirm that: `remote.log.delete.on.disable` has.
+    pub is_only_tiering: bool,
 }
 
 /// Counts losses. What is the same for all topics is requested once.
@@ -66,6 +68,8 @@ struct Log {
     size_bytes: Option<i64>,
     /// Named groups keep the records from this offset on.
     held_from: Option<i64>,
+    /// The first offset on the leader's disk, if tiering is turned off.
+    local_start: Option<i64>,
 }
 
 impl Loss {
@@ -129,9 +133,14 @@ impl LossCounter<'_> {
         hold: &HoldChange,
     ) -> Result<LossEstimate, ClientError> {
         let mut estimate = LossEstimate::default();
-        if after != Retention::NOTHING && !after.keeps_less_than(before) {
+        let is_stricter = after == Retention::NOTHING || after.keeps_less_than(before);
+        let drops_tier = after != Retention::NOTHING && after.drops_tier_of(before);
+        if !is_stricter && !drops_tier {
             return Ok(estimate);
         }
+
+        // Tiering may be turned off because the store is down. Lookups by time fail then, so that change alone makes none.
+        let after = if is_stricter { after } else { Retention::default() };
         // Compaction can delete any record that has a newer one with the same key.
         let (after, holders) = match after.compacts && !before.compacts {
             true => (Retention::NOTHING, Vec::new()),
@@ -140,6 +149,7 @@ impl LossCounter<'_> {
         let mut logs = self.logs(topic, after, &mut estimate).await?;
         let is_unsized = |log: &Log| log.size_bytes.is_none() && log.end > log.start;
         estimate.lacks_sizes = after.bytes.is_some_and(|limit| limit > 0) && logs.values().any(is_unsized);
+        let client = self.client;
         let committed = self.committed().await;
         estimate.lacks_groups = committed.is_none();
         let committed = committed.and_then(|all| all.get(&topic.name)).map(Vec::as_slice).unwrap_or_default();
@@ -150,6 +160,12 @@ impl LossCounter<'_> {
             log.held_from = holders.iter().map(|group| log.read_by(group, *index, committed)).min();
         }
         estimate.loss = count(&logs, after, committed);
+        if drops_tier {
+            estimate.is_only_tiering = !is_stricter || !(estimate.is_loss() || estimate.lacks_sizes);
+            add_local_starts(client, &topic.name, &mut logs, &mut estimate).await;
+            estimate.loss = count(&logs, after, committed);
+        }
+
         let held = logs.values().filter(|log| log.held_from.is_some()).count();
         let is_unread =
             |(_, index, offset): &&(String, i32, i64)| logs.get(index).is_some_and(|log| *offset < log.floor(after));
@@ -163,7 +179,7 @@ impl LossCounter<'_> {
             unread_from: (!estimate.lacks_groups).then(|| committed.iter().filter(is_unread).cloned().collect()),
             ..Deletion::default()
         };
-        if estimate.loss.records > 0 {
+        if is_stricter && estimate.loss.records > 0 {
             self.add_traffic(&topic.name, &logs, &mut estimate.deletion).await;
         }
         Ok(estimate)
@@ -210,7 +226,10 @@ impl LossCounter<'_> {
             let (Some(start), Some(end)) = (starts.get(&index), ends.get(&index)) else { continue };
             let young = young.get(&index).map(|found| if found.offset < 0 { end.offset } else { found.offset });
             let size_bytes = self.size(topic, index).await;
-            logs.insert(index, Log { start: start.offset, end: end.offset, young, size_bytes, held_from: None });
+            logs.insert(
+                index,
+                Log { start: start.offset, end: end.offset, young, size_bytes, held_from: None, local_start: None },
+            );
         }
         Ok(logs)
     }
@@ -246,7 +265,9 @@ impl Log {
             (Some(0), _) | (Some(_), None) => self.end,
             (Some(limit), Some(size)) => self.start + share(self.end - self.start, (size - limit).max(0), size),
         };
-        by_age.max(by_size).min(self.held_from.unwrap_or(self.end)).max(self.start)
+        let by_limits = by_age.max(by_size).min(self.held_from.unwrap_or(self.end)).max(self.start);
+        // No hold keeps the records that are only in the store.
+        by_limits.max(self.local_start.unwrap_or(self.start))
     }
 
     fn deleted(self, retention: Retention) -> DeletedRange {
@@ -258,6 +279,22 @@ impl Log {
     fn read_by(self, group: &str, partition: i32, committed: &[(String, i32, i64)]) -> i64 {
         let found = committed.iter().find(|(name, index, _)| name == group && *index == partition);
         found.map(|(.., offset)| *offset).filter(|offset| *offset <= self.end).unwrap_or(self.start)
+    }
+}
+
+/// Asks the leaders where their disks begin. A partition that does not respond is named as uncounted.
+async fn add_local_starts(client: &Client, topic: &str, logs: &mut BTreeMap<i32, Log>, estimate: &mut LossEstimate) {
+    let indexes: Vec<i32> = logs.keys().copied().collect();
+    let offsets = match client.list_offsets_online(topic, &indexes, OffsetSpec::EarliestLocal).await {
+        Ok(offsets) => offsets,
+        Err(error) => return estimate.uncounted.entry(short_reason(&error)).or_default().extend(indexes),
+    };
+
+    for (partition, error) in &offsets.offline {
+        estimate.uncounted.entry(short_reason(error)).or_default().push(*partition);
+    }
+    for (index, log) in logs {
+        log.local_start = offsets.found.get(index).map(|found| found.offset.min(log.end));
     }
 }
 
@@ -304,7 +341,7 @@ mod tests {
 
     /// Records, bytes, and records that a group at offset 130 has not read.
     fn lost(young: Option<i64>, limit: Option<i64>, size_bytes: Option<i64>) -> (i64, i64, i64) {
-        let log = Log { start: 100, end: 200, young, size_bytes, held_from: None };
+        let log = Log { start: 100, end: 200, young, size_bytes, held_from: None, local_start: None };
         let retention = Retention { bytes: limit, ..Retention::default() };
         let loss = count(&BTreeMap::from([(0, log)]), retention, &[("billing".to_owned(), 0, 130)]);
         (loss.records, loss.bytes.unwrap_or(0), loss.unread.first().map_or(0, |one| one.1))

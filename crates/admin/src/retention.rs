@@ -1,5 +1,6 @@
 //! The effective retention of a topic, before and after a change of its own configuration or of a broker's.
 
+use stream_catalog::TIERING_KEY;
 use stream_catalog::retention_groups::{GROUPS_KEY, MAX_BYTES_KEY};
 use stream_client::{ConfigChange, ConfigEntry, ConfigOperation, ConfigSource};
 
@@ -19,6 +20,8 @@ pub struct Retention {
     pub bytes: Option<i64>,
     /// Whether only the newest record of each key is kept.
     pub compacts: bool,
+    /// Whether records that are only in tiered storage are kept.
+    pub is_tiered: bool,
 }
 
 /// Whose configuration is changed.
@@ -45,7 +48,7 @@ impl ConfigLevel {
 
 impl Retention {
     /// No record is kept.
-    pub const NOTHING: Retention = Retention { millis: None, bytes: Some(0), compacts: false };
+    pub const NOTHING: Retention = Retention { millis: None, bytes: Some(0), compacts: false, is_tiered: false };
 
     /// Whether changing this topic or broker key can delete records.
     pub fn depends_on(key: &str) -> bool {
@@ -63,14 +66,25 @@ impl Retention {
         let [policy, millis, bytes] = KEYS.map(|(key, _, default)| value(key).unwrap_or_else(|| default.to_owned()));
         let policy = policy.to_ascii_lowercase();
         let limit = |text: String| text.trim().parse().ok().filter(|limit| *limit >= 0 && policy.contains("delete"));
-        Retention { millis: limit(millis), bytes: limit(bytes), compacts: policy.contains("compact") }
+        let is_tiered = value(TIERING_KEY).is_some_and(|text| is_true(&text));
+        Retention { millis: limit(millis), bytes: limit(bytes), compacts: policy.contains("compact"), is_tiered }
     }
 
-    /// Whether it can delete a record that `other` keeps.
+    /// Whether it gives up the records that `before` keeps only in tiered storage.
+    pub fn drops_tier_of(self, before: Retention) -> bool {
+        before.is_tiered && !self.is_tiered
+    }
+
+    /// Whether its limits or its compaction can delete a record that those of `other` keep.
     pub fn keeps_less_than(self, other: Retention) -> bool {
         let is_less = |one: Option<i64>, other: Option<i64>| one.unwrap_or(i64::MAX) < other.unwrap_or(i64::MAX);
         is_less(self.millis, other.millis) || is_less(self.bytes, other.bytes) || (self.compacts && !other.compacts)
     }
+}
+
+/// Whether these changes turn tiering off, if the topic has it.
+pub fn disables_tiering(changes: &[ConfigChange]) -> bool {
+    changes.iter().any(|change| change.name == TIERING_KEY && !change.value.as_deref().is_some_and(is_true))
 }
 
 /// The value that a topic key has after `changes`; none if the broker reports no value to fall back to.
@@ -107,6 +121,10 @@ pub fn inherited_value(entry: &ConfigEntry, level: ConfigLevel) -> Option<String
         _ => return Some(value.clone()),
     };
     value.trim().parse::<i64>().ok().map(|count| count.saturating_mul(unit_ms).max(-1).to_string())
+}
+
+fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
 }
 
 fn items(list: Option<&str>) -> Vec<&str> {
@@ -174,7 +192,7 @@ mod tests {
 
     #[test]
     fn only_what_keeps_less_costs_something() {
-        let retention = |millis, bytes| Retention { millis, bytes, compacts: false };
+        let retention = |millis, bytes| Retention { millis, bytes, compacts: false, is_tiered: false };
         assert!(retention(Some(1), None).keeps_less_than(retention(None, None)));
         assert!(retention(Some(9), Some(1)).keeps_less_than(retention(Some(1), None)));
         assert!(!retention(None, None).keeps_less_than(retention(Some(1), Some(1))));

@@ -52,6 +52,8 @@ pub(super) struct Change {
     /// What may hurt, a sentence each.
     pub(super) dangers: Vec<String>,
     pub(super) loss: Option<Loss>,
+    /// Whether its only danger is that tiering is turned off, for which a script needs no `--yes`.
+    pub(super) is_only_tiering: bool,
     /// What a confirmation compares instead of the loss, and of the dangers that have counts.
     pub(super) impact: Impact,
     /// Whether it takes away what somebody made and the file does not have: that needs `--prune`.
@@ -106,6 +108,7 @@ impl Change {
             differences: Vec::new(),
             dangers: Vec::new(),
             loss: None,
+            is_only_tiering: false,
             impact: Impact::default(),
             is_undeclared: false,
             work,

@@ -165,6 +165,9 @@ async fn confirmed(arguments: &ApplyArguments, client: &Client) -> Result<Plan, 
             return Ok(plan);
         }
         if !can_ask() {
+            if plan.changes.iter().all(|change| !change.is_dangerous() || change.is_only_tiering) {
+                return Ok(plan);
+            }
             let reason = format!(
                 "{} may be destructive (! or -), and there is no terminal to prompt at; nothing was changed: confirm \
                  with --yes",

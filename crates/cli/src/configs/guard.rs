@@ -9,7 +9,7 @@ use super::what;
 use crate::confirm::{Preview, confirm_preview};
 use crate::error::{CliError, Tried, short_reason};
 use crate::loss::LossCounter;
-use crate::retention::{ConfigLevel, Retention};
+use crate::retention::{ConfigLevel, Retention, disables_tiering};
 
 /// Validates the changes, and asks at the terminal if they delete records.
 pub(crate) async fn confirm_loss(
@@ -49,7 +49,7 @@ async fn add_warnings(
     if let Some(warning) = state_loss_warning(&resource.name, changes).filter(|_| is_topic) {
         preview.warn(warning);
     }
-    if !changes.iter().any(|change| Retention::depends_on(&change.name)) {
+    if !disables_tiering(changes) && !changes.iter().any(|change| Retention::depends_on(&change.name)) {
         return Ok(());
     }
     let (level, topics) = match resource.resource_type {
@@ -72,7 +72,15 @@ async fn add_warnings(
         }
         let estimate = counter.under_hold(topic, before, after, &hold).await?;
         if estimate.loss.records > 0 {
-            let cause = if after.compacts && !before.compacts { "compaction" } else { "retention" };
+            let cause = if after.compacts && !before.compacts {
+                "compaction"
+            } else if estimate.is_only_tiering {
+                "turning tiering off"
+            } else if after.drops_tier_of(before) {
+                "retention without tiering"
+            } else {
+                "retention"
+            };
             let (undo, window_ms) = stream_admin::undo::clause(client, name, true).await;
             preview.warn_measured(&format!("topic '{name}': {cause} will delete {}", estimate.loss.text()));
             preview.warn_measured(&format!("topic '{name}': {undo}"));

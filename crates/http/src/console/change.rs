@@ -164,6 +164,9 @@ pub struct Effect {
     /// With status 409: why a plan was not executed. The other fields are a new preview.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Whether the only warning is that tiering is turned off, for which the API needs no `confirm`.
+    #[serde(skip)]
+    pub is_only_tiering: bool,
     /// The offsets that a confirmation applies, whatever has been produced or committed since.
     #[serde(skip)]
     pub pinned: Pinned,

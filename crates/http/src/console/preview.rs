@@ -74,7 +74,8 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
     let may_warn = !matches!(step, Step::Confirm(token) if !token.ends_with(Step::WARNED));
     if step != Step::Preview && change.confirmation(may_warn).is_some_and(|name| fields.text("confirm") != Some(name)) {
         let effect = run(Step::Preview)?;
-        if let Some(name) = change.confirmation(!effect.warnings.is_empty()) {
+        let is_exempt = asked.is_json() && effect.is_only_tiering;
+        if let Some(name) = change.confirmation(!effect.warnings.is_empty() && !is_exempt) {
             let why = format!("Nothing was changed. To confirm, type the name {name}.");
             return match asked.is_json() {
                 true => Err([effect.warnings, vec![why]].concat().join(" ").into()),

@@ -4,7 +4,7 @@ use stream_admin::hold_change::HoldChange;
 use stream_admin::holds::{named, release_warning_of};
 use stream_admin::loss::LossCounter;
 use stream_admin::purge::state_loss_warning;
-use stream_admin::retention::{ConfigLevel, Retention, effective_value};
+use stream_admin::retention::{ConfigLevel, Retention, disables_tiering, effective_value};
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 use stream_http::console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};
@@ -44,6 +44,9 @@ pub(super) fn configure(pages: &Pages, topic: &str, lines: &[String], executes: 
         add_loss(pages, &pages.client(), topic, (&entries, &changes), &mut effect)?;
     } else if changes.iter().any(|change| Retention::depends_on(&change.name)) {
         effect.warnings.push("This may delete records; counting them needs DescribeConfigs on the topic.".to_owned());
+    } else if disables_tiering(&changes) {
+        effect.is_only_tiering = effect.warnings.is_empty();
+        effect.warnings.push("Turning tiering off deletes the records that are only in the object store.".to_owned());
     }
     if executes {
         run(client.alter_configs(&resource, &changes, false))?;
@@ -86,20 +89,28 @@ fn add_loss(
     effect.says.extend(hold_notes(client, &hold)?);
     let before = Retention::after(entries, ConfigLevel::Topic, &[]);
     let after = Retention::after(entries, ConfigLevel::Topic, changes);
-    if !after.keeps_less_than(before) {
+    let is_stricter = after.keeps_less_than(before);
+    let drops_tier = after.drops_tier_of(before);
+    if !is_stricter && !drops_tier {
         return Ok(());
     }
-    if !after.compacts {
+    if !after.compacts && !drops_tier {
         effect.says.extend(
             named(hold.after.groups())
                 .map(|groups| format!("Retention waits for {groups}, within the limits of the hold.")),
         );
     }
-    let cause = match after.compacts && !before.compacts {
-        true => "Compaction keeps only the newest record of each key, and",
-        false => "The new retention",
+    let cause = if after.compacts && !before.compacts {
+        "Compaction keeps only the newest record of each key, and"
+    } else if !is_stricter {
+        "Turning tiering off"
+    } else if drops_tier {
+        "The new retention without tiering"
+    } else {
+        "The new retention"
     };
     if !pages.sees_topic(name) {
+        effect.is_only_tiering = !is_stricter && effect.warnings.is_empty();
         effect.warnings.push(format!("{cause} may delete records."));
         effect.missing.push(uncountable(name));
         return Ok(());
@@ -107,6 +118,7 @@ fn add_loss(
     let estimate =
         run(async { LossCounter::new(client).under_hold(&client.topic(name).await?, before, after, &hold).await })?;
     if estimate.is_loss() {
+        effect.is_only_tiering = estimate.is_only_tiering && effect.warnings.is_empty();
         let loss = format!("{cause} deletes {}", lost(&estimate));
         effect.warnings.push(deletion_warning(pages, name, &loss, &estimate, true, &mut effect.impact));
         effect.missing = missing(name, &estimate);

@@ -126,6 +126,7 @@ async fn add_consequences(
         }
         let tried = || format!("counting what topic '{}' loses", topic.name);
         let estimate = losses.under_hold(topic, before, after, &hold).await.tried(tried)?;
+        change.is_only_tiering = estimate.is_only_tiering && !change.is_dangerous();
         change.dangers.extend(estimate.caveats());
         change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
         if change.loss.is_some() {

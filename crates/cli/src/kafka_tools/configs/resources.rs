@@ -3,8 +3,10 @@
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ResourceType};
 
 use super::entity::{Entity, Kind};
+use crate::configs::guard::warn_of_loss;
 use crate::kafka_tools::error::ToolError;
 use crate::output::print_raw;
+use crate::retention::disables_tiering;
 
 pub(super) async fn alter(
     client: &Client,
@@ -18,7 +20,13 @@ pub(super) async fn alter(
     let operation = ConfigOperation::Delete;
     let delete = delete.iter().map(|name| ConfigChange { name: name.clone(), operation, value: None });
     let changes: Vec<ConfigChange> = set.chain(delete).collect();
-    client.alter_configs(&entity.resource(entity.name().unwrap_or_default()), &changes, false).await?;
+
+    // Kafka's tool never asks, so this only says what goes, and how to get it back.
+    let resource = entity.resource(entity.name().unwrap_or_default());
+    if disables_tiering(&changes) && client.alter_configs(&resource, &changes, true).await.is_ok() {
+        Box::pin(warn_of_loss(client, &resource, &changes)).await;
+    }
+    client.alter_configs(&resource, &changes, false).await?;
     Ok(())
 }
 
