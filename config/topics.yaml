@@ -20,8 +20,11 @@ schema_evolution: additive
 # Whoever is listed under credentials may write here what it could not process, producer or consumer; nobody else.
 dead_letter: {topic: dead_letter, writers: authenticated, retention: 30d}
 
-# `tiering: optional` applies where the brokers have tiered storage. A restore returns the other topics empty, unless the brokers set
-# hanzo.backup.continuous=true (docs/backup.md).
+# `tiering: optional` applies where the brokers have tiered storage. Each partition then keeps 256 to 512 MiB on disk, about 21 GiB in all,
+# and OLDER RECORDS ARE ONLY IN THE BUCKET (docs/tiered-storage.md). Without it, the disk must hold the whole retention.
+#
+# `retention_groups` keeps expired records until the group has read them, up to max_bytes in each partition. An unused group therefore
+# keeps expired records: if you do not run it, write `retention_groups: []` (docs/retention-groups.md).
 topics:
   events_plugin_ingestion:
     partitions: 16
@@ -29,12 +32,27 @@ topics:
     key: team_id
     schema: schemas/events_plugin_ingestion.json
     validation: dead_letter
+    tiering: optional
+    config: {segment.bytes: 256MiB, local.retention.bytes: 256MiB}
     # Stores an event once when an SDK sends it to capture again within ten minutes (docs/deduplication.md).
     # dedup: value:/id
   llm_usage:
-    {partitions: 8, retention: 14d, key: team_id, schema: schemas/llm_usage.json, validation: dead_letter, tiering: optional}
+    partitions: 8
+    retention: 14d
+    key: team_id
+    schema: schemas/llm_usage.json
+    validation: dead_letter
+    tiering: optional
+    config: {segment.bytes: 256MiB, local.retention.bytes: 256MiB}
+    retention_groups: {groups: [billing-agg], max_bytes: 1GiB}
   billing_events:
-    {partitions: 4, retention: 30d, key: org_id, schema: schemas/billing_events.json, validation: dead_letter, tiering: optional}
+    partitions: 4
+    retention: 30d
+    key: org_id
+    schema: schemas/billing_events.json
+    validation: dead_letter
+    tiering: optional
+    config: {segment.bytes: 256MiB, local.retention.bytes: 256MiB}
   audit_log:
     partitions: 4
     retention: 90d
@@ -42,13 +60,28 @@ topics:
     schema: schemas/audit_log.json
     validation: dead_letter
     tiering: optional
+    config:
+      segment.bytes: 256MiB
+      local.retention.bytes: 256MiB
+      # Refuses to delete the topic or its records, even for super users (docs/operations.md).
+      # hanzo.deletion.protection: true
     # Where the brokers have hanzo.store.url, they write it to the object store themselves (docs/archive.md).
     archive: {group: audit-archive, optional: true}
-    # Refuses to delete the topic or its records, even for super users (docs/operations.md).
-    # config: {hanzo.deletion.protection: true}
   agent_rpc_metering:
-    {partitions: 8, retention: 7d, key: agent_id, schema: schemas/agent_rpc_metering.json, validation: dead_letter, tiering: optional}
-  dead_letter: {partitions: 1, retention: 30d, key: source_topic, tiering: optional}
+    partitions: 8
+    retention: 7d
+    key: agent_id
+    schema: schemas/agent_rpc_metering.json
+    validation: dead_letter
+    tiering: optional
+    config: {segment.bytes: 256MiB, local.retention.bytes: 256MiB}
+    retention_groups: {groups: [rpc-billing], max_bytes: 1GiB}
+  dead_letter:
+    partitions: 1
+    retention: 30d
+    key: source_topic
+    tiering: optional
+    config: {segment.bytes: 256MiB, local.retention.bytes: 256MiB}
 
 groups:
   analytics-ingest: {topics: [events_plugin_ingestion], members: 4}

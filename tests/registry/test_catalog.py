@@ -236,7 +236,7 @@ def test_a_catalog_of_two_thousand_topics_is_read(node):
 def test_the_standard_applies_over_its_released_version_and_accepts_its_events(node):
     only = ("--only", "topics,schemas")
     node.apply("released/topics.yaml", *only)
-    assert "done: 5 altered" in node.cli("apply", CONFIG / "topics.yaml", *only)
+    assert "done: 11 altered" in node.cli("apply", CONFIG / "topics.yaml", *only)
 
     def stores(topic: str, without: str = "", key: bytes | None = None, **fields) -> bool:
         event = Generator(seed=1).of(topic)

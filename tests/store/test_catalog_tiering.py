@@ -4,10 +4,10 @@ from lib.backups import SETTINGS, lose_volume, run, wait_for_backup
 from lib.catalog import CATALOG
 from lib.health import status
 
-EMPTY = "events_plugin_ingestion"
+EMPTY = "untiered"
 
 
-def test_the_shipped_catalog_tiers_usage_billing_and_audit_where_it_can(start_node, directory, tmp_path):
+def test_the_shipped_catalog_tiers_all_its_topics_where_it_can(start_node, directory, tmp_path):
     def notes() -> str:
         return "".join(note["message"] for note in status(node)["notes"] if note["kind"] == "restored-empty")
 
@@ -23,7 +23,9 @@ def test_the_shipped_catalog_tiers_usage_billing_and_audit_where_it_can(start_no
     assert "audit_log, billing_events" in notes()
     node.command("apply", CATALOG, "--only", "topics")
     assert "nothing to do" in node.command("plan", CATALOG, "--only", "topics", "--prune")
+    assert notes() == ""
     node.command("apply", own)
+    node.create_topic(EMPTY)
     assert f"empty: {EMPTY};" in notes()
     wait_for_backup(node)
     assert EMPTY in run(node.brokers[1], "backup list")

@@ -116,7 +116,7 @@ def own_cluster(request, tmp_path):
 def test_a_fresh_cluster_becomes_what_the_standard_declares(cluster):
     plan = cluster.run("plan", str(STANDARD), "--detailed-exitcode", status=CHANGES)
     assert "+ schema llm_usage-value: version 1\n" in plan
-    assert re.search(r"\+ topic llm_usage: partitions 8, .*hanzo.validation dead_letter.*retention.ms 14d\n", plan)
+    assert re.search(r"\+ topic llm_usage: partitions 8, .*hanzo.validation dead_letter.*retention.ms 14d, segment.bytes .*\n", plan)
     assert "+ acl User:billing-aggregator on topic llm_usage: allow READ DESCRIBE\n" in plan
     assert cluster.topics() == {}, "plan changes nothing"
     assert "done: " in cluster.run("apply", str(STANDARD))
