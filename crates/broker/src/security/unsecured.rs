@@ -47,9 +47,14 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
     let is_open = |listener: &&Listener| !listener.endpoint.is_loopback() && !config.authenticates(listener);
     let controllers: Vec<_> = config.controller_listeners.iter().filter(is_open).collect();
     if !controllers.is_empty() {
+        // Other nodes must reach a dedicated controller, and each of several voters.
+        let advice = if config.roles.broker && config.is_sole_voter() {
+            "a single node needs that listener only for itself: set its host to localhost in listeners, or its protocol"
+        } else {
+            "let only the cluster's nodes reach that port, or on every node set its protocol"
+        };
         lines.push(format!(
-            "other machines can reach the controller on {} without authentication; a single node needs that listener \
-             only for itself: set its host to localhost in listeners, or its protocol to SASL_SSL in \
+            "other machines can reach the controller on {} without authentication; {advice} to SASL_SSL in \
              listener.security.protocol.map",
             names(controllers)
         ));
