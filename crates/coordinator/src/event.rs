@@ -3,6 +3,7 @@
 use std::fmt;
 
 use stream_codec::Str;
+use stream_types::{Offset, PartitionIndex, Uuid};
 
 use crate::TxnProducer;
 
@@ -16,10 +17,22 @@ pub enum CoordinatorEvent {
     Rebalance { group_id: Str, cause: RebalanceCause },
     /// A member has missed a deadline, and was removed.
     MemberEvicted { group_id: Str, member_id: Str, timeout: MemberTimeout },
+    /// Committed offsets are deleted because of their age.
+    OffsetsExpired { group_id: Str, offsets: Vec<ExpiredOffset> },
     /// An open transaction is aborted, because it has outlasted `transaction.timeout.ms`.
     TransactionTimedOut { transactional_id: Str, producer: TxnProducer, timeout_ms: i32 },
     /// A new producer has taken over the transactional id of `producer`.
     ProducerFenced { transactional_id: Str, producer: TxnProducer, had_open_transaction: bool },
+}
+
+/// Where a group stood in a partition when its offset expired.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ExpiredOffset {
+    pub topic: Str,
+    /// Zero if the commit did not record it.
+    pub topic_id: Uuid,
+    pub partition: PartitionIndex,
+    pub offset: Offset,
 }
 
 /// Why a group rebalances. A `reason` is the client's own (KIP-800).
@@ -83,6 +96,9 @@ impl fmt::Display for CoordinatorEvent {
             CoordinatorEvent::Rebalance { group_id, cause } => write!(f, "group {group_id} rebalances: {cause}"),
             CoordinatorEvent::MemberEvicted { group_id, member_id, timeout } => {
                 write!(f, "group {group_id} evicted member {member_id}: it {timeout}")
+            }
+            CoordinatorEvent::OffsetsExpired { group_id, offsets } => {
+                write!(f, "{} offsets of group {} expired", offsets.len(), bounded(group_id))
             }
             CoordinatorEvent::TransactionTimedOut { transactional_id, producer, timeout_ms } => write!(
                 f,

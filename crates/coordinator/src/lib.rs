@@ -27,7 +27,7 @@ mod timers;
 pub use assignor::{Assignor, TopicPartition as AssignedPartition};
 pub use config::GroupConfig;
 pub use error::CoordinatorError;
-pub use event::{CoordinatorEvent, MemberTimeout, RebalanceCause};
+pub use event::{CoordinatorEvent, ExpiredOffset, MemberTimeout, RebalanceCause};
 pub use group::Groups;
 pub use group::command::{
     CommitOffsets, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, DescribeGroup, FetchOffsets, FetchTopic,

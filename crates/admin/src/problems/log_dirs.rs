@@ -19,6 +19,10 @@ pub struct LogDirFacts {
     pub free_bytes: Option<i64>,
     /// `hanzo.disk.reserve.bytes`
     pub reserve_bytes: i64,
+    /// `hanzo.disk.priority.headroom.bytes`
+    pub headroom_bytes: i64,
+    /// `hanzo.disk.priority.topics`, as far as the user may see them.
+    pub priority_topics: Vec<String>,
     /// Its partitions, where they are known.
     pub partitions: BTreeSet<String>,
 }
@@ -53,22 +57,32 @@ pub async fn describe_log_dirs(client: &Client, broker: i32) -> Result<LogDirs, 
     // Other brokers keep no reserve, and not every user may read it.
     let configs = client.describe_configs(&resource, false).await.unwrap_or_default();
     let is_hanzo = (!configs.is_empty()).then(|| configs.iter().any(|config| config.name.starts_with("hanzo.")));
-    let reserve = configs.into_iter().find(|config| config.name == "hanzo.disk.reserve.bytes");
-    let reserve = reserve.and_then(|config| config.value?.parse().ok()).unwrap_or(0);
+
+    let value = |key: &str| configs.iter().find(|config| config.name == key).and_then(|config| config.value.as_deref());
+    let number = |key| value(key).and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+    let topics = value("hanzo.disk.priority.topics").unwrap_or_default().split(',').map(str::trim);
+    let common = LogDirFacts {
+        broker,
+        reserve_bytes: number("hanzo.disk.reserve.bytes"),
+        headroom_bytes: number("hanzo.disk.priority.headroom.bytes"),
+        priority_topics: topics.filter(|topic| !topic.is_empty()).map(str::to_owned).collect(),
+        ..LogDirFacts::default()
+    };
+
     let mut sizes = Sizes::new();
     add_sizes(&dirs, &mut sizes);
-    Ok(LogDirs { dirs: dirs.iter().map(|dir| LogDirFacts::of(broker, dir, reserve)).collect(), sizes, is_hanzo })
+    Ok(LogDirs { dirs: dirs.iter().map(|dir| LogDirFacts::of(dir, &common)).collect(), sizes, is_hanzo })
 }
 
 impl LogDirFacts {
-    fn of(broker: i32, dir: &LogDir, reserve_bytes: i64) -> LogDirFacts {
+    /// `common` has what all directories of the broker share.
+    fn of(dir: &LogDir, common: &LogDirFacts) -> LogDirFacts {
         LogDirFacts {
-            broker,
             path: dir.path.clone(),
             failure: ClientError::check("", dir.error_code, None).err().as_ref().map(short_reason),
             free_bytes: (dir.usable_bytes >= 0).then_some(dir.usable_bytes),
-            reserve_bytes,
             partitions: dir.replicas.iter().map(|replica| format!("{}-{}", replica.topic, replica.partition)).collect(),
+            ..common.clone()
         }
     }
 
@@ -80,12 +94,20 @@ impl LogDirFacts {
             let problem = Problem::new(kind::FAILED_LOG_DIRECTORY, path.clone(), message);
             return Some(Problem { explains: Explains::OfflineReplicas(*broker), ..problem });
         }
-        let (free, reserve) =
-            (bytes(self.free_bytes.filter(|free| *free <= self.reserve_bytes)?), bytes(self.reserve_bytes));
-        let message = format!(
-            "log directory {path} of broker {broker} is full, and records are rejected: {free} are free, {reserve} are \
-             kept in reserve"
+
+        let floor = self.reserve_bytes.saturating_add(self.headroom_bytes);
+        let free = self.free_bytes.filter(|free| *free <= floor)?;
+        let is_within_headroom = free > self.reserve_bytes;
+        let mut message = format!(
+            "log directory {path} of broker {broker} is full, and records are rejected: {} are free, {} are kept in reserve",
+            bytes(free),
+            bytes(if is_within_headroom { floor } else { self.reserve_bytes })
         );
+        if is_within_headroom && !self.priority_topics.is_empty() {
+            let left = bytes(free - self.reserve_bytes);
+            message += &format!("; priority topics still work for another {left}: {}", self.priority_topics.join(", "));
+        }
+
         Some(Problem {
             partitions: self.partitions.clone(),
             ..Problem::new(kind::FULL_LOG_DIRECTORY, path.clone(), message)
@@ -111,7 +133,8 @@ mod tests {
             replicas: Vec::new(),
         };
         let dirs = [dir("/a", 0, 101), dir("/b", 0, 100), dir("/c", 56, -1), dir("/d", 0, -1)];
-        let problems: Vec<Problem> = dirs.iter().filter_map(|dir| LogDirFacts::of(1, dir, 100).problem()).collect();
+        let common = LogDirFacts { broker: 1, reserve_bytes: 100, ..LogDirFacts::default() };
+        let problems: Vec<Problem> = dirs.iter().filter_map(|dir| LogDirFacts::of(dir, &common).problem()).collect();
         assert_eq!(names(&problems), [("full-log-directory", "/b"), ("failed-log-directory", "/c")]);
     }
 }

@@ -23,7 +23,9 @@ pub use log_dirs::{LogDirFacts, LogDirs, Sizes, add_sizes, describe_log_dirs};
 pub use nodes::{has_majority, responds, why_leaderless};
 pub use problem::{Problem, kind};
 pub use rank::{NAMED_MAX, notes, rank};
-pub use symptoms::{Certificate, Disk, InvalidTopic, LaggingGroup, RefusalKind, Rejection, Symptoms};
+pub use symptoms::{
+    Certificate, Disk, FillingCause, InvalidTopic, LaggingGroup, Note, RefusalKind, Rejection, Symptoms,
+};
 pub use unread::{AtRisk, Committed, Unread, committed, find_at_risk};
 
 /// What is known of a cluster.

@@ -17,6 +17,11 @@ pub mod kind {
     pub const HUNG_LOG_DIRECTORY: &str = "hung-log-directory";
     pub const FILLING_LOG_DIRECTORY: &str = "filling-log-directory";
     pub const NEARLY_FULL_LOG_DIRECTORY: &str = "nearly-full-log-directory";
+    pub const RETENTION_EXCEEDS_DISK: &str = "retention-exceeds-disk";
+    pub const SEGMENTS_DO_NOT_ROLL: &str = "segments-do-not-roll";
+    pub const RECORDS_REFUSED: &str = "records-refused";
+    /// A note, but `cluster status --wait` waits until it is gone.
+    pub const JOINING_NODE: &str = "joining-node";
     pub const GROUP_LOST_RECORDS: &str = "group-lost-records";
     pub const GROUP_ABOUT_TO_LOSE_RECORDS: &str = "group-about-to-lose-records";
     pub const GROUP_FALLING_BEHIND: &str = "group-falling-behind";

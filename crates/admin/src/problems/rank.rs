@@ -58,7 +58,12 @@ pub fn rank(mut causes: Vec<Problem>, symptoms: &Symptoms) -> Vec<Problem> {
 pub fn notes(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
     let rare = symptoms.invalid.iter().filter(|topic| topic.recent < INVALID_RECENT_MIN);
     let rare = rare.map(|invalid| invalid_warning(invalid, " since the brokers started"));
-    groups_claim::notes(&symptoms.tokens).into_iter().chain(rare)
+
+    let mut seen = BTreeSet::new();
+    let distinct = symptoms.notes.iter().filter(move |note| seen.insert((&note.kind, &note.topic, &note.cause)));
+    let of_topics = distinct.map(|note| Problem::warning(&note.kind, &note.topic, note.message.clone()));
+
+    of_topics.chain(groups_claim::notes(&symptoms.tokens)).chain(rare)
 }
 
 /// When that will be: `2026-12-24 14:05 UTC, in 3 h`.
@@ -71,7 +76,14 @@ fn disks(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
     let soon = symptoms.filling.iter().filter(|(.., seconds)| *seconds < FILLING_SECONDS);
     let filling = soon.map(|(broker, path, seconds)| {
         let at = at(symptoms.now, *seconds);
-        let message = format!("at the last hour's rate, log directory {path} of broker {broker} will be full at {at}");
+        let cause = symptoms.filling_causes.iter().find(|cause| cause.broker == *broker && cause.path == *path);
+        let period = if cause.is_some_and(|cause| cause.is_recent) { "minutes'" } else { "hour's" };
+
+        let mut message =
+            format!("at the last {period} rate, log directory {path} of broker {broker} will be full at {at}");
+        if let Some(advice) = cause.and_then(|cause| cause.advice.as_ref()) {
+            message = format!("{message}: {advice}");
+        }
         Problem::warning(kind::FILLING_LOG_DIRECTORY, path, message)
     });
     let nearly_full =

@@ -24,6 +24,10 @@ pub struct Symptoms {
     pub disks: Vec<Disk>,
     /// Broker and path of log directories whose free space shrinks, with the seconds until they are full.
     pub filling: Vec<(i32, String, f64)>,
+    /// What fills them. Brokers up to 0.6.0 do not say.
+    pub filling_causes: Vec<FillingCause>,
+    /// Notes about topics. Several brokers may have the same.
+    pub notes: Vec<Note>,
     /// The certificates of all listeners.
     pub certificates: Vec<Certificate>,
     /// Clients rejected in the last ten minutes, the newest first.
@@ -59,6 +63,29 @@ pub struct Disk {
     pub path: String,
     pub total_bytes: u64,
     pub free_bytes: u64,
+}
+
+/// Why a log directory fills.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FillingCause {
+    pub broker: i32,
+    pub path: String,
+    /// Whether the forecast is from the last minutes instead of the last hour.
+    pub is_recent: bool,
+    /// The topic that grows most and the remedy, if the user may see them.
+    pub advice: Option<String>,
+}
+
+/// A note that, unlike a broker's findings, depends on the topics that the user may see.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Note {
+    pub kind: String,
+    pub topic: String,
+    /// Notes with the same kind, topic and cause are shown once.
+    pub cause: String,
+    pub message: String,
 }
 
 /// How many records for a topic failed schema validation.

@@ -11,6 +11,7 @@ mod producer_ids;
 mod step_aside;
 mod subscription_selectors;
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -100,6 +101,8 @@ pub(crate) struct Broker {
     /// When the last round of `health/inter_broker` ended, and its findings. Concurrent requests share a round, so clients cannot multiply
     /// connections.
     pub(crate) inter_broker_checks: tokio::sync::Mutex<Option<(Monotonic, Vec<Finding>)>>,
+    /// See `health/joining`.
+    pub(crate) joining_nodes: parking_lot::Mutex<BTreeSet<NodeId>>,
     pub(crate) history: History,
     pub(crate) clients: Clients,
     pub(crate) client_metrics: ClientMetrics,

@@ -91,6 +91,8 @@ fn facts(pages: &Pages, reports: &Reports, quorum: DescribedQuorum, at_risk: AtR
             failure: (dir.state == DirState::Offline).then(|| ErrorCode::KafkaStorageError.name().to_owned()),
             free_bytes: (dir.total_bytes > 0).then(|| signed(dir.free_bytes)),
             reserve_bytes: signed(status.reserve_bytes),
+            headroom_bytes: signed(status.headroom_bytes),
+            priority_topics: status.priority_topics.clone(),
             ..LogDirFacts::default()
         }));
     }

@@ -8,7 +8,7 @@ use stream_config::MetricsSettings;
 
 use super::families::Kind;
 use super::series::Series;
-use crate::features::lag::{self, Backlog, GroupLag};
+use crate::features::lag::{self, Backlog, GroupCount, GroupLag};
 use crate::telemetry::large_work::START_BYTES;
 
 /// A family's name and help, and its value for a row.
@@ -52,6 +52,8 @@ pub(crate) struct LagMetrics {
     topics: Option<Box<LagMetrics>>,
     /// The number of rows after the last cut.
     kept: usize,
+    pub(super) lost: Vec<GroupCount>,
+    pub(super) expired_unread: Vec<GroupCount>,
 }
 
 impl LagMetrics {
@@ -121,6 +123,16 @@ impl LagMetrics {
             .family(family, self.unknown.iter(), |family, (group, count)| family.integer(&[("group", group)], *count));
         let family = ("kafka_consumer_lag", Kind::Gauge, "The group's total lag across its partitions.");
         series.family(family, self.totals.iter(), |family, (group, lag)| family.integer(&[("group", group)], *lag));
+
+        let mut counter = |name, help, counts: &[GroupCount]| {
+            series.family((name, Kind::Counter, help), counts.iter(), |family, count| {
+                family.integer(&[("group", &count.group), ("topic", &count.topic)], count.records);
+            });
+        };
+        let help = "Records that were deleted before the group had read them, also if it has gone on since.";
+        counter("hanzo_consumer_group_lost_records_total", help, &self.lost);
+        let help = "Records that the group had not read when its committed offsets expired.";
+        counter("hanzo_consumer_group_expired_unread_records_total", help, &self.expired_unread);
     }
 }
 

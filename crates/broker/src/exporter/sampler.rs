@@ -8,6 +8,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::broker::Broker;
 use crate::features::lag::{self, Backlog};
+use crate::monitoring::disk_usage;
 use crate::telemetry::history::{STEP, Sample};
 use crate::telemetry::metrics::{LATENCY_BOUNDS, TrafficCount};
 
@@ -81,6 +82,10 @@ impl Sampler {
         Sample {
             tracks: [records_in, bytes_in, bytes_out, produce_median, produce_p99, fetch_median, fetch_p99, lag],
             disks: disks.collect(),
+            topic_sizes: disk_usage::measure(broker)
+                .iter()
+                .map(|usage| (usage.series_name(), usage.bytes as f32))
+                .collect(),
             topics: topics.map(|(topic, _, rates)| (topic, rates.messages_in as f32)).collect(),
             lags: self.groups.lags.clone(),
             ages: self.groups.ages.clone(),
@@ -108,9 +113,8 @@ impl Groups {
             return;
         }
         self.generations = broker.groups.generations();
-        let mut measurement = broker.lag.begin(Vec::new());
-        let totals: Vec<_> =
-            broker.groups.offset_pages().flat_map(|page| lag::by_group(&measurement.measure(page))).collect();
+        let mut pass = broker.lag.begin_pass();
+        let totals: Vec<_> = broker.groups.offset_pages().flat_map(|page| lag::by_group(&pass.measure(page))).collect();
         let values = |value: fn(Backlog) -> Option<f64>| -> Vec<(Box<str>, f32)> {
             totals
                 .iter()
@@ -119,7 +123,7 @@ impl Groups {
         };
         self.lags = values(|total| Some(total.lag as f64));
         self.ages = values(|total| total.age_seconds);
-        let took: Duration = broker.clock.monotonic().since(now).saturating_sub(measurement.waited);
+        let took: Duration = broker.clock.monotonic().since(now).saturating_sub(pass.measurement.waited);
         // The shorter of two counts: one stall would otherwise freeze the lag for minutes.
         self.ask_at = now.plus(took.min(self.took).saturating_mul(GROUPS_PART));
         self.took = took;

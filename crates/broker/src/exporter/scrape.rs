@@ -66,7 +66,7 @@ pub(crate) struct ClusterState {
     pub(crate) partitions: Vec<PartitionState>,
     /// What the file systems of the log directories said last.
     pub(crate) log_dirs: Vec<LogDirState>,
-    /// `hanzo.disk.reserve.bytes`
+    /// `hanzo.disk.reserve.bytes` and the headroom of priority topics.
     pub(crate) disk_reserve_bytes: u64,
     /// Bytes of set-aside records, by log directory.
     pub(crate) set_aside: Vec<(String, u64)>,

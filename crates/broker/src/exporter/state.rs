@@ -54,7 +54,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         memory: memory(broker),
         offline_log_dirs: broker.log_dirs.offline().len() + broker.log_dirs.missing().len(),
         log_dirs: log_dirs(broker),
-        disk_reserve_bytes: broker.config.disk_reserve_bytes,
+        disk_reserve_bytes: broker.config.disk_floor_bytes(),
         set_aside: broker.disk_space.set_aside().map(|(dir, bytes)| (dir.display().to_string(), bytes)).collect(),
         quorum: quorum(&status, broker.node_id()),
         certificate_ends: broker
@@ -70,9 +70,11 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
     let mut census = broker.groups.census();
     state.groups = std::mem::take(&mut census.states).into_iter().collect();
     state.waiting = waiting(broker, &census);
-    let mut measurement = broker.lag.begin(Vec::new());
-    let pages = broker.groups.offset_pages().map(|page| measurement.measure(page));
+    let mut pass = broker.lag.begin_pass();
+    let pages = broker.groups.offset_pages().map(|page| pass.measure(page));
     state.group_lags = LagMetrics::of(pages, broker.config.metrics);
+    state.group_lags.lost = broker.lag.lost.counts();
+    state.group_lags.expired_unread = broker.lag.expired_unread.counts();
     state
 }
 

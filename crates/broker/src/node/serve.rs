@@ -11,6 +11,8 @@ use crate::broker::Broker;
 use crate::features::share::HandoverFile;
 use crate::http::{capture, registry, rest};
 use crate::maintenance::Maintenance;
+use crate::monitoring::expired_offsets;
+use crate::monitoring::health::joining;
 use crate::net::BoundListener;
 use crate::security::audit;
 use crate::security::unsecured;
@@ -51,6 +53,7 @@ impl Node {
         let Unserved { listeners, registry, capture, rest, to_review } =
             self.unserved.take().expect("a node is served once");
         let broker = Arc::clone(&self.broker);
+        expired_offsets::start(&broker);
         // The image is current only since the registration. An older one could have a shorter retention, or lack an ACL.
         let maintenance = Maintenance::start(&broker)
             .map_err(|error| NodeError::storage(format!("cannot start the maintenance of logs: {error}")))?;
@@ -63,6 +66,9 @@ impl Node {
         start_writing(&broker).await?;
         broker.credentials.start(&broker.stopping);
         cluster::join(&broker, &self.data_dir, self.registration.take(), to_review).await;
+        if self.data_dir.is_new && broker.config.roles.broker {
+            joining::watch(&broker);
+        }
         self.health.set_serving();
         registry::start(registry, &broker, &listeners);
         rest::start(rest, &broker, &listeners);

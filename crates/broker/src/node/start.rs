@@ -217,6 +217,7 @@ fn assemble(
         memory,
         metrics,
         inter_broker_checks: Default::default(),
+        joining_nodes: Default::default(),
         history: History::new(clock.wall()),
         clients: Clients::new(clock),
     };

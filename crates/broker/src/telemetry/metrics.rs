@@ -13,6 +13,7 @@ use stream_types::ErrorCode;
 use stream_wire::api::{API_TABLE, ApiKey};
 
 use super::partition_changes::PartitionChanges;
+use super::produce_refusals::ProduceRefusals;
 use super::rate::OneMinuteRate;
 
 /// What the broker counts.
@@ -38,6 +39,7 @@ pub(crate) struct Metrics {
     /// What the scrub has verified of the logs.
     pub(crate) scrubbed: Arc<stream_store::scrub::Progress>,
     pub(crate) partition_changes: PartitionChanges,
+    pub(crate) produce_refusals: ProduceRefusals,
 }
 
 /// Records and bytes of one topic. Partitions keep a handle, so that counting takes no look-up.
@@ -132,6 +134,7 @@ impl Metrics {
             flushes: Arc::default(),
             scrubbed: Arc::default(),
             partition_changes: PartitionChanges::default(),
+            produce_refusals: ProduceRefusals::default(),
         }
     }
 

@@ -9,5 +9,6 @@ pub mod logging;
 pub(crate) mod metrics;
 pub(crate) mod partition_changes;
 pub(crate) mod partition_log;
+pub(crate) mod produce_refusals;
 mod rate;
 mod standard_error;

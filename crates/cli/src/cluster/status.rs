@@ -84,7 +84,11 @@ pub(crate) async fn run(arguments: StatusArguments) -> Result<(), CliError> {
         None => look(&client).await?,
     };
     print(&if is_json { format!("{:#}\n", status.as_json()) } else { status.as_text() })?;
-    if arguments.check || arguments.wait.is_some() { status.check() } else { Ok(()) }
+    match arguments.wait {
+        Some(_) => status.check_formed(),
+        None if arguments.check => status.check(),
+        None => Ok(()),
+    }
 }
 
 /// What `cluster status --output json` prints.
@@ -97,12 +101,21 @@ async fn wait_until_well(client: &Client, wait: Duration) -> Result<Status, CliE
     let end = Instant::now() + wait;
     loop {
         let status = look(client).await;
-        let is_well = status.as_ref().is_ok_and(|status| status.check().is_ok());
+        let is_well = match &status {
+            Ok(status) => status.check_formed().is_ok() && !has_new_brokers(client, &status.cluster).await,
+            Err(_) => false,
+        };
         if is_well || Instant::now() + WAIT_PAUSE >= end {
             return status;
         }
         sleep(WAIT_PAUSE).await;
     }
+}
+
+/// A broker that has registered while the status was collected is no longer noted as joining, and was not checked either.
+async fn has_new_brokers(client: &Client, seen: &DescribedCluster) -> bool {
+    let described = timeout(PATIENCE_MAX, client.describe_cluster()).await;
+    matches!(described, Ok(Ok(now)) if now.brokers.len() + now.fenced.len() > seen.brokers.len())
 }
 
 async fn look(client: &Client) -> Result<Status, CliError> {
@@ -305,6 +318,15 @@ impl Status {
         let more = all.count() + unseen.count();
         let more = if more == 0 { String::new() } else { format!(" (and {more} more)") };
         Err(CliError::Local { tried: "checking the cluster".into(), reason: first + &more, closed_pipe: false })
+    }
+
+    /// Also fails while nodes of a new cluster are still joining.
+    fn check_formed(&self) -> Result<(), CliError> {
+        self.check()?;
+        let Some(note) = self.notes.iter().find(|note| note.kind == problems::kind::JOINING_NODE) else {
+            return Ok(());
+        };
+        Err(CliError::Local { tried: "checking the cluster".into(), reason: note.message.clone(), closed_pipe: false })
     }
 
     fn partition_count(&self) -> usize {

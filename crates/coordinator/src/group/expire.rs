@@ -17,7 +17,7 @@ use super::offsets::CommittedOffset;
 use super::timers::TimerKey;
 use super::{ClassicGroup, Group, GroupState, Groups};
 use crate::timers::wall_clock_jumped;
-use crate::{Step, record};
+use crate::{CoordinatorEvent, ExpiredOffset, Step, record};
 
 /// Records that one search proposes before it lets others have their turn.
 const EXPIRY_RECORDS_MAX: usize = 10_000;
@@ -77,7 +77,7 @@ impl<Token> Groups<Token> {
         let is_empty = !group.has_members();
         let empty_since = if is_empty { last_assigned.0 } else { 0 };
         let retention_ms = i64::try_from(self.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
-        let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();
+        let mut expired = Vec::new();
         let mut keeps_offsets = self.offsets.has_pending(group_id);
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
             let by_retention = committed.commit_timestamp.0.max(empty_since).saturating_add(retention_ms);
@@ -87,14 +87,12 @@ impl<Token> Groups<Token> {
                 && !self.keeps_offset(group_id, topic, partition)
                 && !self.is_kept_for_mirror(now.wall, topic, committed)
             {
-                expired.push((topic.clone(), partition));
+                expired.push(expired_offset(topic, partition, committed));
             } else {
                 keeps_offsets = true;
             }
         }
-        for (topic, partition) in expired {
-            step.records.push(self.offsets.propose(group_id, &topic, partition, None));
-        }
+        self.delete_expired(group_id, expired, step);
         is_empty && !keeps_offsets
     }
 
@@ -103,27 +101,40 @@ impl<Token> Groups<Token> {
         if group.protocol_type.is_none() && (self.foreign.contains(group_id) || self.consumer.is_hidden(group_id)) {
             return;
         }
-        let mut expired: Vec<(Str, PartitionIndex)> = Vec::new();
+        let mut expired = Vec::new();
         let mut kept_count = 0usize;
         for (topic, partition, committed) in self.offsets.of_group(group_id) {
             if group.has_expired(topic, committed, now.wall, self.config.offsets_retention)
                 && !self.keeps_offset(group_id, topic, partition)
                 && !self.is_kept_for_mirror(now.wall, topic, committed)
             {
-                expired.push((topic.clone(), partition));
+                expired.push(expired_offset(topic, partition, committed));
             } else {
                 kept_count += 1;
             }
         }
         let is_over = kept_count == 0 && group.state == GroupState::Empty && group.pending_members.is_empty();
-        for (topic, partition) in expired {
-            step.records.push(self.offsets.propose(group_id, &topic, partition, None));
-        }
+        self.delete_expired(group_id, expired, step);
         if is_over && !self.offsets.has_pending(group_id) {
             step.records.push(record::group_tombstone(group_id));
             self.remove_group(group_id);
         }
     }
+
+    fn delete_expired(&mut self, group_id: &Str, offsets: Vec<ExpiredOffset>, step: &mut Step<Token>) {
+        if offsets.is_empty() {
+            return;
+        }
+
+        for expired in &offsets {
+            step.records.push(self.offsets.propose(group_id, &expired.topic, expired.partition, None));
+        }
+        step.events.push(CoordinatorEvent::OffsetsExpired { group_id: group_id.clone(), offsets });
+    }
+}
+
+fn expired_offset(topic: &Str, partition: PartitionIndex, committed: &CommittedOffset) -> ExpiredOffset {
+    ExpiredOffset { topic: topic.clone(), topic_id: committed.topic_id, partition, offset: committed.offset }
 }
 
 impl<Token> ClassicGroup<Token> {

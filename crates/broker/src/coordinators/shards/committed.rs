@@ -14,7 +14,7 @@ use super::{GroupCoordinator, ReplyTo};
 pub(crate) const PAGE_OFFSETS: usize = 4096;
 
 /// A committed offset.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Committed {
     pub(crate) group: Arc<str>,
     pub(crate) topic: Arc<str>,

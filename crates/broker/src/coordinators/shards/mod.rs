@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use parking_lot::Mutex;
-use stream_coordinator::{GroupReply, Leadership, Machine, Shards, partition_for_group};
+use stream_coordinator::{CoordinatorEvent, GroupReply, Leadership, Machine, Shards, partition_for_group};
 use stream_metadata::{MetadataImage, TopicChanges};
 use stream_types::{ErrorCode, Monotonic, NodeId, PartitionIndex};
 use tokio::sync::oneshot;
@@ -153,6 +153,13 @@ impl<K: Kind> Coordinator<K> {
     pub(crate) fn on_request(&self, send: impl Fn(Outgoing<K>) + Clone + Send + 'static) {
         for owner in &self.owners {
             owner.post(Event::OnRequest(Callback(Box::new(send.clone()))));
+        }
+    }
+
+    /// Has `listener` called with each decision of a machine, on the task of its owner: it must not wait.
+    pub(crate) fn on_decision(&self, listener: impl Fn(CoordinatorEvent) + Clone + Send + 'static) {
+        for owner in &self.owners {
+            owner.post(Event::OnDecision(Callback(Box::new(listener.clone()))));
         }
     }
 

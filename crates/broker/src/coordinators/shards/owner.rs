@@ -25,6 +25,7 @@ const READ_BYTES: usize = 5 * 1024 * 1024;
 pub(super) struct Callback<F: ?Sized>(pub(super) Box<F>);
 
 type SendRequest<K> = Callback<dyn Fn(Outgoing<K>) + Send>;
+type EventListener = Callback<dyn Fn(CoordinatorEvent) + Send>;
 type Inspection<M> = Callback<dyn FnOnce(&Shards<M>) + Send>;
 
 impl<F: ?Sized> fmt::Debug for Callback<F> {
@@ -75,6 +76,8 @@ pub(super) enum Event<K: Kind> {
     OnRequest(SendRequest<K>),
     /// The response to such a request.
     Response { id: LoadId, command: Box<K::Command> },
+    /// From now on this gets the decisions of the machines.
+    OnDecision(EventListener),
     /// Metrics or the console read the machines.
     Inspect(Inspection<K::Machine>),
     /// The broker stops: answer what is stored and end.
@@ -101,6 +104,7 @@ pub(super) struct Owner<K: Kind> {
     mailbox: Arc<Mailbox<K>>,
     shards: Shards<K::Machine>,
     send: Option<SendRequest<K>>,
+    listener: Option<EventListener>,
     /// Those that this broker leads.
     partitions: BTreeMap<i32, Arc<Partition>>,
     /// Woken when the log of a loading shard opens, changes its role or commits records.
@@ -110,7 +114,15 @@ pub(super) struct Owner<K: Kind> {
 impl<K: Kind> Owner<K> {
     /// An owner without shards.
     pub(super) fn new(clock: Clock, shards: Shards<K::Machine>, mailbox: Arc<Mailbox<K>>) -> Owner<K> {
-        Owner { clock, mailbox, shards, send: None, partitions: BTreeMap::new(), log_changed: Arc::default() }
+        Owner {
+            clock,
+            mailbox,
+            shards,
+            send: None,
+            listener: None,
+            partitions: BTreeMap::new(),
+            log_changed: Arc::default(),
+        }
     }
 
     /// Lets things happen until the broker stops.
@@ -173,6 +185,7 @@ impl<K: Kind> Owner<K> {
             Event::TellAll(command) => self.shards.tell_all(now, || ((*command).clone(), oneshot::channel().0)),
             Event::Response { id, command } => self.shards.responded(now, id, *command, oneshot::channel().0),
             Event::OnRequest(send) => self.send = Some(send),
+            Event::OnDecision(listener) => self.listener = Some(listener),
             Event::Inspect(look) => look.0(&self.shards),
             Event::Stop => {
                 self.carry_out(now);
@@ -196,7 +209,12 @@ impl<K: Kind> Owner<K> {
         for (shard, notice) in notices {
             self.report(shard, &notice);
         }
-        events.iter().for_each(log_event);
+        for event in events {
+            log_event(&event);
+            if let Some(listener) = &self.listener {
+                listener.0(event);
+            }
+        }
         for (to, reply) in replies {
             // The client may be gone; what is stored stays stored.
             let _ = to.send(reply);
@@ -292,6 +310,7 @@ fn log_event(event: &CoordinatorEvent) {
     match event {
         CoordinatorEvent::Rebalance { .. } => tracing::info!(target: "groups", "{event}"),
         CoordinatorEvent::MemberEvicted { .. } => tracing::info!(target: "groups", "{event}"),
+        CoordinatorEvent::OffsetsExpired { .. } => tracing::debug!(target: "groups", "{event}"),
         CoordinatorEvent::TransactionTimedOut { .. } => tracing::info!(target: "transactions", "{event}"),
         CoordinatorEvent::ProducerFenced { .. } => tracing::info!(target: "transactions", "{event}"),
     }

@@ -40,6 +40,9 @@ pub(crate) struct Backlog {
     pub(crate) lag: u64,
     /// Records that were deleted unread; `None` if unknown.
     pub(crate) lost: Option<u64>,
+    /// Those of them that a consumer has asked for since. Always 0 from brokers up to 0.6.0.
+    #[serde(default)]
+    pub(crate) missed: u64,
     /// Age of the oldest unread record, 0 without one; `None` if unknown.
     pub(crate) age_seconds: Option<f64>,
     /// Time until `retention.ms` may delete that record; `None` without such a limit or record.
@@ -120,7 +123,14 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
         }
         let read = without_waiting(|| {
             if may_read || unread.deleted.is_empty() {
-                backlog.lost = Some(unread.reader.deleted_records(unread.deleted.clone())?);
+                let lost = unread.reader.deleted_records(unread.deleted.clone())?;
+                if lost > 0 {
+                    for missed in lag.missed.after(&positions[index]) {
+                        backlog.missed +=
+                            unread.reader.deleted_records(missed.start..missed.end.min(unread.deleted.end))?;
+                    }
+                }
+                backlog.lost = Some(lost);
             }
             if !matches!(oldest, Oldest::Local) {
                 return Ok(());

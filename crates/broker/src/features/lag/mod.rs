@@ -6,6 +6,9 @@
 //! - Without a response from the leader the lag is unknown, and so is every total that would include it.
 
 mod backlog;
+mod counters;
+mod losses;
+mod missed;
 mod remote;
 mod share;
 mod tiered;
@@ -15,6 +18,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use stream_metadata::MetadataImage;
 use stream_types::share::StoredState;
 use stream_types::{Monotonic, NodeId};
@@ -23,10 +27,14 @@ use crate::context::Context;
 use crate::coordinators::shards::Committed;
 use crate::coordinators::share_state::ShareState;
 use crate::features::store::StoreState;
+use counters::GroupCounters;
+use losses::TrackedOffsets;
+use missed::MissedOffsets;
 use remote::Requests;
 use unread::UnreadRecords;
 
 pub(crate) use backlog::{Backlog, Position, Retention};
+pub(crate) use counters::GroupCount;
 pub(crate) use remote::BacklogsRequest;
 
 /// With `WAITED_MAX`, these stay within Prometheus' default scrape timeout of 10 seconds.
@@ -42,6 +50,12 @@ pub(crate) struct Lag {
     store: Arc<StoreState>,
     share_state: Arc<ShareState>,
     unread: Arc<UnreadRecords>,
+    tracked: Mutex<TrackedOffsets>,
+    pub(crate) missed: MissedOffsets,
+    /// Records that were deleted before a group had read them.
+    pub(crate) lost: GroupCounters,
+    /// Records that were unread when a group's offsets expired.
+    pub(crate) expired_unread: GroupCounters,
 }
 
 /// How far a group is behind in one partition.
@@ -69,7 +83,16 @@ pub(crate) struct Measurement<'a> {
 
 impl Lag {
     pub(crate) fn new(context: Arc<Context>, store: Arc<StoreState>, share_state: Arc<ShareState>) -> Lag {
-        Lag { context, store, share_state, unread: Arc::default() }
+        Lag {
+            context,
+            store,
+            share_state,
+            unread: Arc::default(),
+            tracked: Mutex::default(),
+            missed: MissedOffsets::default(),
+            lost: GroupCounters::default(),
+            expired_unread: GroupCounters::default(),
+        }
     }
 
     /// Begins a measurement that does not wait for the `unreachable` brokers.

@@ -14,6 +14,7 @@ use stream_types::{ErrorCode, Offset};
 
 use super::{FetchPlan, Read, ReadFailure, RemoteWait};
 use crate::broker::Broker;
+use crate::features::lag::Position;
 use crate::features::store::read_partition::{PartitionRead, PartitionReadError};
 use crate::storage::partitions::Partition;
 
@@ -77,6 +78,13 @@ impl FetchPlan {
                     && reader.deleted_records(offset..log_start).map_err(|_| ReadFailure::WouldWait)? == 0 =>
             {
                 self.read_at(broker, partition, reader, log_start, limits)
+            }
+            ReadError::OffsetOutOfRange { log_start, .. }
+                if (Offset::ZERO..log_start).contains(&offset) && self.follower.is_none() =>
+            {
+                let fetched = Position { topic_id: partition.topic_id, partition: partition.id.partition, offset };
+                broker.lag.missed.record(&broker.image(), fetched, log_start);
+                Err(ReadFailure::of(partition, &error))
             }
             error => Err(ReadFailure::of(partition, &error)),
         }

@@ -77,7 +77,8 @@ impl Submission {
                             broker.partitions.early_rejections.record(now, self.connection, topic, index, &header);
                         }
                         let outcome = AppendOutcome::refused(error, None);
-                        self.fail_slot(slot, format_args!("{}-{}", topic_slots.name, data.index), outcome);
+                        let name = known.map_or(&*topic_slots.name, |known| &known.name);
+                        self.fail_slot(slot, name, data.index, outcome);
                     }
                 }
                 slot += 1;
@@ -104,7 +105,12 @@ impl Submission {
             }
         }
         if let Err(refusal) = partition.admit(now, self.connection, header.as_ref()) {
-            return self.fail_slot(slot, format_args!("{}", partition.id), partition.outcome_of(&refusal));
+            return self.fail_slot(
+                slot,
+                &partition.id.topic,
+                partition.id.partition.get(),
+                partition.outcome_of(&refusal),
+            );
         }
         match self.validate_inline(&partition, records, budget) {
             Ok(InlineValidation::Checked(batch)) => self.push(slot, partition, batch),

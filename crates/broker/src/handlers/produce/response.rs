@@ -24,6 +24,9 @@ use crate::telemetry::clients::Visit;
 /// The first version with leader hints.
 const HINTS_VERSION: i16 = 10;
 
+/// Of one request, only so many refused batches are noted for the status, which takes a lock.
+const NOTED_REFUSALS_MAX: usize = 64;
+
 /// The partitions of one topic, in the order of their slots in the response.
 #[derive(Debug)]
 pub(super) struct TopicSlots {
@@ -98,9 +101,8 @@ fn respond(
     topics: Vec<TopicSlots>,
     outcomes: Vec<AppendOutcome>,
 ) -> ResponseAction {
-    for outcome in outcomes.iter().filter(|outcome| !outcome.error.is_none()) {
-        broker.metrics.error(ApiKey::Produce, outcome.error);
-        producer_client.visit.client().inspect(|client| client.failed(ApiKey::Produce));
+    if outcomes.iter().any(|outcome| !outcome.error.is_none()) {
+        record_errors(broker, &producer_client.visit, &topics, &outcomes);
     }
     let mut leaders: Option<Leaders> = None;
     let mut outcomes = outcomes.into_iter();
@@ -151,6 +153,32 @@ fn respond(
         response.node_endpoints = endpoints.map(node).collect();
     }
     responder.respond(&response)
+}
+
+#[cold]
+fn record_errors(broker: &Broker, visit: &Visit, topics: &[TopicSlots], outcomes: &[AppendOutcome]) {
+    let image = broker.image();
+    let slots = topics.iter().flat_map(|topic| std::iter::repeat_n(topic, topic.partitions.len()));
+    let failed = slots.zip(outcomes).filter(|(_, outcome)| !outcome.error.is_none());
+
+    for (number, (topic, outcome)) in failed.enumerate() {
+        // From version 13 on, the request has only the id.
+        let name = image.topics().by_id(topic.topic_id).map_or(&*topic.name, |known| &known.name);
+        record_error(broker, visit, number, name, outcome.error);
+    }
+}
+
+/// Counts a refused batch. It is noted for the status if its `number` within the request is low.
+pub(super) fn record_error(broker: &Broker, visit: &Visit, number: usize, topic: &str, error: ErrorCode) {
+    broker.metrics.error(ApiKey::Produce, error);
+    if let Some(client) = visit.client() {
+        client.failed(ApiKey::Produce);
+    }
+
+    if number < NOTED_REFUSALS_MAX {
+        let client = visit.client().map(|client| &client.identity);
+        broker.metrics.produce_refusals.record(broker.clock.monotonic(), topic, client, error);
+    }
 }
 
 pub(super) fn reject_all(broker: &Broker, request: &Request, body: &ProduceRequest, error: ErrorCode) -> Pending {

@@ -9,6 +9,7 @@ use stream_log::CheckedBatch;
 use stream_partition::ConnectionId;
 use stream_wire::produce::ProduceRequest;
 
+use super::response::record_error;
 use super::verify::Unverified;
 use crate::broker::Broker;
 use crate::features::validation::Validated;
@@ -16,6 +17,7 @@ use crate::handlers::request::Request;
 use crate::storage::partitions::{
     Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob,
 };
+use crate::telemetry::clients::Visit;
 
 /// A request's batches on their way to the logs.
 pub(super) struct Submission {
@@ -24,6 +26,8 @@ pub(super) struct Submission {
     pub(super) version: i16,
     pub(super) buffer_bytes: usize,
     pub(super) acks: Acks,
+    /// With acks=0 there is no response in which errors could be counted.
+    unanswered_client: Option<Visit>,
     pub(super) timeout_ms: i32,
     pub(super) transactional_id: Option<Str>,
     pub(super) job: Arc<ProduceJob>,
@@ -63,6 +67,7 @@ impl Submission {
             connection: ConnectionId(request.session.number),
             version: request.version(),
             buffer_bytes: request.buffer_bytes,
+            unanswered_client: matches!(acks, Acks::None(_)).then(|| request.session.visit.clone()),
             acks,
             timeout_ms: body.timeout_ms,
             transactional_id: body.transactional_id.clone(),
@@ -106,12 +111,15 @@ impl Submission {
         if let Some(header) = header {
             partition.rejected(self.broker.clock.monotonic(), &header, outcome.error);
         }
-        self.fail_slot(slot, format_args!("{}", partition.id), outcome);
+        self.fail_slot(slot, &partition.id.topic, partition.id.partition.get(), outcome);
     }
 
-    pub(super) fn fail_slot(&self, slot: usize, partition: std::fmt::Arguments<'_>, outcome: AppendOutcome) {
+    pub(super) fn fail_slot(&self, slot: usize, topic: &str, index: i32, outcome: AppendOutcome) {
+        if let Some(visit) = &self.unanswered_client {
+            record_error(&self.broker, visit, slot, topic, outcome.error);
+        }
         if let Acks::None(closer) = &self.acks {
-            closer.close(format!("produce with acks=0 to {partition} failed: {}", outcome.error));
+            closer.close(format!("produce with acks=0 to {topic}-{index} failed: {}", outcome.error));
         }
         self.job.complete(slot, outcome);
     }

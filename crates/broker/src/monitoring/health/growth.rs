@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use stream_config::Voter;
 use stream_rpc::CallError;
-use stream_types::Offset;
+use stream_types::{NodeId, Offset};
 
 use super::known_nodes::{ask_controller_listener, is_voter};
 use crate::broker::Broker;
 
 /// Longer than DNS caches a pod's previous address. A node that cannot join must not keep this one out of service.
-const WAIT_MAX: Duration = Duration::from_secs(90);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(90);
 /// A new member that has not registered as a broker after this time is a dedicated controller.
 const REGISTRATION_MAX: Duration = Duration::from_secs(5);
 const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -26,7 +25,7 @@ pub(super) async fn wait_for_new_voters(broker: &Broker) {
         let at_start = broker.controller.status();
         if is_voter(&at_start, broker.node_id()) {
             for voter in broker.config.quorum_voters.iter().filter(|voter| !is_voter(&at_start, voter.node_id)) {
-                wait_for(broker, voter).await;
+                wait_for(broker, voter.node_id).await;
             }
         }
     };
@@ -35,24 +34,26 @@ pub(super) async fn wait_for_new_voters(broker: &Broker) {
     }
 }
 
-async fn wait_for(broker: &Broker, voter: &Voter) {
+/// Returns when the node has joined, or is not running.
+pub(super) async fn wait_for(broker: &Broker, node: NodeId) {
     let mut deadline = None;
     loop {
         let status = broker.controller.status();
-        let is_member =
-            status.voters.iter().chain(&status.observers).any(|member| member.replica.node == voter.node_id);
-        let has_joined = match broker.image().broker(voter.node_id) {
+        let is_member = status.voters.iter().chain(&status.observers).any(|member| member.replica.node == node);
+        let has_joined = match broker.image().broker(node) {
             Some(registered) => registered.is_active(),
             None => {
                 is_member && broker.clock.has_passed(*deadline.get_or_insert(broker.clock.deadline(REGISTRATION_MAX)))
             }
         };
-        if has_joined || !is_running(broker, voter).await || !broker.stopping.sleep(POLL_INTERVAL).await {
+        if has_joined || !is_running(broker, node).await || !broker.stopping.sleep(POLL_INTERVAL).await {
             return;
         }
     }
 }
 
-async fn is_running(broker: &Broker, voter: &Voter) -> bool {
+async fn is_running(broker: &Broker, node: NodeId) -> bool {
+    // Only voters have an address before they register.
+    let Some(voter) = broker.config.quorum_voters.iter().find(|voter| voter.node_id == node) else { return true };
     matches!(ask_controller_listener(broker, voter).await, Ok(_) | Err(CallError::TimedOut))
 }

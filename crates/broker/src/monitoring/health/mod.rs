@@ -15,6 +15,7 @@ mod feature_level;
 mod growth;
 mod hung_disk;
 pub(crate) mod inter_broker;
+pub(crate) mod joining;
 mod journal;
 pub mod known_nodes;
 pub(crate) mod min_isr;
@@ -76,6 +77,7 @@ const SOURCES: &[Source] = &[
     credentials::findings,
     configuration::findings,
     crate::cordon::findings,
+    joining::findings,
     feature_level::findings,
 ];
 

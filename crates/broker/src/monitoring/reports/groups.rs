@@ -10,6 +10,7 @@ use stream_security::acl::ResourceType;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::{GroupScope, Report, Reporter};
+use crate::broker::Broker;
 use crate::coordinators::shards::Committed;
 
 /// The topic id is zero where the offset's record has none.
@@ -53,7 +54,7 @@ impl Reporter<'_> {
                 add_offsets(report, &page);
             }),
         }
-        let mut trends: HashMap<Box<str>, f64> = self.broker.history.group_trends().into_iter().collect();
+        let mut trends = lag_trends(self.broker);
         for (id, group) in &mut report.groups {
             let topics = group.committed.len();
             // As in OffsetFetch.
@@ -173,4 +174,21 @@ fn classic_member(member: DescribedMember) -> Member {
         target_assignment: None,
         tasks: None,
     }
+}
+
+/// Records per second by which each group's lag grows. That of an archive grows until its next upload, which is no trend.
+fn lag_trends(broker: &Broker) -> HashMap<Box<str>, f64> {
+    /// How long after its interval an archive may take to upload and to commit.
+    const UPLOAD_SECONDS: f32 = 120.0;
+
+    let mut trends: HashMap<Box<str>, f64> = broker.history.group_trends().into_iter().collect();
+    for (_, archive) in broker.image().archived_topics() {
+        let due = archive.interval.as_secs_f32() + UPLOAD_SECONDS;
+        if let Some(growth) = trends.get_mut(archive.group.as_str())
+            && broker.history.group_age(&archive.group).is_none_or(|age| age <= due)
+        {
+            *growth = growth.min(0.0);
+        }
+    }
+    trends
 }

@@ -7,10 +7,13 @@
 mod broker;
 mod client_metrics;
 mod clients;
+mod disk_forecast;
 pub(crate) mod gather;
 pub(crate) mod group_rows;
 mod groups;
 mod holds;
+mod refused_records;
+mod retention_advice;
 mod set_aside;
 mod share_group;
 mod status;
@@ -209,7 +212,7 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
             report.broker = Some(reporter.describe_broker());
         }
         if query.status {
-            report.status = status::status(broker);
+            report.status = status::status(reporter);
         }
         if query.clients {
             report.clients = clients::clients(broker, reporter.client_instances(query.client_instance.as_deref()));

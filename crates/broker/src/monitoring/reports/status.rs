@@ -1,15 +1,15 @@
 //! This broker's disks, certificates, rejected clients and health findings, for users with Describe on the cluster.
 
-use std::collections::HashMap;
-
 use serde::{Deserialize, Serialize};
-use stream_admin::problems::{Certificate, RefusalKind, TokensSeen};
+use stream_admin::problems::{Certificate, FillingCause, Note, RefusalKind, TokensSeen};
 use stream_client::Finding;
 use stream_config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
 use stream_http::console::{DirState, LogDir, TurnedAway};
+use stream_security::acl::ResourceType;
 
+use super::Reporter;
 use crate::broker::Broker;
-use crate::monitoring::health;
+use crate::monitoring::{disk_usage, health};
 use crate::security::audit::{Refused, Why};
 
 /// A rejected client is reported for this long (milliseconds).
@@ -21,20 +21,40 @@ pub(crate) struct Status {
     pub(crate) log_dirs: Vec<LogDir>,
     /// `hanzo.disk.reserve.bytes`
     pub(crate) reserve_bytes: u64,
+    /// `hanzo.disk.priority.headroom.bytes`
+    pub(crate) headroom_bytes: u64,
+    /// Those that the user may describe.
+    pub(crate) priority_topics: Vec<String>,
     /// Paths of log directories, with the seconds until they are full.
     pub(crate) filling: Vec<(String, f64)>,
+    pub(crate) filling_causes: Vec<FillingCause>,
+    pub(crate) notes: Vec<Note>,
     pub(crate) certificates: Vec<Certificate>,
     pub(crate) refusals: Vec<TurnedAway>,
     /// None from 0.5.0 and older.
     pub(crate) tokens: Option<TokensSeen>,
 }
 
-pub(super) fn status(broker: &Broker) -> Status {
+pub(super) fn status(reporter: Reporter<'_>) -> Status {
+    let broker = reporter.broker;
     let now = broker.clock.wall().0;
+    let usages = disk_usage::measure(broker);
+    let forecasts = reporter.disk_forecasts(&usages);
+    let priority = &broker.config.disk_priority;
+
     Status {
         log_dirs: log_dirs(broker),
         reserve_bytes: broker.config.disk_reserve_bytes,
-        filling: filling(broker),
+        headroom_bytes: priority.headroom_bytes,
+        priority_topics: priority
+            .topics
+            .iter()
+            .filter(|topic| reporter.sees(ResourceType::Topic, topic))
+            .cloned()
+            .collect(),
+        filling: forecasts.iter().map(|(cause, seconds)| (cause.path.clone(), *seconds)).collect(),
+        filling_causes: forecasts.into_iter().map(|(cause, _)| cause).collect(),
+        notes: [reporter.refused_records(), reporter.retention_notes(&usages)].concat(),
         certificates: certificates(broker),
         refusals: refusals(broker).into_iter().filter(|refusal| now - refusal.at < REFUSALS_MILLIS).collect(),
         tokens: Some(broker.credentials.tokens_seen(&broker.config)),
@@ -98,18 +118,6 @@ fn log_dirs(broker: &Broker) -> Vec<LogDir> {
         dirs.push(dir);
     }
     dirs
-}
-
-/// Log directories whose free space shrinks, with the seconds until they are full.
-fn filling(broker: &Broker) -> Vec<(String, f64)> {
-    let trends: HashMap<Box<str>, f64> = broker.history.disk_trends().into_iter().collect();
-    let disks = broker.disk_space.known().filter_map(|(path, space, is_full)| {
-        let path = path.to_string_lossy();
-        let shrink_rate = -trends.get(&*path)?;
-        let left = space.free_bytes.saturating_sub(broker.config.disk_reserve_bytes) as f64;
-        (shrink_rate > 0.0 && !is_full).then(|| (path.into_owned(), left / shrink_rate))
-    });
-    disks.collect()
 }
 
 fn certificates(broker: &Broker) -> Vec<Certificate> {

@@ -50,6 +50,8 @@ pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) 
             free_bytes: dir.free_bytes,
         }));
         symptoms.filling.extend(status.filling.iter().map(|(path, seconds)| (broker, path.clone(), *seconds)));
+        symptoms.filling_causes.extend(status.filling_causes.iter().cloned());
+        symptoms.notes.extend(status.notes.iter().cloned());
         symptoms.certificates.extend(status.certificates.iter().cloned());
         refusals.extend(status.refusals.iter().map(|refusal| (broker, refusal.clone())));
     }

@@ -1,6 +1,6 @@
 //! What this broker did over the last hours, in bounded memory: a value each [`STEP`] for an hour, and means of them for a day.
 //!
-//! - Of the broker each of [`TRACKS`]; of topics the records that come in, of groups their lag in records and seconds, of disks what is free.
+//! - Of the broker each of [`TRACKS`]; of topics their size and incoming records, of groups their lag in records and seconds, of disks what is free.
 //! - Of topics and groups the largest are kept, each kind [`NAMES_MAX`] at most. A series takes some 4.5 kB: all of it fits into 4 MB.
 //! - Whoever is gone is forgotten at the next step, and everything at a restart.
 
@@ -8,6 +8,7 @@ mod named;
 mod restless;
 mod series;
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -23,13 +24,13 @@ pub(crate) use series::Range;
 pub(crate) const STEP: Duration = Duration::from_secs(10);
 /// Topics that are kept, and groups.
 const NAMES_MAX: usize = 256;
+/// Sizes that are kept, each of one topic in one log directory.
+const TOPIC_SIZES_MAX: usize = 96;
 const DISKS_MAX: usize = 16;
-/// A trend is that of the last five minutes, of a disk that of the last hour.
+/// A group's trend is that of the last five minutes.
 const TREND_STEPS: usize = 30;
-const DISK_TREND_STEPS: usize = 360;
 /// With fewer values there is no trend.
 const TREND_STEPS_MIN: usize = 3;
-const DISK_TREND_STEPS_MIN: usize = 60;
 
 /// What is kept of the broker, in this order.
 pub(crate) const TRACKS: [&str; 8] = [
@@ -53,6 +54,8 @@ pub(crate) struct Sample {
     pub(crate) tracks: [f32; TRACKS.len()],
     /// Free bytes of the file system of each log directory.
     pub(crate) disks: Vec<(Box<str>, f32)>,
+    /// Bytes of each topic in each log directory.
+    pub(crate) topic_sizes: Vec<(Box<str>, f32)>,
     /// Records that come in (per second).
     pub(crate) topics: Vec<(Box<str>, f32)>,
     /// Lags of groups (records).
@@ -61,6 +64,21 @@ pub(crate) struct Sample {
     pub(crate) ages: Vec<(Box<str>, f32)>,
     /// Generations of groups.
     pub(crate) generations: Vec<(Box<str>, i32)>,
+}
+
+/// The time over which the trend of a disk is taken.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum DiskPeriod {
+    /// Two of retention's default intervals, so that what it deletes is included.
+    TenMinutes,
+    Hour,
+}
+
+/// Bytes per second, by the names in [`Sample`].
+#[derive(Debug)]
+pub(crate) struct DiskTrends {
+    pub(crate) free: HashMap<Box<str>, f64>,
+    pub(crate) topic_sizes: HashMap<Box<str>, f64>,
 }
 
 /// The last hours.
@@ -76,6 +94,7 @@ struct State {
     last: Option<(WallMillis, u64)>,
     tracks: [Series; TRACKS.len()],
     disks: Named,
+    topic_sizes: Named,
     topics: Named,
     lags: Named,
     ages: Named,
@@ -97,6 +116,7 @@ impl History {
             last: None,
             tracks: Default::default(),
             disks: Named::new(DISKS_MAX),
+            topic_sizes: Named::new(TOPIC_SIZES_MAX),
             topics: Named::new(NAMES_MAX),
             lags: Named::new(NAMES_MAX),
             ages: Named::new(NAMES_MAX),
@@ -118,6 +138,7 @@ impl History {
             series.push(step, missed, value);
         }
         state.disks.note(step, missed, &sample.disks);
+        state.topic_sizes.note(step, missed, &sample.topic_sizes);
         state.topics.note(step, missed, &sample.topics);
         state.lags.note(step, missed, &sample.lags);
         state.ages.note(step, missed, &sample.ages);
@@ -165,9 +186,32 @@ impl History {
         self.state.lock().lags.slopes(TREND_STEPS, TREND_STEPS_MIN)
     }
 
-    /// Bytes that become free on each disk (per second).
-    pub(crate) fn disk_trends(&self) -> Vec<(Box<str>, f64)> {
-        self.state.lock().disks.slopes(DISK_TREND_STEPS, DISK_TREND_STEPS_MIN)
+    /// How free space and the sizes of topics change.
+    pub(crate) fn disk_trends(&self, period: DiskPeriod) -> DiskTrends {
+        let (steps, steps_min) = match period {
+            DiskPeriod::TenMinutes => (60, 6),
+            DiskPeriod::Hour => (360, 60),
+        };
+        let state = self.state.lock();
+        DiskTrends {
+            free: state.disks.slopes(steps, steps_min).into_iter().collect(),
+            topic_sizes: state.topic_sizes.slopes(steps, TREND_STEPS_MIN).into_iter().collect(),
+        }
+    }
+
+    /// What a topic has gained in the last `seconds`, without the steps in which it has shrunk (bytes).
+    pub(crate) fn topic_gain(&self, name: &str, seconds: f64) -> f64 {
+        let state = self.state.lock();
+        let Some(series) = state.topic_sizes.get(name) else { return 0.0 };
+
+        let sizes: Vec<f32> = series.values(Range::Hour).into_iter().flatten().collect();
+        let steps = sizes.windows(2).rev().take((seconds / STEP.as_secs_f64()) as usize);
+        steps.map(|pair| f64::from(pair[1] - pair[0]).max(0.0)).sum()
+    }
+
+    /// The last known age of the group's oldest unread record (seconds).
+    pub(crate) fn group_age(&self, group: &str) -> Option<f32> {
+        self.state.lock().ages.get(group)?.values(Range::Hour).into_iter().flatten().next_back()
     }
 
     /// Groups that rebalance again and again, with how often they did in the last five minutes.

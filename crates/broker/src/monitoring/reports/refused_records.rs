@@ -1,0 +1,55 @@
+//! Notes about producers whose records this broker refuses. They quote no error message, because that can quote a record.
+
+use stream_admin::figure::duration;
+use stream_admin::problems::{Note, kind};
+use stream_security::acl::ResourceType;
+use stream_types::ErrorCode;
+
+use super::Reporter;
+use crate::telemetry::produce_refusals::ProduceRefusal;
+
+impl Reporter<'_> {
+    /// For a user with Describe on the cluster, which also shows the clients.
+    pub(super) fn refused_records(self) -> Vec<Note> {
+        let now = self.broker.clock.monotonic();
+        let mut notes = Vec::new();
+        for ProduceRefusal { topic, client, error, last, .. } in self.broker.metrics.produce_refusals.reported(now) {
+            if !self.sees(ResourceType::Topic, &topic) {
+                continue;
+            }
+
+            let client = match client {
+                Some(client) => format!("client '{}' ({} at {})", client.client_id, client.user, client.ip),
+                None => "an HTTP or unlisted client".to_owned(),
+            };
+            let message = format!(
+                "broker {} refused records for topic {topic} from {client} with {}, last {} ago{}",
+                self.broker.node_id(),
+                error.name(),
+                duration(now.since(last).as_secs_f64()),
+                explain(error).map(|reason| format!(": {reason}")).unwrap_or_default()
+            );
+            let cause = format!("{client} {}", error.name());
+            notes.push(Note { kind: kind::RECORDS_REFUSED.to_owned(), topic, cause, message });
+        }
+        notes
+    }
+}
+
+fn explain(error: ErrorCode) -> Option<&'static str> {
+    Some(match error {
+        ErrorCode::InvalidTimestamp => {
+            "their timestamps are beyond message.timestamp.after.max.ms or message.timestamp.before.max.ms; check the clocks"
+        }
+        ErrorCode::InvalidRecord => "they fail validation, lack the key that a compacted topic needs, or are malformed",
+        ErrorCode::MessageTooLarge => "a batch exceeds max.message.bytes",
+        ErrorCode::RecordListTooLarge => "a batch exceeds segment.bytes",
+        ErrorCode::CorruptMessage => "a batch has a wrong checksum",
+        ErrorCode::TopicAuthorizationFailed => "the user may not write to the topic",
+        ErrorCode::TransactionalIdAuthorizationFailed => "the user may not use its transactional id",
+        ErrorCode::UnknownTopicOrPartition => "the topic or partition does not exist",
+        ErrorCode::KafkaStorageError => "a log directory is full or has failed",
+        ErrorCode::OutOfOrderSequenceNumber => "an earlier batch of the producer is missing",
+        _ => return None,
+    })
+}
