@@ -130,18 +130,58 @@ groups:
           runbook: docs/problems.md#other-alerts
           action: "This is a broker bug: report it with the log lines from that time."
 
+      # The first errors come back for the same records, so one in five minutes is enough. A failover or a deploy can cause the others, which
+      # must therefore go on without a pause. Those by which a producer learns of a new leader or of its successor never count.
+      - alert: KafkaProduceErrors
+        expr: |
+          sum by (job, namespace, error) (increase(kafka_request_errors_total{api="Produce",
+            error=~"INVALID_(TIMESTAMP|RECORD|REQUIRED_ACKS|TOPIC_EXCEPTION)|CORRUPT_MESSAGE|POLICY_VIOLATION|.*_TOO_LARGE|.*_AUTHORIZATION_FAILED|UNSUPPORTED_.*"}[5m])) > 0
+          or sum by (job, namespace, error) (increase(kafka_request_errors_total{api="Produce",
+            error!~"NOT_LEADER_OR_FOLLOWER|CONCURRENT_TRANSACTIONS|INVALID_PRODUCER_EPOCH|PRODUCER_FENCED"}[2m])) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "brokers keep refusing records with {{ $labels.error }}"
+          runbook: docs/problems.md#warnings
+          action: "`hanzo-stream cluster status` names the topic, the client and the cause. A producer drops such records at once, or when its retries end."
+
+      # Only attempts to log in count. A port scan, a health check and a failed TLS handshake make none.
+      - alert: KafkaLoginsFailing
+        expr: sum by (job, namespace, mechanism) (increase(kafka_authentications_total{result="failure"}[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "logins with {{ $labels.mechanism }} keep failing"
+          runbook: docs/troubleshooting.md#connections-and-logins
+          action: "`hanzo-stream cluster status` names the client's address, the user and the cause. A producer that cannot log in loses its records when their delivery timeout ends."
+
   - name: hanzo-stream-disk
     rules:
       - alert: KafkaDiskFilling
         expr: |
           predict_linear(hanzo_log_directory_free_bytes[6h], 24 * 3600) < on (job, namespace, instance) group_left () hanzo_disk_reserve_bytes
-          and hanzo_log_directory_free_bytes / hanzo_log_directory_size_bytes < 0.4
+          and (hanzo_log_directory_free_bytes - on (job, namespace, instance) group_left () hanzo_disk_reserve_bytes)
+            / hanzo_log_directory_size_bytes < 0.4
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.directory }} on {{ $labels.instance }} will be full within a day"
           runbook: docs/storage.md#disk-full
-          action: "`hanzo-stream cluster log-dirs` shows what is large. Lower retention.ms or retention.bytes of those topics, or enlarge the volume."
+          action: "`hanzo-stream cluster status` names the topic that grows and the command that helps, and `hanzo-stream cluster log-dirs` shows what is large."
+
+      # Retention deletes every five minutes, so a shorter trend or wait would take its pauses for growth.
+      - alert: KafkaDiskFillingFast
+        expr: |
+          predict_linear(hanzo_log_directory_free_bytes[10m], 3600) < on (job, namespace, instance) group_left () hanzo_disk_reserve_bytes
+          and (hanzo_log_directory_free_bytes - on (job, namespace, instance) group_left () hanzo_disk_reserve_bytes > 0)
+            / hanzo_log_directory_size_bytes < 0.4
+          and hanzo_log_directory_free_bytes < hanzo_log_directory_free_bytes offset 5m
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.directory }} on {{ $labels.instance }} will be full within an hour"
+          runbook: docs/storage.md#disk-full
+          action: "`hanzo-stream cluster status` names the topic that grows and the command that helps. Otherwise stop its producer, or enlarge the volume."
 
       - alert: KafkaDiskAlmostFull
         expr: hanzo_log_directory_free_bytes / hanzo_log_directory_size_bytes < 0.1
@@ -150,7 +190,7 @@ groups:
         annotations:
           summary: "{{ $labels.directory }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
           runbook: docs/storage.md#disk-full
-          action: "Act now, as for KafkaDiskFilling: when only hanzo.disk.reserve.bytes is left, produce requests are rejected."
+          action: "Act now, as for KafkaDiskFilling: when only the reserve and the headroom of priority topics are left, produce requests are rejected."
 
       - alert: KafkaRecordsSetAside
         expr: hanzo_problems{kind="records-set-aside"} > 0
@@ -177,7 +217,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects records: {{ $labels.directory }} is full"
           runbook: docs/storage.md#disk-full
-          action: "Consumers, retention and DeleteRecords continue. Lower retention of large topics, delete records, or enlarge the volume; writes resume automatically. Do not remove files by hand."
+          action: "`hanzo-stream cluster status` says whether priority topics still work. Consumers, retention and DeleteRecords continue. Lower retention of large topics, delete records, or enlarge the volume; writes resume automatically. Do not remove files by hand."
 
       - alert: KafkaSlowFlush
         expr: histogram_quantile(0.99, sum by (job, namespace, instance, le) (rate(kafka_log_flush_duration_seconds_bucket[5m]))) > 0.5
@@ -247,12 +287,29 @@ groups:
           action: "Raise retention.bytes of the topic if the disk allows, then let the group catch up."
 
       - alert: KafkaConsumerGroupLostRecords
-        expr: sum by (job, namespace, group, topic) (kafka_consumer_group_lost_records) > 0
+        # The gauge falls to zero with the group's next commit. The counter's series begins above zero, which is no increase.
+        expr: |
+          sum by (job, namespace, group, topic) (kafka_consumer_group_lost_records) > 0
+          or round(max by (job, namespace, group, topic) (
+            increase(hanzo_consumer_group_lost_records_total[1h]) > 0
+            or (hanzo_consumer_group_lost_records_total unless last_over_time(hanzo_consumer_group_lost_records_total[1h] offset 1h))))
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} were deleted before group {{ $labels.group }} had read them"
           runbook: docs/undo.md#purged-or-expired-records
           action: "If the topic is backed up, `topics restore` can bring them back. The group continues according to its auto.offset.reset. Raise the topic's retention."
+
+      - alert: KafkaConsumerGroupOffsetsExpired
+        # A series begins above zero, which is no increase.
+        expr: |
+          max by (job, namespace, group, topic) (
+            increase(hanzo_consumer_group_expired_unread_records_total[1d]) > 0
+            or (hanzo_consumer_group_expired_unread_records_total unless last_over_time(hanzo_consumer_group_expired_unread_records_total[1h] offset 1d)))
+        labels: {severity: warning}
+        annotations:
+          summary: "the offsets of group {{ $labels.group }} expired before it had read all of {{ $labels.topic }}"
+          runbook: docs/problems.md#other-alerts
+          action: "If the group is still needed, reset its offsets before it starts: with auto.offset.reset=latest it skips those records. Add it to the topic's hanzo.retention.groups."
 
       - alert: KafkaRetentionHoldAtRisk
         expr: max by (job, namespace, group, topic) (hanzo_retention_hold_at_risk) > 0

@@ -829,3 +829,135 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="KafkaCaptureConnections"}', value: 1}
+  - name: "KafkaProduceErrors: a wrong clock, and a record every three minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'kafka_request_errors_total{job="hanzo-stream",instance="kafka-0:8080",api="Produce",error="INVALID_TIMESTAMP"}', values: '1x2 2x2 3x2 4x2 5x2 6x2 7x2 8x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaProduceErrors"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: "KafkaProduceErrors: a retriable error that does not end"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'kafka_request_errors_total{job="hanzo-stream",instance="kafka-0:8080",api="Produce",error="NOT_ENOUGH_REPLICAS"}', values: '0+60x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaProduceErrors"}', value: 1}
+  - name: "KafkaLoginsFailing: an old password"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'kafka_authentications_total{job="hanzo-stream",instance="kafka-0:8080",mechanism="PLAIN",result="failure"}', values: '0+6x20 120x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaLoginsFailing"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: "no alert: failovers, a long deploy, a password that changes during one, and a port scan"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'kafka_request_errors_total{job="hanzo-stream",instance="kafka-0:8080",api="Produce",error="NOT_LEADER_OR_FOLLOWER"}', values: '0+500x40'}
+      - {series: 'kafka_request_errors_total{job="hanzo-stream",instance="kafka-0:8080",api="Produce",error="INVALID_PRODUCER_EPOCH"}', values: '0+2x40'}
+      - {series: 'kafka_request_errors_total{job="hanzo-stream",instance="kafka-0:8080",api="Produce",error="REQUEST_TIMED_OUT"}', values: '0x2 9x2 18x2 27x2 36x2 45x2 54x2 63x20'}
+      - {series: 'kafka_authentications_total{job="hanzo-stream",instance="kafka-0:8080",mechanism="PLAIN",result="failure"}', values: '0+50x8 400x30'}
+      - {series: 'hanzo_audit_authentication_failed_total{job="hanzo-stream",instance="kafka-0:8080"}', values: '0+100x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples: []
+  - name: "KafkaDiskFillingFast: 20 MB/s fill the second half of 50 GiB in 20 minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_log_directory_free_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '26843545600x59 26843545600-1.2e9x20'}
+      - {series: 'hanzo_log_directory_size_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '53687091200x600'}
+      - {series: 'hanzo_disk_reserve_bytes{job="hanzo-stream",instance="kafka-0:8080"}', values: '2214592512x600'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 69m
+        exp_samples:
+          - {labels: '{alertname="KafkaDiskFillingFast"}', value: 1}
+  - name: "no alert: tiered topics at 50 MB/s, of which retention deletes every five minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_log_directory_free_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4 31e9-3e9x4'}
+      - {series: 'hanzo_log_directory_size_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '53687091200x600'}
+      - {series: 'hanzo_disk_reserve_bytes{job="hanzo-stream",instance="kafka-0:8080"}', values: '2214592512x600'}
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[59m]))
+        eval_time: 59m
+        exp_samples: []
+  - name: "no alert: the shipped catalog at 2 GB an hour, up to its local limits"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_log_directory_free_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '33e9-35e6x60'}
+      - {series: 'hanzo_log_directory_size_bytes{job="hanzo-stream",instance="kafka-0:8080",directory="/data"}', values: '53687091200x600'}
+      - {series: 'hanzo_disk_reserve_bytes{job="hanzo-stream",instance="kafka-0:8080"}', values: '2214592512x600'}
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 1h
+        exp_samples: []
+  - name: "KafkaConsumerGroupLostRecords: a live group, whose gauge no scrape has seen"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_consumer_group_lost_records_total{job="hanzo-stream",instance="kafka-0:8080",group="billing",topic="llm_usage"}', values: '_x5 1770x80 1800x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="KafkaConsumerGroupLostRecords"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="KafkaConsumerGroupLostRecords"}', value: 1}
+  - name: "KafkaConsumerGroupOffsetsExpired: at once, and beyond the first hour"
+    interval: 4m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_consumer_group_expired_unread_records_total{job="hanzo-stream",instance="kafka-0:8080",group="billing",topic="llm_usage"}', values: '_x2 288x400'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="KafkaConsumerGroupOffsetsExpired"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="KafkaConsumerGroupOffsetsExpired"}', value: 1}
