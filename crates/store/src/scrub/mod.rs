@@ -50,6 +50,8 @@ struct Scrubber {
     backups: BackupStatus,
     /// One repair at a time: each holds up to three parts of an upload in memory.
     repairs: Semaphore,
+    /// Limits the downloads of tiered batches.
+    reads: Semaphore,
 }
 
 /// Runs until it is dropped. Without a `pace` it only serves requests. `random` should differ between processes.
@@ -61,7 +63,9 @@ pub async fn run(
     pace: Option<Pace>,
     random: u64,
 ) {
-    let scrubber = Arc::new(Scrubber { host: Box::new(host), store, scrub, backups, repairs: Semaphore::new(1) });
+    let reads = Semaphore::new(segments::READS_MAX);
+    let scrubber =
+        Arc::new(Scrubber { host: Box::new(host), store, scrub, backups, repairs: Semaphore::new(1), reads });
     let passes = async {
         if let Some(pace) = pace {
             Box::pin(passes::run(&scrubber, pace, random)).await;

@@ -156,7 +156,15 @@ impl Scrubber {
     }
 
     /// Confirms the offsets up to the first segment that is not intact, which becomes a suspect.
-    async fn confirm(&self, key: PartitionKey, offsets: Range<Offset>) {
+    async fn confirm(&self, key: PartitionKey, mut offsets: Range<Offset>) {
+        // Retention repeats its request while a check runs. What it has deleted since must not be downloaded again.
+        if let Some(source) = self.host.source(key) {
+            offsets.start = offsets.start.max(source.log.local_start());
+        }
+        if offsets.is_empty() {
+            return;
+        }
+
         let began = Instant::now();
         let (mut end, mut has_read) = (offsets.start, false);
         let manifest = match self.current_manifest(key).await {

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use futures_util::stream::iter;
+use futures_util::{StreamExt, TryStreamExt};
 use stream_remote::tier::{FormatError, Manifest, PartitionKey, RemoteSegment, SegmentIndex, SegmentState};
 use stream_types::{Offset, TieredRange};
 
 use super::Scrubber;
 use crate::StoreError;
 use crate::read::Source;
-use crate::read::chunk::Chunk;
+use crate::read::chunk::{Chunk, Span};
 use crate::read::download::span;
 use crate::tier::Manifests;
 
@@ -16,6 +18,10 @@ use crate::tier::Manifests;
 pub(super) const SAMPLE_BYTES: u64 = 1 << 20;
 /// The size of one request for a segment that is read whole.
 const READ_BYTES: u64 = 4 << 20;
+/// Concurrent requests for one segment. With one, the store's latency would limit a partition's local retention to less than its uploads.
+const SEGMENT_READS_MAX: usize = 4;
+/// Concurrent requests for all segments, which bounds their memory.
+pub(super) const READS_MAX: usize = 16;
 /// A segment has three objects to repair, and is checked again after each.
 const CHECKS_MAX: usize = 4;
 
@@ -74,24 +80,32 @@ impl Scrubber {
         }
         let index = self.read(key.index(&segment.id), |bytes| SegmentIndex::decode(bytes, &segment.id)).await;
         let index = index.map_err(failed(Object::Index))?;
-        let mut next = sample;
-        while let Some(index) = &index
-            && let Some((from, bytes)) = next.choose(segment, index)
-        {
-            let span = span(key, segment, index, from, bytes as usize).map_err(failed(Object::Index))?;
-            let bytes = self.store.get_range(&log, span.positions.clone()).await.map_err(failed(Object::Log))?;
-            self.scrub.tier().add_bytes(bytes.len() as u64);
-            // A chunk ends before a damaged batch, and the next one then fails.
-            let mut offset = from;
-            while offset < span.offsets.end {
-                let damaged =
-                    |reason| Failure { object: Object::Log, offset, error: StoreError::damaged(&log, reason) };
-                offset = Chunk::verify(&bytes, &span, offset).map_err(damaged)?.end;
-            }
-            next = if matches!(sample, Sample::From(_)) && offset > from { Sample::From(offset) } else { Sample::None };
+        if let Some(index) = &index {
+            let spans = sample.spans(key, segment, index).map_err(failed(Object::Index))?;
+            let reads: Vec<_> =
+                spans.into_iter().map(|(from, span)| self.verify_span(&log, segment, from, span)).collect();
+            // In order, so that the failure is that of the first damaged batch.
+            iter(reads).buffered(SEGMENT_READS_MAX).try_collect::<()>().await?;
         }
         let state = self.read(key.state(&segment.id), |bytes| SegmentState::decode(bytes, &segment.id)).await;
         state.map(drop).map_err(failed(Object::State))
+    }
+
+    /// Downloads a part of the `.log` object, and checks its batches from `from` on.
+    async fn verify_span(&self, log: &str, segment: &RemoteSegment, from: Offset, span: Span) -> Result<(), Failure> {
+        let failed = |offset, error| Failure { object: Object::Log, offset, error };
+        let _permit = self.reads.acquire().await;
+        let bytes = self.store.get_range(log, span.positions.clone()).await;
+        let bytes = bytes.map_err(|error| failed(segment.end.plus(-1), error))?;
+        self.scrub.tier().add_bytes(bytes.len() as u64);
+
+        // A chunk ends before a damaged batch, and the next one then fails.
+        let mut offset = from;
+        while offset < span.offsets.end {
+            let damaged = |reason| failed(offset, StoreError::damaged(log, reason));
+            offset = Chunk::verify(&bytes, &span, offset).map_err(damaged)?.end;
+        }
+        Ok(())
     }
 
     /// `None` for an intact object of a later release, which must not be replaced.
@@ -152,6 +166,23 @@ impl Scrubber {
 }
 
 impl Sample {
+    /// The parts of the `.log` object to read, each with the first offset to check.
+    fn spans(
+        self,
+        key: PartitionKey,
+        segment: &RemoteSegment,
+        index: &SegmentIndex,
+    ) -> Result<Vec<(Offset, Span)>, StoreError> {
+        let mut spans = Vec::new();
+        let mut next = self;
+        while let Some((from, bytes)) = next.choose(segment, index) {
+            let span = span(key, segment, index, from, bytes as usize)?;
+            next = if matches!(self, Sample::From(_)) { Sample::From(span.offsets.end) } else { Sample::None };
+            spans.push((from, span));
+        }
+        Ok(spans)
+    }
+
     /// The first offset, and the number of bytes from the index entry before it.
     fn choose(self, segment: &RemoteSegment, index: &SegmentIndex) -> Option<(Offset, u64)> {
         match self {
