@@ -123,15 +123,29 @@ impl Gaps {
             | Refusal::Switching
             | Refusal::Log(AppendError::TransactionEnded { .. }) => ErrorCode::NotEnoughReplicas,
             Refusal::Offline
-            | Refusal::Log(AppendError::NoSpace(_) | AppendError::Offline { .. } | AppendError::Damaged { .. }) => {
-                ErrorCode::KafkaStorageError
-            }
+            | Refusal::Log(
+                AppendError::NoSpace(_)
+                | AppendError::Offline { .. }
+                | AppendError::Damaged { .. }
+                | AppendError::LostTail { .. },
+            ) => ErrorCode::KafkaStorageError,
             Refusal::NotOpen
             | Refusal::NotLeader
             | Refusal::Log(AppendError::OffsetGoesBack { .. } | AppendError::EpochGoesBack { .. }) => {
                 ErrorCode::NotLeaderOrFollower
             }
-            Refusal::Log(_) | Refusal::Deleted | Refusal::Mirror => return,
+            // Each is named, so that a new retriable error cannot end up here unnoticed.
+            Refusal::Log(
+                AppendError::OutOfOrderSequence { .. }
+                | AppendError::InvalidProducerEpoch { .. }
+                | AppendError::CoordinatorFenced { .. }
+                | AppendError::NotInTransaction { .. }
+                | AppendError::TransactionOpen { .. }
+                | AppendError::LargerThanSegment { .. }
+                | AppendError::Batch(_),
+            )
+            | Refusal::Deleted
+            | Refusal::Mirror => return,
         };
         self.insert(now, header, Gap::new(now, header, error));
     }

@@ -11,6 +11,7 @@ mod groups;
 mod idle_partitions;
 mod kafka_parity;
 mod ledger;
+mod limited_retries;
 mod migration;
 mod new_topics;
 #[cfg(all(feature = "planted", target_env = "gnu"))]

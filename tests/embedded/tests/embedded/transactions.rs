@@ -15,6 +15,7 @@ use stream_wire::produce::ProduceRequest;
 use stream_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
+use crate::limited_retries::Sender;
 
 const ID: &str = "aggregator";
 /// The versions of Produce and EndTxn.
@@ -148,6 +149,33 @@ fn a_batch_does_not_overtake_one_that_arrived_corrupt() {
         let later = producer.send(&producer.batch(1, "third")).await.expect_err("it must not overtake");
         assert_eq!(later.code(), Some(ErrorCode::KafkaStorageError));
         assert_eq!([producer.produce(0, "second").await, producer.produce(1, "third").await], [1, 2]);
+    });
+}
+
+#[test]
+fn a_producer_that_gave_up_on_an_unverified_batch_gets_the_sequence_error_and_resumes() {
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
+        let producer = Producer::transactional(&cluster, KIP_890).await;
+        let sender = Sender::connect(&cluster).await;
+        let refusal = async |sequence| {
+            let request = produce_request("orders", 0, &producer.batch(sequence, "given up"));
+            let request = ProduceRequest { transactional_id: Some(ID.into()), ..request };
+            sender.call(&request).await.expect_err("the transaction lacks its first batch").code()
+        };
+
+        cluster.freeze(3);
+        assert_eq!(refusal(0).await, Some(ErrorCode::NotEnoughReplicas));
+        cluster.thaw(3);
+        cluster.wait_until_healthy().await;
+
+        assert_eq!(refusal(1).await, Some(ErrorCode::KafkaStorageError));
+        assert_eq!(refusal(1).await, Some(ErrorCode::OutOfOrderSequenceNumber));
+
+        let mut next_epoch = Producer::transactional(&cluster, KIP_890).await;
+        next_epoch.produce(0, "second").await;
+        next_epoch.commit(&cluster.client).await.expect("it is complete");
+        assert_eq!(Vec::from_iter(cluster.read("orders", 0).await.into_values()), ["first", "second"]);
     });
 }
 
