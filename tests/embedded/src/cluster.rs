@@ -13,7 +13,7 @@ use stream_config::{Arguments, ServerConfig};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Loss, MemoryDisk};
 
-use crate::disk::{Jitter, Operation, Pause};
+use crate::disk::{DirFailure, Jitter, Operation, Pause};
 use crate::eventually;
 use crate::host::EmbeddedHost;
 use crate::process::Process;
@@ -326,6 +326,18 @@ impl Cluster {
     pub fn set_disk_full(&self, node: i32, is_full: bool) {
         self.note(format_args!("the disk of {node} {}", if is_full { "is full" } else { "has room" }));
         self.machine(node, |machine| machine.host.gate.set_full(is_full));
+    }
+
+    /// The node's file systems report this much free space from now on, also after a restart. No write fails because of it.
+    pub(crate) fn set_free_bytes(&self, node: i32, bytes: u64) {
+        self.note(format_args!("the disk of {node} has {bytes} bytes free"));
+        self.machine(node, |machine| machine.host.gate.set_free_bytes(bytes));
+    }
+
+    /// The directory fails, also after a restart, until `None` repairs it.
+    pub(crate) fn set_dir_failure(&self, node: i32, dir: &Path, failure: Option<DirFailure>) {
+        self.note(format_args!("the failure of {} on {node} is {failure:?}", dir.display()));
+        self.machine(node, |machine| machine.host.gate.set_dir_failure(dir, failure));
     }
 
     /// The node's running or next process may not open this file. It keeps a file that is open already.

@@ -17,6 +17,7 @@ use crate::eventually;
 
 /// In real time a sync in memory is instant. In virtual time nothing else could then happen during one.
 const VIRTUAL_SYNC_MAX: Duration = Duration::from_millis(1);
+const EIO: i32 = 5;
 
 /// What is done to a file or a directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,6 +32,15 @@ pub enum Operation {
     Remove,
 }
 
+/// How a directory fails.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum DirFailure {
+    /// Only changes fail.
+    ReadOnly,
+    /// Every operation fails.
+    Io,
+}
+
 /// Every disk operation of one process passes through this.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
@@ -43,6 +53,9 @@ pub(crate) struct Gate {
 struct State {
     is_closed: bool,
     is_full: bool,
+    /// What the file system reports, whatever is written. Without it, the size is unknown.
+    free_bytes: Option<u64>,
+    failed_dir: Option<(PathBuf, DirFailure)>,
     /// The process has no permission to open this file.
     denied: Option<PathBuf>,
     script: Option<Script>,
@@ -111,12 +124,16 @@ impl Gate {
         self.state.lock().jitter = jitter;
     }
 
-    /// For the next process on the same disk, which is as slow.
+    /// For the next process on the same disk, which keeps its speed, its free space and its failed directory.
     pub(crate) fn successor(&self) -> Gate {
-        Gate {
-            state: Mutex::new(State { sync_max: self.state.lock().sync_max, ..State::default() }),
-            ..Gate::default()
-        }
+        let state = self.state.lock();
+        let next = State {
+            sync_max: state.sync_max,
+            free_bytes: state.free_bytes,
+            failed_dir: state.failed_dir.clone(),
+            ..State::default()
+        };
+        Gate { state: Mutex::new(next), ..Gate::default() }
     }
 
     pub(crate) fn set_sync_latency(&self, longest: Duration) {
@@ -135,6 +152,18 @@ impl Gate {
         self.state.lock().is_full = is_full;
     }
 
+    pub(crate) fn set_free_bytes(&self, bytes: u64) {
+        self.state.lock().free_bytes = Some(bytes);
+    }
+
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        self.state.lock().free_bytes
+    }
+
+    pub(crate) fn set_dir_failure(&self, dir: &Path, failure: Option<DirFailure>) {
+        self.state.lock().failed_dir = failure.map(|failure| (dir.to_owned(), failure));
+    }
+
     pub(crate) fn set_denied(&self, file: Option<&Path>) {
         self.state.lock().denied = file.map(Path::to_owned);
     }
@@ -143,6 +172,15 @@ impl Gate {
     fn check_space(&self, path: &Path) -> io::Result<()> {
         let is_refused = self.state.lock().is_full && !path.to_string_lossy().contains("hanzo-metadata");
         if is_refused { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+
+    fn check_dir(&self, operation: Operation, path: &Path) -> io::Result<()> {
+        let is_change = !matches!(operation, Operation::Open | Operation::Read | Operation::List);
+        match self.state.lock().failed_dir.as_ref().filter(|(dir, _)| path.starts_with(dir)) {
+            Some((_, DirFailure::Io)) => Err(io::Error::from_raw_os_error(EIO)),
+            Some((_, DirFailure::ReadOnly)) if is_change => Err(io::ErrorKind::ReadOnlyFilesystem.into()),
+            _ => Ok(()),
+        }
     }
 
     /// The process is dead. After this returns, it changes nothing on the disk.
@@ -163,6 +201,7 @@ impl Gate {
 
     fn run<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.wait(operation, path, false);
+        self.check_dir(operation, path)?;
         if operation == Operation::Open && self.state.lock().denied.as_deref() == Some(path) {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
@@ -271,7 +310,7 @@ impl Disk for Gated<dyn Disk> {
     }
 
     fn free_bytes(&self, dir: &Path) -> Option<u64> {
-        self.inner.free_bytes(dir)
+        self.gate.free_bytes().or_else(|| self.inner.free_bytes(dir))
     }
 }
 

@@ -13,6 +13,9 @@ use stream_types::planted;
 use crate::disk::{Gate, Gated};
 use crate::trace::Trace;
 
+/// The size of a disk whose free space a test has set.
+pub(crate) const VOLUME_BYTES: u64 = 1 << 30;
+
 thread_local! {
     static CURRENT: RefCell<Option<EmbeddedHost>> = const { RefCell::new(None) };
 }
@@ -47,7 +50,7 @@ impl Host for EmbeddedHost {
     }
 
     fn space(&self, _: &Path) -> io::Result<Option<Space>> {
-        Ok(None)
+        Ok(self.gate.free_bytes().map(|free_bytes| Space { total_bytes: VOLUME_BYTES, free_bytes }))
     }
 
     fn create_private_dir(&self, dir: &Path) -> io::Result<()> {

@@ -5,7 +5,7 @@
 //!    every copy. What was removed stays removed.
 //! 2. Until then, the broker never destroys its last intact copy. In the end every replica must have it.
 //! 3. `read_committed` sees whole committed transactions only, with their offsets. Commits, configuration and ACLs do not go back.
-//! 4. When the faults end, reads and writes resume by themselves. No client gets an error that is fatal to real clients.
+//! 4. When the faults end, each client resumes by itself, within a bound. No client gets an error that is fatal to real clients.
 //! 5. `cluster status` names losses and stalls, and is healthy otherwise. What it calls backed up, a restore returns.
 //!
 //! That is one round, and an audit ends it. Each of the plan's `procedures`, such as a restore, is followed by another.
@@ -21,6 +21,7 @@ mod operator;
 mod outcomes;
 mod plan;
 mod procedures;
+mod resumption;
 mod settings;
 mod setup;
 
@@ -31,6 +32,7 @@ use std::time::Duration;
 use stream_sim::random::{Random, Stream};
 use tokio::time::Instant;
 
+pub use self::clients::RetryLimit;
 use self::clients::Route;
 pub use self::exclusions::{EXCLUDED, excluded_seeds};
 pub use self::faults::Fault;
@@ -38,6 +40,7 @@ use self::model::Model;
 pub use self::outcomes::{Outcomes, expected_outcomes};
 use self::plan::Step;
 pub use self::plan::{Feature, Plan, SEEDS_FOR_ALL_PAIRS};
+use self::resumption::Successes;
 use crate::{Cluster, Scratch};
 
 /// It has the plan's features.
@@ -59,10 +62,13 @@ struct Run {
     names: [&'static str; 2],
     model: RefCell<Model>,
     reached: RefCell<Outcomes>,
+    successes: Successes,
     /// The highest that a client has seen. Like real clients, they ignore older metadata.
     leader_epochs: RefCell<BTreeMap<Route, i32>>,
     /// Producers leave these partitions alone: some races need a log whose end stands still.
     is_idle: Cell<[bool; 2]>,
+    /// The operator reassigns nothing, because a fault needs every replica.
+    keeps_replicas: Cell<bool>,
     /// Whether consumers also fetch old offsets.
     reads_the_past: Cell<bool>,
     /// The clients will be cut off in the middle of their work.
@@ -104,6 +110,7 @@ impl Run {
     fn begin_load(&self) {
         self.is_over.set(false);
         self.leader_epochs.take();
+        self.successes.clear();
     }
 
     fn clusters(&self) -> impl Iterator<Item = &Cluster> {

@@ -103,7 +103,7 @@ pub(super) enum Fate {
     /// Its producer has not asked to end its transaction yet.
     Open,
     Aborted,
-    /// It was sent once with acks=1, and counts only when a consumer has seen it.
+    /// It was sent with acks=1, or its producer may give up. It counts once a consumer has seen it, or acks=all has confirmed it.
     Unconfirmed,
     /// It may be present or absent: a repeat of an unknown id, or a record that compaction may have removed before a disaster.
     InDoubt,
@@ -376,7 +376,7 @@ impl Model {
         Ok(reasons)
     }
 
-    /// Producers retry every batch until it is acknowledged, so the log may hold nothing else.
+    /// Every record is retried until it is acknowledged, or counts as acknowledged where it was first seen. The log may hold nothing else.
     fn check_acknowledged<'a>(
         &self,
         partition: i32,

@@ -90,6 +90,7 @@ impl Run {
             Action::ElectCoordinator => {
                 drop(cluster.try_to_elect(random.pick::<&str>(&INTERNAL_TOPICS), 0, broker).await)
             }
+            Action::Reassign if self.keeps_replicas.get() => {}
             Action::Reassign => {
                 let drains = cluster.brokers().len() > 1 && random.chance(600);
                 let replicas = match self.plan.has(Feature::Unreplicated) {

@@ -3,6 +3,7 @@
 use stream_sim::random::{Random, Stream};
 
 use self::Feature::*;
+use super::clients::RetryLimit;
 use super::exclusions::{EXCLUDED, Part, REFUSED, forced_parts};
 use super::faults::Fault;
 use super::operator::Action;
@@ -103,6 +104,8 @@ pub struct Plan {
     /// Of its procedures.
     pub(super) complications: Vec<Complication>,
     pub(super) settings: Settings,
+    /// Of a second idempotent producer for each partition, and of those whose transactions overlap.
+    pub retry_limit: Option<RetryLimit>,
 }
 
 impl Plan {
@@ -119,6 +122,7 @@ impl Plan {
             actions: Action::ALL.into_iter().filter(|_| random.chance(500)).collect(),
             complications: Vec::new(),
             settings: Settings::draw(&mut random),
+            retry_limit: None,
         };
         plan.draw_features(&mut random);
         // Two brokers are down before an unclean election, and the quorum has to work meanwhile.
@@ -132,6 +136,13 @@ impl Plan {
         plan.draw_faults(if is_lone { 12 } else { 5 }, &mut random);
         plan.complications =
             Complication::ALL.into_iter().filter(|it| random.chance(700) && it.applies(&plan)).collect();
+
+        plan.draw_disk_faults(&mut random);
+        if plan.meets(Fault::FullDisks) || random.chance(250) {
+            let gives_up_by_count = random.chance(650);
+            plan.retry_limit =
+                Some(if gives_up_by_count { RetryLimit::ThreeRetries } else { RetryLimit::DeliveryTimeout });
+        }
         plan
     }
 
@@ -273,5 +284,22 @@ impl Plan {
         self.steps.rotate_left(random.between(1, 3) as usize);
         let specific: Vec<Fault> = Fault::SPECIFIC.into_iter().filter(|fault| fault.applies(self, brokers)).collect();
         self.steps.extend(specific.into_iter().map(|fault| (fault, None)));
+    }
+
+    /// Each takes as long as several other faults, so a plan has it at most once.
+    fn draw_disk_faults(&mut self, random: &mut Random) {
+        for fault in Fault::LASTING_ON_DISKS {
+            let per_mille = match fault {
+                // Few plans have a second disk.
+                Fault::FailedDisk => 600,
+                Fault::Headroom if self.has(Validation) || self.has(Holds) => 1_000,
+                Fault::Headroom if self.has(Transactions) => 250,
+                Fault::Headroom => 100,
+                _ => 200,
+            };
+            if random.chance(per_mille) && fault.applies(self, self.brokers.len()) {
+                self.steps.push((fault, None));
+            }
+        }
     }
 }

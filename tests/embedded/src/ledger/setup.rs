@@ -9,8 +9,10 @@ use stream_mirror::api::Change;
 use stream_sim::random::{Random, Stream};
 
 use super::clients::{DEAD_LETTERS, SESSION_TIMEOUT_MS, TOTALS, WORKERS};
+use super::faults::{ANALYTICS, HEADROOM_BYTES, RESERVE_BYTES};
 use super::model::Model;
 use super::operator::{Action, RING, RING_BATCHES, RING_VALUE};
+use super::resumption::Successes;
 use super::{Fault, Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
 use crate::{Cluster, Scratch, record, retry};
 
@@ -43,6 +45,9 @@ impl Run {
         // So that backups have their records.
         let config = if plan.has(Feature::Tiering) { "remote.storage.enable=true" } else { "" };
         cluster.create_topic(TOTALS, &[plan.brokers], config).await;
+        if plan.meets(Fault::FullDisks) || plan.meets(Fault::Headroom) {
+            cluster.create_topic(ANALYTICS, &[plan.brokers], config).await;
+        }
         if plan.actions.contains(&Action::FillRing) {
             let bytes = RING_BATCHES as usize * record(None, Some(RING_VALUE)).len();
             cluster
@@ -66,6 +71,8 @@ impl Run {
             standby,
             names: [PRIMARY, STANDBY],
             reached: RefCell::default(),
+            successes: Successes::default(),
+            keeps_replicas: false.into(),
             leader_epochs: RefCell::default(),
             is_idle: [false; 2].into(),
             is_before_disaster: false.into(),
@@ -187,6 +194,14 @@ fn drawn_settings(plan: &Plan) -> String {
 
 fn feature_settings(plan: &Plan, name: &str, scratch: &Scratch) -> String {
     let mut text = String::new();
+    if plan.meets(Fault::FullDisks) || plan.meets(Fault::Headroom) {
+        text += &format!("hanzo.disk.reserve.bytes={RESERVE_BYTES} ");
+    }
+    if plan.meets(Fault::Headroom) {
+        text += &format!(
+            "hanzo.disk.priority.topics={TOPIC},{TOTALS} hanzo.disk.priority.headroom.bytes={HEADROOM_BYTES} "
+        );
+    }
     if plan.has_store() {
         text += &format!(
             "{} hanzo.backup.interval.ms={}",

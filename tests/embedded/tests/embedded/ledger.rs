@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use stream_embedded::ledger::{self, Fault, Feature, Plan, SEEDS_FOR_ALL_PAIRS};
+use stream_embedded::ledger::{self, Fault, Feature, Plan, RetryLimit, SEEDS_FOR_ALL_PAIRS};
 use stream_embedded::{Report, VirtualHost, on_threaded_host, seeds_in};
 
 const SEEDS_VARIABLE: &str = "STREAM_LEDGER_SEEDS";
@@ -64,6 +64,23 @@ fn the_plans_of_ci_are_small_and_have_every_feature_and_fault() {
     }
     for fault in Fault::ALL.into_iter().chain(Fault::SPECIFIC) {
         assert!(count(&|plan| plan.meets(fault)) > 0, "{fault:?}");
+    }
+    for brokers in [1, 3] {
+        for fault in Fault::LASTING_ON_DISKS {
+            assert!(count(&|plan| plan.brokers.len() == brokers && plan.meets(fault)) > 0, "{fault:?} on {brokers}");
+        }
+        for limit in [RetryLimit::ThreeRetries, RetryLimit::DeliveryTimeout] {
+            assert!(
+                count(&|plan| plan.brokers.len() == brokers && plan.retry_limit == Some(limit)) > 0,
+                "{limit:?} on {brokers}"
+            );
+        }
+    }
+    for feature in [Feature::Aggregator, Feature::Validation, Feature::Holds] {
+        assert!(
+            count(&|plan| plan.brokers.len() == 3 && plan.meets(Fault::Headroom) && plan.has(feature)) > 0,
+            "the headroom with {feature:?}"
+        );
     }
 }
 

@@ -15,6 +15,7 @@ use super::member::{Member, SESSION_TIMEOUT_MS};
 use super::read_log;
 use super::transactional::{LONG_TIMEOUT_MS, SHORT_TIMEOUT_MS, Transactional};
 use crate::ledger::model::TotalsModel;
+use crate::ledger::resumption::ClientId;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, sleep_ms};
 use crate::{eventually, retry};
 
@@ -32,6 +33,7 @@ struct Instance<'a> {
 
 impl Run {
     pub(super) async fn run_member(&self, number: u64) {
+        self.successes.register(ClientId::Member(number));
         let mut instance = Instance { number, random: self.new_random(), member: Member::new(self), producer: None };
         while self.next_turn(&mut instance.random, 300).await {
             self.poll_group(&mut instance).await;
@@ -95,6 +97,11 @@ impl Run {
 
     async fn poll_group<'a>(&'a self, instance: &mut Instance<'a>) {
         instance.member.poll().await;
+        // There can be more members than partitions.
+        if instance.member.generation > 0 && instance.member.positions.is_empty() {
+            self.successes.record(ClientId::Member(instance.number));
+        }
+
         for (partition, known) in instance.member.positions.clone() {
             let link = &mut instance.member.link;
             let position = if known.is_some() { known } else { link.fetch_position(MEMBERS, partition).await };
@@ -106,6 +113,9 @@ impl Run {
             let end = link.consume(partition, start).await;
             let is_done = start == end || Box::pin(self.process_range(instance, partition, start..end)).await;
             instance.member.positions.insert(partition, is_done.then_some(end));
+            if is_done {
+                self.successes.record(ClientId::Member(instance.number));
+            }
         }
     }
 

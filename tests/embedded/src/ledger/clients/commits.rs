@@ -6,7 +6,9 @@ use stream_wire::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse, OffsetFetchResponsePartition,
 };
 
+use super::TOTALS;
 use super::link::{GROUP_COORDINATOR, Link, Route, tolerate};
+use crate::ledger::resumption::ClientId;
 use crate::ledger::{GROUP, PARTITIONS, Run, TOPIC};
 
 /// The member has missed a rebalance, or one is going on.
@@ -38,6 +40,7 @@ impl Commit<'_> {
 impl Run {
     /// Stays halfway through each partition, so that a retention hold has records both to release and to keep.
     pub(super) async fn commit_offsets(&self) {
+        self.successes.register(ClientId::Committer);
         let mut random = self.new_random();
         let mut link = Link::new(self);
         while self.next_turn(&mut random, 500).await {
@@ -50,8 +53,16 @@ impl Run {
                 link.commit(GROUP, &Commit::new(GROUP, (TOPIC, partition), offset))
                     .await
                     .expect("rule 4: it needs no membership");
+                self.successes.record(ClientId::Committer);
             }
         }
+    }
+
+    /// The other groups have nothing to commit while their topic is refused.
+    pub(in crate::ledger) async fn commit_in_new_group(&self) {
+        let group = format!("new-{}", self.model.borrow_mut().new_id());
+        let committed = Link::new(self).send_commit(&Commit::new(&group, (TOTALS, 0), 0)).await;
+        committed.expect("rule 4: it needs no membership");
     }
 }
 

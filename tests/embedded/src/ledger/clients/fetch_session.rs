@@ -7,6 +7,7 @@ use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopi
 
 use super::link::{Link, tolerate};
 use crate::eventually;
+use crate::ledger::resumption::ClientId;
 use crate::ledger::{PARTITIONS, Run, TOPIC};
 use crate::requests::{BY_NAME, BYTES_MAX};
 
@@ -29,6 +30,7 @@ struct Session {
 
 impl Run {
     pub(super) async fn follow(&self) {
+        self.successes.register(ClientId::Consumer);
         let mut random = self.new_random();
         let positions = self.ends().map(|end| 0.max(end - 30));
         let bytes_max = *random.pick(&[2_000, BYTES_MAX]);
@@ -38,7 +40,9 @@ impl Run {
                 let position = &mut consumer.positions[random.below(2) as usize];
                 *position = 0.max(*position - random.below(20) as i64);
             }
-            consumer.poll().await;
+            if consumer.poll().await {
+                self.successes.record(ClientId::Consumer);
+            }
         }
         let ends = self.ends();
         eventually("rule 4: the consumer catches up", async || {

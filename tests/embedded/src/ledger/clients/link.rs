@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stream_client::{Client, ClientConfig, ClientError, Connection, Partition, Target};
 use stream_types::ErrorCode;
@@ -20,6 +20,26 @@ pub(super) const GROUP_COORDINATOR: Route = ("__consumer_offsets", 0);
 pub(super) const TRANSACTION_COORDINATOR: Route = ("__transaction_state", 0);
 /// Short enough that a client reaches the new leader while the old one is frozen, and longer than a rebalance.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_000);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Shorter than most faults.
+const DELIVERY_TIMEOUT: Duration = Duration::from_millis(1_000);
+
+/// When a producer gives up on a batch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RetryLimit {
+    ThreeRetries,
+    DeliveryTimeout,
+}
+
+impl RetryLimit {
+    /// As in real clients, `attempts` counts only the requests that were sent, and not the wait for a leader.
+    pub(super) fn is_reached(self, attempts: u32, created: Instant) -> bool {
+        match self {
+            RetryLimit::ThreeRetries => attempts > 3,
+            RetryLimit::DeliveryTimeout => created.elapsed() >= DELIVERY_TIMEOUT,
+        }
+    }
+}
 
 pub(super) struct Link<'a> {
     pub(super) run: &'a Run,
@@ -46,6 +66,39 @@ impl<'a> Link<'a> {
             let leader = self.locate(route).await?.leader;
             let response = self.send(leader, version, request).await?;
             self.classify(error_code(&response)).map(|error| (error, response))
+        })
+        .await
+    }
+
+    /// The same, but `None` once the limit is reached. The request may have taken effect, or may still do so.
+    pub(super) async fn call_with_limit<R: Request + Sync>(
+        &mut self,
+        limit: RetryLimit,
+        route: Route,
+        version: i16,
+        request: &R,
+        error_code: fn(&R::Response) -> i16,
+    ) -> Option<(ErrorCode, R::Response)> {
+        let created = Instant::now();
+        let mut attempts = 0;
+        while !limit.is_reached(attempts, created) {
+            let connection = self.wait_for_leader(route).await;
+            attempts += 1;
+            if let Ok(response) =
+                connection.call(request, version, REQUEST_TIMEOUT).await.inspect_err(|error| self.fail(error))
+                && let Ok(error) = self.classify(error_code(&response))
+            {
+                return Some((error, response));
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+        None
+    }
+
+    pub(super) async fn wait_for_leader(&mut self, route: Route) -> Arc<Connection> {
+        retry("rule 4: the leader is reached", async || {
+            let leader = self.locate(route).await?.leader;
+            self.connect(leader).await
         })
         .await
     }

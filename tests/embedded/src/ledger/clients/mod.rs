@@ -4,6 +4,7 @@ mod aggregator;
 mod commits;
 mod consumers;
 mod fetch_session;
+mod limited_producer;
 mod link;
 mod member;
 mod producers;
@@ -16,6 +17,7 @@ use futures_util::future::join_all;
 use self::aggregator::MEMBERS;
 pub(super) use self::aggregator::TOTALS;
 pub(super) use self::consumers::read_log;
+pub use self::link::RetryLimit;
 pub(super) use self::link::Route;
 pub(super) use self::member::SESSION_TIMEOUT_MS;
 pub(super) use self::producers::DEAD_LETTERS;
@@ -27,6 +29,7 @@ impl Run {
     pub(super) async fn write(&self) {
         tokio::join!(
             join_all(PARTITIONS.map(|partition| self.produce(partition))),
+            join_all(PARTITIONS.map(|partition| self.produce_with_limit(partition))),
             Box::pin(self.produce_unconfirmed()),
             join_all(self.instances(Feature::Transactions).map(|instance| self.produce_transactions(instance))),
         );

@@ -13,6 +13,7 @@ use stream_wire::produce::ProduceRequest;
 use super::link::{Link, REQUEST_TIMEOUT, tolerate};
 use crate::damage::base_offset;
 use crate::ledger::model::{Fate, Record};
+use crate::ledger::resumption::ClientId;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, log_name};
 use crate::requests::BY_NAME;
 use crate::{produce_request, retry};
@@ -32,6 +33,7 @@ struct Sent {
 
 impl Run {
     pub(super) async fn produce(&self, partition: i32) {
+        self.successes.register(ClientId::Producer(partition));
         let mut random = self.new_random();
         let mut link = Link::new(self);
         let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
@@ -72,6 +74,7 @@ impl Run {
                 window.push(Sent { request, records, base_offset: None });
             }
             self.send_window(&mut link, partition, &mut window).await;
+            self.successes.record(ClientId::Producer(partition));
         }
     }
 
@@ -92,6 +95,15 @@ impl Run {
     /// One such record, also to an idle partition.
     pub(in crate::ledger) async fn append_unconfirmed(&self, leader: i32, partition: i32, random: &mut Random) {
         self.send_unconfirmed(&mut Link::new(self), leader, partition, random).await;
+    }
+
+    /// One record that becomes a dead letter.
+    pub(in crate::ledger) async fn produce_invalid(&self, random: &mut Random) {
+        let partition = *random.pick(&PARTITIONS);
+        let record = self.model.borrow_mut().new_record(Fate::Invalid);
+        let batch = self.encode(BatchBuilder::new(), partition, std::slice::from_ref(&record), random);
+        let offset = self.cluster.produce_batch(TOPIC, partition, &batch).await;
+        self.model.borrow_mut().acknowledged(partition, offset, record);
     }
 
     /// Every invalid record that was acknowledged has a dead letter.

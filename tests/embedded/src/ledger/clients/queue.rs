@@ -12,6 +12,7 @@ use stream_wire::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::link::Link;
 use crate::ledger::model::Read;
+use crate::ledger::resumption::ClientId;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC};
 use crate::requests::{BYTES_MAX, Values, batches, describe, values_of};
 use crate::retry;
@@ -46,6 +47,7 @@ struct Worker<'a> {
 
 impl Run {
     pub(super) async fn work(&self, instance: u64) {
+        self.successes.register(ClientId::Worker(instance));
         let mut random = self.new_random();
         let mut worker = self.new_worker(instance).await;
         if instance == 0 {
@@ -55,7 +57,9 @@ impl Run {
         while self.next_turn(&mut random, 300).await {
             // What a failed request leaves locked is delivered again.
             let habit = if random.chance(300) { *random.pick(&BAD_HABITS) } else { Habit::Accepts };
-            let _ = self.poll(&mut worker, *random.pick(&PARTITIONS), habit).await;
+            if self.poll(&mut worker, *random.pick(&PARTITIONS), habit).await.is_ok() {
+                self.successes.record(ClientId::Worker(instance));
+            }
             if habit == Habit::Crashes {
                 worker.link = Link::new(self);
             }

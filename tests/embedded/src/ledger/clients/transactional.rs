@@ -11,13 +11,13 @@ use stream_wire::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use stream_wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use stream_wire::end_txn::EndTxnRequest;
 use stream_wire::init_producer_id::InitProducerIdRequest;
-use stream_wire::produce::ProduceRequest;
+use stream_wire::produce::{ProduceRequest, ProduceResponse};
 use stream_wire::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 
 use super::commits::{Commit, FENCED_MEMBER};
-use super::link::{GROUP_COORDINATOR, Link, Route, TRANSACTION_COORDINATOR, tolerate};
+use super::link::{GROUP_COORDINATOR, Link, RetryLimit, Route, TRANSACTION_COORDINATOR, tolerate};
 use crate::ledger::{Fault, Run};
 use crate::produce_request;
 
@@ -34,13 +34,18 @@ const FENCED: [ErrorCode; 4] = [
     ErrorCode::TransactionAbortable,
 ];
 
+/// A batch has reached its retry limit, so its transaction has to be aborted.
+pub(super) const GIVEN_UP: ErrorCode = ErrorCode::RequestTimedOut;
+
 pub(super) struct Transactional<'a> {
     pub(super) link: Link<'a>,
     transactional_id: Str,
     producer_id: i64,
     producer_epoch: i16,
     timeout: Duration,
-    is_old_protocol: bool,
+    pub(super) is_old_protocol: bool,
+    /// For batches. Real clients retry the coordinator's errors for longer.
+    pub(super) retry_limit: Option<RetryLimit>,
     /// By a successor, or by a delayed copy of its own InitProducerId.
     pub(super) may_be_fenced: bool,
     /// The next ones.
@@ -70,6 +75,7 @@ impl<'a> Transactional<'a> {
             timeout: Duration::from_millis(timeout_ms),
             // The manual lists how delayed requests can tear its transactions.
             is_old_protocol: run.plan.settings.has_old_transactions && !run.plan.delays_requests(),
+            retry_limit: None,
             sequences: BTreeMap::new(),
             partitions: BTreeSet::new(),
             began: Instant::now(),
@@ -104,8 +110,13 @@ impl<'a> Transactional<'a> {
         let transactional_id = Some(self.transactional_id.clone());
         let request = ProduceRequest { transactional_id, ..produce_request(route.0, route.1, batch) };
         let version = if self.is_old_protocol { 9 } else { 12 };
-        let (error, response) =
-            self.link.call(route, version, &request, |it| it.responses[0].partition_responses[0].error_code).await;
+        let error_code = |it: &ProduceResponse| it.responses[0].partition_responses[0].error_code;
+        let (error, response) = match self.retry_limit {
+            Some(limit) => Box::pin(self.link.call_with_limit(limit, route, version, &request, error_code))
+                .await
+                .ok_or(GIVEN_UP)?,
+            None => self.link.call(route, version, &request, error_code).await,
+        };
         let result = &response.responses[0].partition_responses[0];
         self.check(&format!("Produce to {route:?} ({:?})", result.error_message), error).map(|()| result.base_offset)
     }

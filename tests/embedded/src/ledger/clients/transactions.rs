@@ -11,8 +11,9 @@ use tokio::time::timeout;
 
 use super::TOTALS;
 use super::commits::Commit;
-use super::transactional::{LONG_TIMEOUT_MS, SHORT_TIMEOUT_MS, Transactional};
+use super::transactional::{GIVEN_UP, LONG_TIMEOUT_MS, SHORT_TIMEOUT_MS, Transactional};
 use crate::ledger::model::{Fate, Record};
+use crate::ledger::resumption::ClientId;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, sleep_ms};
 use crate::retry;
 
@@ -32,6 +33,7 @@ enum Ending {
 
 /// One application, through the lives of its producers.
 struct Writer<'a> {
+    id: ClientId,
     group: String,
     transactional_id: String,
     timeout_ms: u64,
@@ -39,13 +41,23 @@ struct Writer<'a> {
     random: Random,
 }
 
+/// One record in each partition, from a producer of its own.
+pub(in crate::ledger) struct OpenTransaction<'a> {
+    number: u64,
+    transactional_id: String,
+    producer: Transactional<'a>,
+    offsets: Vec<i64>,
+}
+
 impl Run {
     pub(super) async fn produce_transactions(&self, instance: u64) {
+        let id = ClientId::TransactionalProducer(instance);
+        self.successes.register(id);
         let timeout_ms = if instance == 1 { SHORT_TIMEOUT_MS } else { LONG_TIMEOUT_MS };
         let group = format!("writer-{instance}");
         let producer = Transactional::init(self, &group, timeout_ms).await;
         let mut writer =
-            Writer { transactional_id: group.clone(), group, timeout_ms, producer, random: self.new_random() };
+            Writer { id, transactional_id: group.clone(), group, timeout_ms, producer, random: self.new_random() };
         let mut last_committed = writer.stored_number().await;
         while self.next_turn(&mut writer.random, 2 * self.plan.settings.producer_pause_ms_max).await {
             let Some(partition) = self.busy_partition(&mut writer.random) else { continue };
@@ -63,14 +75,7 @@ impl Run {
         random: &mut Random,
         before_commit: impl FnOnce() -> T,
     ) -> (Vec<i64>, T) {
-        let number = self.model.borrow_mut().new_id();
-        let mut producer = Transactional::init(self, &format!("single-{number}"), LONG_TIMEOUT_MS).await;
-        let mut offsets = Vec::new();
-        for partition in PARTITIONS {
-            let record = Record { transaction: Some(number), ..self.model.borrow_mut().new_record(Fate::Open) };
-            let sent = self.send_record(&mut producer, partition, record, random).await;
-            offsets.push(sent.expect("rule 4: nothing fences this producer"));
-        }
+        let OpenTransaction { number, mut producer, mut offsets, .. } = self.open_transaction(random).await;
         let result = before_commit();
         self.model.borrow_mut().end_transaction(number, true);
         match timeout(Duration::from_secs(3), producer.end(true)).await {
@@ -80,9 +85,33 @@ impl Run {
         (offsets, result)
     }
 
+    pub(in crate::ledger) async fn open_transaction(&self, random: &mut Random) -> OpenTransaction<'_> {
+        let number = self.model.borrow_mut().new_id();
+        let transactional_id = format!("single-{number}");
+        let mut producer = Transactional::init(self, &transactional_id, LONG_TIMEOUT_MS).await;
+
+        let mut offsets = Vec::new();
+        for partition in PARTITIONS {
+            let record = Record { transaction: Some(number), ..self.model.borrow_mut().new_record(Fate::Open) };
+            let sent = self.send_record(&mut producer, partition, record, random).await;
+            offsets.push(sent.expect("rule 4: nothing fences this producer"));
+        }
+        OpenTransaction { number, transactional_id, producer, offsets }
+    }
+
+    /// Commits it, and waits for its markers.
+    pub(in crate::ledger) async fn complete_transaction(&self, mut transaction: OpenTransaction<'_>) {
+        self.model.borrow_mut().end_transaction(transaction.number, true);
+        transaction.producer.end(true).await.expect("rule 4: nothing fences this producer");
+
+        // The coordinator admits a successor only when every marker is committed.
+        Transactional::init(self, &transaction.transactional_id, LONG_TIMEOUT_MS).await;
+    }
+
     /// Returns the number that the group's offset now has, if it has changed.
     async fn run_transaction<'a>(&'a self, writer: &mut Writer<'a>, partition: i32) -> Option<u64> {
         let Writer { group, producer, random, .. } = writer;
+        producer.retry_limit = self.plan.retry_limit;
         let number = self.model.borrow_mut().new_id();
         let ending = match random.below(20) {
             0 => Ending::Crash,
@@ -110,11 +139,23 @@ impl Run {
         if random.chance(if self.plan.has(Feature::Compaction) { 250 } else { 100 }) {
             sleep_ms(random.below(3 * SHORT_TIMEOUT_MS / 2)).await;
         }
-        let ending = if result.is_ok() { ending } else { Ending::Restart };
+        let ending = match result {
+            Ok(()) => ending,
+            Err(GIVEN_UP) => {
+                self.reach("given-up transaction");
+                // Only a new epoch resets the sequences. Before KIP-890, that takes an InitProducerId.
+                if producer.is_old_protocol { Ending::Restart } else { Ending::Abort }
+            }
+            Err(_) => Ending::Restart,
+        };
         // First, because the request can take effect without a response.
         self.model.borrow_mut().end_transaction(number, matches!(ending, Ending::Commit | Ending::Crash));
         let is_committed = self.end_transaction(writer, number, ending).await;
         self.model.borrow_mut().end_transaction(number, is_committed);
+        // A commit, or an abort that the application has chosen.
+        if is_committed || (result.is_ok() && ending == Ending::Abort) {
+            self.successes.record(writer.id);
+        }
         later.or((is_committed && has_offset).then_some(number))
     }
 

@@ -2,6 +2,8 @@
 
 mod crashes;
 mod damage;
+mod failed_disk;
+mod full_disks;
 mod half_alive;
 mod maintenance;
 mod missed;
@@ -12,9 +14,10 @@ use std::time::Duration;
 use stream_sim::random::Random;
 
 use self::Fault::*;
+pub(super) use self::full_disks::{ANALYTICS, HEADROOM_BYTES, RESERVE_BYTES};
 use super::operator::Action;
 use super::plan::Step;
-use super::{Feature, Plan, Run, sleep_ms};
+use super::{Feature, PARTITIONS, Plan, Run, TOPIC, sleep_ms};
 use crate::disk::Jitter;
 use crate::virtual_host::is_virtual;
 use crate::{eventually, retry};
@@ -96,6 +99,13 @@ pub enum Fault {
     /// A leader may not open a closed segment.
     UnreadableSegment,
 
+    /// Every broker's disk fills to its reserve.
+    FullDisks,
+    /// The same, but the headroom of the priority topics is left.
+    Headroom,
+    /// One of a broker's two disks fails and stays failed, perhaps through a restart.
+    FailedDisk,
+
     /// This and the next are the operator's, but must not overlap with a fault.
     VoterChange,
     /// One of the plan's features is turned off, and on again.
@@ -103,7 +113,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Without [`Fault::SPECIFIC`].
+    /// Without [`Fault::SPECIFIC`] and [`Fault::LASTING_ON_DISKS`].
     pub const ALL: [Fault; 38] = [
         ShrinkingIsr,
         LongOutage,
@@ -155,6 +165,8 @@ impl Fault {
         StalledFollower,
         UnreadableSegment,
     ];
+    /// These last until the ledger has seen what must go on meanwhile. They come last in some plans.
+    pub const LASTING_ON_DISKS: [Fault; 3] = [Headroom, FullDisks, FailedDisk];
     /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
     pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
     pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
@@ -196,7 +208,10 @@ impl Fault {
             is_replicated && !plan.actions.iter().any(|action| matches!(action, Action::Elect | Action::Reassign));
         match self {
             Restart | Kill | PowerLoss | FailedSync | StalledDisk | SlowDisk | FullDisk | FullDiskCrash | Freeze
-            | WrongClock | DamagedDerivedFiles => true,
+            | WrongClock | DamagedDerivedFiles | Headroom => true,
+            // A full disk ends a hold.
+            FullDisks => !plan.has(Feature::Holds),
+            FailedDisk => plan.settings.has_two_log_dirs,
             PowerLossAll => brokers == 1 || plan.settings.flush_policy == "always",
             RestartAll | KillTwo | KillAll | OrphanedLeader | Isolation | OneWayCut | SilentPort => brokers > 1,
             FailingStore | HangingStore | DamagedBackup => plan.has_store(),
@@ -262,6 +277,9 @@ impl Fault {
                 | CutLink
                 | StalledFollower
                 | UnreadableSegment
+                | FullDisks
+                | Headroom
+                | FailedDisk
         )
     }
 }
@@ -280,12 +298,18 @@ impl Run {
                 );
             }
             self.is_idle.set([false, self.plan.settings.has_idle_partition]);
-            self.wait_for_progress().await;
+            if self.plan.retry_limit.is_some() {
+                self.wait_for_resumption().await;
+            } else {
+                // The next fault may then meet clients that have not recovered yet.
+                self.wait_for_progress().await;
+            }
             self.prepare_for(first, &mut random).await;
             self.cluster.note(format_args!("{first:?} and {second:?}; idle: {:?}", self.is_idle.get()));
             // The second begins first.
             let faults = second.into_iter().chain([first]).map(|fault| self.inject(fault));
             futures_util::future::join_all(faults).await;
+            self.keeps_replicas.set(false);
             // A batch that is retried after a restore may be stored twice.
             let is_restored = self.has_sole_replicas() && matches!(first, LostDisk | RemovedPartition);
             self.lost_responses.set([!is_restored; 2]);
@@ -300,7 +324,29 @@ impl Run {
         }
         self.cluster.nodes().into_iter().for_each(|node| self.cluster.set_jitter(node, None));
         self.is_idle.take();
-        self.wait_for_progress().await;
+        self.wait_for_resumption().await;
+    }
+
+    async fn wait_for_resumption(&self) {
+        tokio::join!(self.wait_for_progress(), self.wait_for_each_client("after the fault"));
+    }
+
+    /// Until the end of this step, a replicated topic has every broker as a replica. All are in sync when this returns.
+    async fn keep_all_replicas(&self) {
+        let cluster = &self.cluster;
+        self.keeps_replicas.set(true);
+
+        // The operator's last action ends in this lull, and a slow new replica catches up.
+        self.is_idle.set([true; 2]);
+        cluster.wait_until_healthy().await;
+        if !self.has_sole_replicas() {
+            sleep_ms(300).await;
+            for partition in PARTITIONS {
+                cluster.reassign(TOPIC, partition, cluster.brokers()).await;
+                cluster.wait_for_partition(TOPIC, partition, |state| state.isr.len() == cluster.brokers().len()).await;
+            }
+        }
+        self.is_idle.take();
     }
 
     /// A procedure may have left a smaller cluster than the plan's.
@@ -346,6 +392,9 @@ impl Run {
             MissedIsrChange => Box::pin(self.miss_isr_change(random)).await,
             SilentLeader | CutLink | StalledFollower => Box::pin(self.stall_replication(fault, random)).await,
             UnreadableSegment => Box::pin(self.deny_segment()).await,
+            FullDisks => Box::pin(self.fill_to_reserve(random)).await,
+            Headroom => Box::pin(self.fill_to_headroom(random)).await,
+            FailedDisk => Box::pin(self.fail_disk(random)).await,
             RemovedSegments => Box::pin(self.remove_segments(random)).await,
             DamagedReplicas => Box::pin(self.damage_replicas(random)).await,
             PartialRepair => Box::pin(self.repair_partially(random)).await,
