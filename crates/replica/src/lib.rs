@@ -17,6 +17,7 @@ mod progress;
 mod purgatory;
 mod recovery;
 mod repair;
+mod search;
 mod voter_clocks;
 
 pub use epoch::{EpochEnd, EpochMismatch, check_epoch, diverging, truncation_offset};
@@ -28,4 +29,5 @@ pub use isr_proposer::{IsrEffects, IsrProposer, PartitionKey};
 pub use leader::{FlushPolicy, Leader, SyncNeed};
 pub use recovery::{Phase, RecoveryState};
 pub use repair::{Repair, RepairStep};
+pub use search::{Absent, Observation, Search, Source, Verdict};
 pub use voter_clocks::{CLOCK_LEAD_MAX_MS, ClockCheck, VoterClocks};

@@ -12,13 +12,12 @@ use stream_log::{Log, LogError, TransactionFate};
 use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::has_version_4;
 use stream_metadata::image::grows_with_cluster;
-use stream_replica::Phase;
+use stream_replica::{Absent, Phase, Search, Verdict};
 use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex};
 use tokio::sync::oneshot;
 
-use super::fill_holes::Search;
 use super::repair::recover;
-use super::{advance, end_restore, has_lost_disk, report_replica};
+use super::{LossCause, advance, end_restore, has_lost_disk, report_replica, undeleted, verdict};
 use crate::broker::Broker;
 use crate::storage::partitions::Partition;
 
@@ -26,8 +25,12 @@ use crate::storage::partitions::Partition;
 const PASSES_MAX: usize = 100;
 
 impl Broker {
-    /// Lets a leader's log start behind a hole at its beginning, as Kafka does. Every source has said that it lacks the hole.
-    pub(crate) async fn pass_lost_beginning(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), String> {
+    /// Lets a leader's log start behind a hole at its beginning, as Kafka does, if that hole is `absent`.
+    pub(crate) async fn pass_lost_beginning(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        absent: &Absent,
+    ) -> Result<(), String> {
         // Recovered metadata may not know what is tiered.
         if self.image().is_deletion_suspended() {
             return Ok(());
@@ -35,6 +38,10 @@ impl Broker {
         let replica = Arc::clone(partition);
         let found = partition.with_writer(move |log| Ok(lost_beginning(&replica, log))).await;
         let Some(lost) = found.map_err(|error| error.to_string())? else { return Ok(()) };
+        if !absent.covers(&lost) {
+            return Ok(());
+        }
+
         if has_version_4(&self.image()) {
             // First: a standby that sees the new log start has to find out that no deletion has set it.
             let report = ReplicaReport::LosesBeginning(lost.clone());
@@ -95,22 +102,28 @@ impl Broker {
         if let Phase::Diverged { offset, .. } = partition.phase() {
             return self.accept_divergence(partition, &request, offset, report).await;
         }
-        let mut search = Search::default();
+        let mut search = Search::new([]);
         for _ in 0..PASSES_MAX {
             if !report.is_leader || !(partition.is_damaged() || partition.phase().delays_leadership()) {
                 break;
             }
             search = recover(self, partition).await;
-            if !search.is_worth_repeating {
+            if verdict(&search, partition) != Verdict::Retry {
                 break;
             }
         }
+        let cause = match verdict(&search, partition) {
+            _ if request.force => LossCause::Forced,
+            Verdict::Absent(absent) => LossCause::Absent(absent),
+            Verdict::Retry | Verdict::Wait => LossCause::Absent(Absent::NOTHING),
+        };
+
         let is_forced = request.force && !request.dry_run;
-        if is_forced && let Err(refusal) = self.record_loss(partition, search.uncertain).await {
+        if is_forced && let Err(refusal) = self.record_loss(partition, search.uncertain_replicas()).await {
             report.refusal = Some(format!("{refusal}; retry"));
             return Ok(());
         }
-        report.obstacles = search.obstacles;
+        report.obstacles = search.obstacles();
         if partition.is_mirror() && partition.is_damaged() {
             report.obstacles.push(format!(
                 "the mirror's source may have the records: 'hanzo-stream mirror start {}' copies the topic again",
@@ -122,14 +135,15 @@ impl Broker {
         *report = partition
             .with_writer(move |log| {
                 draft.is_leader &= decides(&replica) || may_await_election;
-                give_up(&replica, log, &request, now, &mut draft).map(|()| draft)
+                give_up(&replica, log, &request, &cause, now, &mut draft).map(|()| draft)
             })
             .await?;
         if is_forced && report.refusal.is_none() && partition.phase().delays_leadership() {
             tracing::warn!(partition = %partition.id, "the log no longer waits for its backup, because the operator has accepted the loss");
             advance(self, partition, Phase::AwaitsBackup, Phase::Serving).await;
             if partition.phase() == Phase::Restoring {
-                report.refusal = end_restore::run(self, partition, true).await.err().map(|error| error.to_string());
+                report.refusal =
+                    end_restore::run(self, partition, LossCause::Forced).await.err().map(|error| error.to_string());
             }
         }
         Ok(())
@@ -185,6 +199,7 @@ fn give_up(
     partition: &Partition,
     log: &mut Log,
     request: &AcceptLoss,
+    cause: &LossCause,
     now: stream_types::WallMillis,
     report: &mut LossReport,
 ) -> Result<(), LogError> {
@@ -194,14 +209,17 @@ fn give_up(
     report.beginnings = reader.unacknowledged_losses().iter().map(|lost| offsets(lost.start, lost.end)).collect();
     let holes = if report.is_leader { reader.holes() } else { Vec::new() };
     for hole in &holes {
+        let missing = undeleted(&reader, hole);
+        // Any obstacle leads to the refusal below, and the others say more.
+        if !cause.covers(&missing) && report.obstacles.is_empty() {
+            report.obstacles.push(format!("the repair from offset {} on has not finished", missing.start));
+        }
+
         let lost = log.lost_transactions(hole)?;
         let left_open = lost.iter().filter(|lost| lost.fate == TransactionFate::LeftOpen);
         report.obstacles.extend(left_open.map(ToString::to_string));
         let transactions = lost.iter().map(ToString::to_string).collect();
-        report.holes.push(LostOffsets {
-            transactions,
-            ..offsets(hole.offsets.start.max(reader.log_start()), hole.offsets.end)
-        });
+        report.holes.push(LostOffsets { transactions, ..offsets(missing.start, missing.end) });
     }
     if request.dry_run {
         return Ok(());

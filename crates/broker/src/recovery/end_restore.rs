@@ -9,7 +9,7 @@ use stream_replica::Phase;
 use stream_store::tier::Manifests;
 use stream_types::{Now, ProducerId, WallMillis};
 
-use super::{advance, has_lost_disk, key_of, write_held};
+use super::{LossCause, advance, has_lost_disk, key_of, undeleted, write_held};
 use crate::broker::Broker;
 use crate::features::store::restore_log::{RestoreError, TieredOutcomes, end_open_transactions};
 use crate::storage::partitions::Partition;
@@ -24,11 +24,16 @@ struct Evidence {
     append_times: AppendTimes,
 }
 
-/// Ends [`Phase::Restoring`], when no copy has more. The caller has the partition's turn to repair. With `is_forced`, nothing is awaited.
-pub(super) async fn run(broker: &Arc<Broker>, partition: &Arc<Partition>, is_forced: bool) -> Result<(), RestoreError> {
+/// Ends [`Phase::Restoring`], when no copy has more. The caller has the partition's turn to repair. If it is forced, nothing is awaited.
+pub(super) async fn run(
+    broker: &Arc<Broker>,
+    partition: &Arc<Partition>,
+    cause: LossCause,
+) -> Result<(), RestoreError> {
     let (has_lost_disk, now) = (has_lost_disk(broker, partition), broker.clock.now());
+    let is_forced = matches!(cause, LossCause::Forced);
     if has_lost_disk {
-        write_held(partition, move |partition, log| skip_absent(partition, log, now)).await?;
+        write_held(partition, move |partition, log| skip_absent(partition, log, &cause, now)).await?;
     }
     let evidence = match gather(broker, partition).await {
         Err(_) if is_forced => Evidence::default(),
@@ -63,11 +68,15 @@ pub(super) async fn run(broker: &Arc<Broker>, partition: &Arc<Partition>, is_for
 }
 
 /// The election is about to record a loss anyway, so the offsets that no object has do not stop consumers. They stay a problem.
-fn skip_absent(partition: &Partition, log: &mut Log, now: Now) -> Result<(), RestoreError> {
+fn skip_absent(partition: &Partition, log: &mut Log, cause: &LossCause, now: Now) -> Result<(), RestoreError> {
     let reader = log.reader();
     for hole in reader.holes() {
-        let (lost, offsets) =
-            (log.lost_transactions(&hole)?, hole.offsets.start.max(reader.log_start())..hole.offsets.end);
+        let offsets = undeleted(&reader, &hole);
+        if !cause.covers(&offsets) {
+            return Err(RestoreError::Write(format!("the backup may have offset {}", offsets.start)));
+        }
+
+        let lost = log.lost_transactions(&hole)?;
         if lost.iter().any(|lost| lost.fate == TransactionFate::LeftOpen) {
             continue;
         }

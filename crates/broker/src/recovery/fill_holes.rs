@@ -1,6 +1,5 @@
 //! Fills the holes of a damaged log from the other replicas, the tier or a backup, while the replica goes on in its role.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +8,7 @@ use bytes::Bytes;
 use stream_codec::batch::BatchIter;
 use stream_log::{Fill, FillError, Isolation, Log, LogError, LogReader, RepairPlan};
 use stream_metadata::PartitionImage;
-use stream_replica::{Phase, RecoveryState};
+use stream_replica::{Observation, Phase, RecoveryState, Search, Source};
 use stream_rpc::CallError;
 use stream_store::read::{Stored, StoredBatches};
 use stream_types::{NodeId, Offset};
@@ -21,30 +20,6 @@ use crate::storage::partitions::{Partition, blocking};
 
 /// Reads that began before a repair can fail after it. Their reports are told from new damage by this.
 const LATE_REPORTS_END: Duration = Duration::from_secs(30);
-
-/// What one pass over the holes has found out about those that remain.
-#[derive(Debug, Default)]
-pub(crate) struct Search {
-    /// The log has changed, or was busy. Another pass may get further.
-    pub(crate) is_worth_repeating: bool,
-    /// Batches were installed.
-    pub(crate) has_filled: bool,
-    /// The other replicas that may have records of the holes.
-    pub(crate) uncertain: BTreeSet<NodeId>,
-    /// Why a source may still have records, or why they could not be written. Empty if all have said that they lack them.
-    pub(crate) obstacles: Vec<String>,
-    /// No range from the leader can repair this log, but its whole log would.
-    pub(crate) needs_copy: bool,
-    /// The log has nothing to serve while that is copied.
-    pub(crate) is_unusable: bool,
-}
-
-/// Where batches can come from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Source {
-    Replica(NodeId),
-    Store,
-}
 
 /// What a source has of the first requested offset.
 enum Offer {
@@ -59,6 +34,16 @@ enum Offer {
     Unknown(String),
 }
 
+/// What the store has of a whole range.
+enum StoredRange {
+    /// All of it, in so many bytes.
+    Complete(u64),
+    /// It cannot give this log the batch at this offset.
+    Lacks(Offset),
+    /// It has not said.
+    Unknown,
+}
+
 struct Pass<'a> {
     broker: &'a Arc<Broker>,
     partition: &'a Arc<Partition>,
@@ -66,10 +51,6 @@ struct Pass<'a> {
     assigned: &'a PartitionImage,
     /// The replicas first: they are cheaper to ask.
     sources: Vec<Source>,
-    /// An intact replica can take over.
-    has_successor: bool,
-    /// The log has other holes than when the pass began.
-    is_outdated: bool,
     search: Search,
 }
 
@@ -80,21 +61,12 @@ impl Broker {
         let assigned =
             image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
         let (Some(assigned), Ok(reader)) = (assigned, partition.online_reader()) else {
-            return Search { obstacles: vec!["the log is offline".to_owned()], ..Search::default() };
+            return Search::ended_by(Observation::Obstacle("the log is offline".to_owned()));
         };
         let others = assigned.replicas.iter().copied().filter(|replica| *replica != self.node_id());
-        let sources = others.map(Source::Replica).chain([Source::Store]).collect();
-        let search = Search::default();
-        let mut pass = Pass {
-            broker: self,
-            partition,
-            reader,
-            assigned,
-            sources,
-            has_successor: false,
-            is_outdated: false,
-            search,
-        };
+        let sources = others.clone().map(Source::Replica).chain([Source::Store]).collect();
+        let mut pass = Pass { broker: self, partition, reader, assigned, sources, search: Search::new(others) };
+
         let _permit = self.permits.repairs.acquire().await;
         if let Err(error) = Box::pin(pass.run()).await {
             if error.is_damage() {
@@ -111,10 +83,8 @@ impl Pass<'_> {
         if self.partition.has_reported_damage() {
             self.isolate().await?;
         }
+
         for hole in self.reader.holes() {
-            if self.is_outdated {
-                break;
-            }
             let (wanted, now) = (hole.clone(), self.broker.clock.wall());
             if let Some(filled) = self.partition.with_writer(move |log| log.install_returned(&wanted, now)).await? {
                 self.note_filled(&filled, "a file that was put back");
@@ -123,6 +93,9 @@ impl Pass<'_> {
             let mut offset = hole.offsets.start.max(self.reader.log_start());
             while offset < hole.offsets.end {
                 offset = self.fill(offset..hole.offsets.end).await?;
+                if self.search.has(&Observation::NewHoles) {
+                    return Ok(());
+                }
             }
         }
         Ok(())
@@ -148,11 +121,11 @@ impl Pass<'_> {
         let replica = Arc::clone(partition);
         let has_failed_reset = blocking(move || Ok(replica.writer().has_failed_reset())).await?;
         if has_failed_reset {
-            (self.search.needs_copy, self.search.is_unusable) = (true, true);
+            self.search.note(Observation::Unusable);
             return Ok(());
         }
         if partition.with_writer(move |log| log.isolate(&plan, now.wall)).await? == Isolation::Outdated {
-            self.search.is_worth_repeating = true;
+            self.search.note(Observation::Changed);
             return Ok(());
         }
         for offsets in &unreadable {
@@ -160,8 +133,9 @@ impl Pass<'_> {
         }
         if is_repairable && self.reader.has_suspects() {
             // A segment that is not replaced, or damage that was reported meanwhile.
-            self.search.is_worth_repeating |= unreadable.is_empty();
-            if !unreadable.is_empty() {
+            if unreadable.is_empty() {
+                self.search.note(Observation::Changed);
+            } else {
                 self.note("the disk cannot read a segment, and no copy has all of it".to_owned());
             }
         } else if is_repairable || (is_empty && (may_be_late || was_deleted)) {
@@ -169,7 +143,7 @@ impl Pass<'_> {
             partition.clear_damage_report();
         } else {
             // No batch explains the report, so there is no range to fetch.
-            self.search.needs_copy = true;
+            self.search.note(Observation::NeedsCopy);
         }
         Ok(())
     }
@@ -184,7 +158,7 @@ impl Pass<'_> {
         let mut sources = self.sources.clone();
         // Another replica does not say how far it has compacted the range.
         if self.partition.has_cleaned(&self.broker.log_dirs, offsets.start) {
-            self.search.needs_copy = true;
+            self.search.note(Observation::NeedsCopy);
             self.note_other_copies(offsets.clone()).await;
             sources.retain(|source| *source == Source::Store);
         }
@@ -201,10 +175,11 @@ impl Pass<'_> {
             let (records, compacted_end) = match self.request(source, from..offsets.end).await? {
                 Offer::Batches(records) => (records, None),
                 Offer::Stored(records, end) => (records, Some(end)),
-                Offer::Cleaned if used.is_empty() => return self.replace_compacted(offsets).await,
+                // A replica may have later offsets of the range.
+                Offer::Cleaned if used.is_empty() => return Ok(self.replace_compacted(offsets).await?.min(skip_to)),
                 Offer::Cleaned => break,
                 Offer::Nothing(until) => {
-                    skip_to = skip_to.min(until.max(from.plus(1)));
+                    skip_to = skip_to.min(self.note_lacking(source, from..until));
                     continue;
                 }
                 Offer::Unknown(reason) => {
@@ -234,17 +209,28 @@ impl Pass<'_> {
             }
         }
         let Some(fill) = staged.filter(|_| !used.is_empty()) else { return Ok(skip_to) };
-        let (filled, now) = (fill.offsets(), self.broker.clock.now());
+        Ok(self.install(fill, &used).await?.unwrap_or(offsets.end))
+    }
+
+    /// Returns the end of the staged batches, if the log has taken them.
+    async fn install(&mut self, fill: Fill, sources: &[Source]) -> Result<Option<Offset>, LogError> {
+        let filled = fill.offsets();
+        let now = self.broker.clock.wall();
         let fill = blocking(move || Ok(fill.sync().map(|()| fill)?)).await?;
-        if !self.partition.with_writer(move |log| log.install(&fill, now.wall)).await? {
-            return Ok(offsets.end);
+        if self.partition.with_writer(move |log| log.install(&fill, now)).await? {
+            self.note_filled(&filled, &sources.iter().map(Source::to_string).collect::<Vec<_>>().join(" and "));
+            return Ok(Some(filled.end));
         }
-        self.note_filled(&filled, &used.iter().map(Source::to_string).collect::<Vec<_>>().join(" and "));
-        Ok(filled.end)
+
+        // The log has moved to another disk, or is being compacted. A part of an unreadable segment would only be refused again.
+        if self.reader.holes().iter().any(|hole| hole.offsets.contains(&filled.end.plus(-1))) {
+            self.search.note(Observation::Changed);
+        }
+        Ok(None)
     }
 
     fn note_filled(&mut self, offsets: &Range<Offset>, source: &str) {
-        (self.search.is_worth_repeating, self.search.has_filled) = (true, true);
+        self.search.note(Observation::Filled);
         self.partition.recovery(|state| state.note_repair(self.broker.clock.monotonic()));
         tracing::info!(partition = %self.partition.id,
             "offsets {} to {} are restored from {source}", offsets.start, offsets.end.plus(-1));
@@ -254,16 +240,26 @@ impl Pass<'_> {
     /// copies its leader's log instead. Returns where to go on.
     async fn replace_compacted(&mut self, lost: Range<Offset>) -> Result<Offset, LogError> {
         let (partition, log_dirs) = (Arc::clone(self.partition), Arc::clone(&self.broker.log_dirs));
-        let is_last_copy = partition.is_sole_replica() || (partition.is_leading() && !self.has_successor);
-        if !is_last_copy || !self.sources.contains(&Source::Store) || self.stored_bytes(lost.clone()).await.is_err() {
+        let has_successor = self.search.has(&Observation::Successor);
+        let is_last_copy = partition.is_sole_replica() || (partition.is_leading() && !has_successor);
+        if !is_last_copy {
             return Ok(lost.end);
         }
+
+        match self.read_range(lost.clone()).await {
+            StoredRange::Complete(_) => {}
+            // No part of an incomplete copy can be used.
+            StoredRange::Lacks(_) => return Ok(self.note_lacking(Source::Store, lost)),
+            StoredRange::Unknown => return Ok(lost.end),
+        }
+
         let (start, now) = (self.reader.log_start(), self.broker.clock.wall());
         let compacted_end = log_dirs.first_dirty(&partition).max(self.reader.tombstone_horizon()).max(lost.end);
         let end = self.partition.with_writer(move |log| log.boundary_from(compacted_end, now)).await?;
-        let bytes = match self.stored_bytes(start..end).await {
-            Ok(bytes) => bytes,
-            Err(offset) => {
+        let bytes = match self.read_range(start..end).await {
+            StoredRange::Complete(bytes) => bytes,
+            StoredRange::Unknown => return Ok(lost.end),
+            StoredRange::Lacks(offset) => {
                 self.note(format!(
                     "the backup has them, but not offset {offset}, and only all of a compacted log can be replaced"
                 ));
@@ -276,17 +272,22 @@ impl Pass<'_> {
             false => Ok(()),
         };
         self.partition.with_writer(replace).await?;
-        (self.search.is_worth_repeating, self.is_outdated) = (true, true);
+        self.search.note(Observation::NewHoles);
         Ok(end)
     }
 
-    /// Reads these offsets from the store. Returns their size, or the first that it cannot give this log.
-    async fn stored_bytes(&mut self, Range { mut start, end }: Range<Offset>) -> Result<u64, Offset> {
+    /// Reads these offsets from the store.
+    async fn read_range(&mut self, Range { mut start, end }: Range<Offset>) -> StoredRange {
         let (mut total, holes) = (0, self.reader.holes());
         while start < end {
-            let stored = self.broker.store.read_stored(key_of(self.partition), start..end).await;
-            let stored = stored.inspect_err(|error| self.note(format!("the object store has not answered: {error}")));
-            let Ok(Stored::Batches(batches)) = stored else { return Err(start) };
+            let batches = match self.broker.store.read_stored(key_of(self.partition), start..end).await {
+                Ok(Stored::Batches(batches)) => batches,
+                Ok(Stored::Absent { .. }) => return StoredRange::Lacks(start),
+                Err(error) => {
+                    self.note_uncertain(Source::Store, format!("the object store has not answered: {error}"));
+                    return StoredRange::Unknown;
+                }
+            };
             let is_same_history = BatchIter::new(batches.bytes.clone()).flatten().all(|batch| {
                 let (last, epoch) = (batch.header().last_offset(), batch.header().partition_leader_epoch);
                 batch.header().record_count == 0
@@ -294,11 +295,11 @@ impl Pass<'_> {
                     || self.reader.epoch_of(last).is_none_or(|known| known == epoch)
             });
             if !is_same_history {
-                return Err(start);
+                return StoredRange::Lacks(start);
             }
             (total, start) = (total + batches.bytes.len() as u64, batches.end);
         }
-        Ok(total)
+        StoredRange::Complete(total)
     }
 
     async fn request(&mut self, source: Source, offsets: Range<Offset>) -> Result<Offer, LogError> {
@@ -315,24 +316,33 @@ impl Pass<'_> {
         }
         let is_leader = self.assigned.leader == Some(node);
         let response = log_ranges::request(self.broker, node, self.partition, offsets).await;
-        self.has_successor |= self.assigned.isr.contains(&node) && response.as_ref().is_ok_and(|range| range.is_intact);
+        if self.assigned.isr.contains(&node) && response.as_ref().is_ok_and(|range| range.is_intact) {
+            self.search.note(Observation::Successor);
+        }
+
         match response {
             Ok(range) => match range.holding {
                 Holding::Batches => Offer::Batches(range.records),
                 // The next Fetch moves this log's start too, or else the store has them.
                 Holding::Deleted(until) => Offer::Nothing(until),
                 Holding::Lacks(until) => {
-                    self.search.needs_copy |= is_leader && range.is_intact && self.has_not_diverged();
+                    if is_leader && range.is_intact && self.has_not_diverged() {
+                        self.search.note(Observation::NeedsCopy);
+                    }
                     Offer::Nothing(until)
                 }
                 Holding::Cleaned => {
-                    self.search.needs_copy |= is_leader;
+                    if is_leader {
+                        self.search.note(Observation::NeedsCopy);
+                    }
                     Offer::Unknown(format!("{source} has compacted these offsets, so only its whole log can be copied"))
                 }
                 Holding::Unknown => Offer::Unknown(format!("{source} cannot tell yet whether it has them")),
             },
             Err(error) => {
-                self.search.needs_copy |= is_leader && matches!(error, CallError::Unsupported);
+                if is_leader && matches!(error, CallError::Unsupported) {
+                    self.search.note(Observation::NeedsCopy);
+                }
                 Offer::Unknown(format!("{source} has not answered: {error}"))
             }
         }
@@ -359,24 +369,38 @@ impl Pass<'_> {
     async fn note_other_copies(&mut self, offsets: Range<Offset>) {
         for source in self.sources.clone() {
             let Source::Replica(node) = source else { continue };
-            match self.request_replica(node, offsets.clone()).await {
-                Offer::Unknown(reason) => self.note_uncertain(source, reason),
-                Offer::Nothing(_) => {}
-                _ => self.note_uncertain(source, format!("{source} has them, but this log is compacted there")),
+            let mut from = offsets.start;
+            while from < offsets.end {
+                let reason = match self.request_replica(node, from..offsets.end).await {
+                    Offer::Nothing(until) => {
+                        from = self.note_lacking(source, from..until);
+                        continue;
+                    }
+                    Offer::Unknown(reason) => reason,
+                    _ => format!("{source} has them, but this log is compacted there"),
+                };
+                self.note_uncertain(source, reason);
+                break;
             }
         }
     }
 
-    fn note_uncertain(&mut self, source: Source, obstacle: String) {
-        if let Source::Replica(node) = source {
-            self.search.uncertain.insert(node);
-        }
-        self.note(obstacle);
+    /// Returns the next offset that the source may have. Its response covers at least the one that was requested.
+    fn note_lacking(&mut self, source: Source, offsets: Range<Offset>) -> Offset {
+        let end = offsets.end.max(offsets.start.plus(1));
+        self.search.note_lacking(source, offsets.start..end);
+        end
+    }
+
+    fn note_uncertain(&mut self, source: Source, reason: String) {
+        self.search.note(Observation::Uncertain(source, reason));
     }
 
     fn note_mismatch(&mut self, source: Source, reason: &str) {
         let is_leader = self.assigned.leader.is_some_and(|leader| source == Source::Replica(leader));
-        self.search.needs_copy |= is_leader && self.has_not_diverged();
+        if is_leader && self.has_not_diverged() {
+            self.search.note(Observation::NeedsCopy);
+        }
         self.note_uncertain(source, format!("{source} has other records there: {reason}"));
     }
 
@@ -386,17 +410,6 @@ impl Pass<'_> {
     }
 
     fn note(&mut self, obstacle: String) {
-        if !self.search.obstacles.contains(&obstacle) {
-            self.search.obstacles.push(obstacle);
-        }
-    }
-}
-
-impl std::fmt::Display for Source {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Source::Replica(node) => write!(f, "broker {node}"),
-            Source::Store => f.write_str("the object store"),
-        }
+        self.search.note(Observation::Obstacle(obstacle));
     }
 }

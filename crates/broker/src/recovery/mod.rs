@@ -9,7 +9,7 @@
 //! | A leader lacks committed records of its follower | `report_replica` has it replaced |
 //! | A reassignment keeps one replica | `report_replica` says when that is verified |
 //! | A tiered log has lost its snapshots | `tiered_producers` |
-//! | No copy has the records | `accept_loss` |
+//! | No copy has the records: `stream_replica::Absent` | `accept_loss` |
 
 mod accept_loss;
 mod compare_backup;
@@ -21,13 +21,15 @@ mod staged_copy;
 mod start;
 mod tiered_producers;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::Log;
+use stream_log::{Hole, Log, LogReader};
 use stream_metadata::PartitionImage;
 use stream_remote::tier::PartitionKey;
-use stream_replica::Phase;
+use stream_replica::{Absent, Phase, Search, Verdict};
+use stream_types::Offset;
 
 use crate::broker::Broker;
 use crate::features::store::restore_log::RestoreError;
@@ -39,6 +41,38 @@ pub(crate) use start::start;
 
 /// How often a log is looked at whose sync is under way.
 const SYNC_POLL: Duration = Duration::from_millis(5);
+
+/// Why records may be given up.
+#[derive(Clone, Debug)]
+enum LossCause {
+    /// No source has them.
+    Absent(Absent),
+    /// `cluster accept-loss --force`.
+    Forced,
+}
+
+impl LossCause {
+    fn covers(&self, offsets: &Range<Offset>) -> bool {
+        match self {
+            LossCause::Absent(absent) => absent.covers(offsets),
+            LossCause::Forced => true,
+        }
+    }
+}
+
+/// The verdict on the holes that the log has now.
+fn verdict(search: &Search, partition: &Partition) -> Verdict {
+    let mut holes = Vec::new();
+    if let Some(reader) = partition.reader() {
+        holes.extend(reader.holes().iter().map(|hole| undeleted(reader, hole)));
+    }
+    search.verdict(holes)
+}
+
+/// The offsets of a hole that the log start has not passed.
+fn undeleted(reader: &LogReader, hole: &Hole) -> Range<Offset> {
+    hole.offsets.start.max(reader.log_start())..hole.offsets.end
+}
 
 fn key_of(partition: &Partition) -> PartitionKey {
     PartitionKey { topic_id: partition.topic_id, partition: partition.id.partition }

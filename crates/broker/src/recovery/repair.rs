@@ -13,14 +13,13 @@ use stream_log::LogError;
 use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::{PartitionImage, TopicChanges};
-use stream_replica::{PartitionKey, Phase, Repair, RepairStep};
+use stream_replica::{Absent, Observation, PartitionKey, Phase, Repair, RepairStep, Search, Verdict};
 use stream_rpc::CallError;
 use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
-use super::fill_holes::Search;
 use super::staged_copy::{StagedCopy, StagingError};
-use super::{compare_backup, end_restore, has_lost_disk, report_replica};
+use super::{LossCause, compare_backup, end_restore, has_lost_disk, report_replica, verdict};
 use crate::broker::Broker;
 use crate::features::store::restore_log::RestoreError;
 use crate::replication::{leader_logs, log_ranges};
@@ -69,16 +68,14 @@ fn has_work(broker: &Broker, partition: &Partition) -> bool {
 fn start(broker: &Arc<Broker>, partition: Arc<Partition>) -> oneshot::Sender<()> {
     let (task, running) = oneshot::channel();
     partition.recovery(|state| state.has_loss = false);
-    let (copy, staged, first_lost) = (None, None, None);
     let repairer = Repairer {
         broker: Arc::clone(broker),
         partition,
-        copy,
-        staged,
-        first_lost,
-        is_unopenable: false,
-        is_verified: false,
-        has_diverged: false,
+        copy: None,
+        staged: None,
+        first_lost: None,
+        condition: LogCondition::Unverified,
+        has_logged_divergence: false,
     };
     broker.spawn("log repair", async move {
         Box::pin(repairer.run()).await;
@@ -93,23 +90,41 @@ pub(super) async fn recover(broker: &Arc<Broker>, partition: &Arc<Partition>) ->
     if partition.phase() == Phase::AwaitsBackup
         && let Err(error) = Box::pin(compare_backup::run(broker, partition)).await
     {
-        return Search { obstacles: vec![obstacle(&error)], ..Search::default() };
+        return Search::ended_by(obstacle(&error));
     }
-    let mut search = if partition.is_damaged() { broker.fill_holes(partition).await } else { Search::default() };
-    let is_final = search.obstacles.is_empty() && !(search.is_worth_repeating && partition.is_damaged());
-    if is_final && partition.phase() == Phase::Restoring {
-        let ended = Box::pin(end_restore::run(broker, partition, false)).await;
-        search.obstacles.extend(ended.as_ref().err().map(obstacle));
-        search.is_worth_repeating |= ended.is_ok();
+
+    let mut search = if partition.is_damaged() { broker.fill_holes(partition).await } else { Search::new([]) };
+    if partition.phase() != Phase::Restoring {
+        return search;
+    }
+
+    let absent = match verdict(&search, partition) {
+        Verdict::Absent(absent) => absent,
+        Verdict::Retry if !partition.is_damaged() => Absent::NOTHING,
+        Verdict::Retry | Verdict::Wait => return search,
+    };
+    match Box::pin(end_restore::run(broker, partition, LossCause::Absent(absent))).await {
+        Ok(()) => search.note(Observation::Changed),
+        Err(error) => search.note(obstacle(&error)),
     }
     search
 }
 
-fn obstacle(error: &RestoreError) -> String {
-    match error {
+fn obstacle(error: &RestoreError) -> Observation {
+    Observation::Obstacle(match error {
         RestoreError::Store(error) => format!("the object store has not answered: {error}"),
         error => error.to_string(),
-    }
+    })
+}
+
+/// What earlier passes have found out about the log as a whole.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum LogCondition {
+    Unverified,
+    /// Every batch was read since the last damage.
+    Verified,
+    /// The log does not open, and splitting its segments cannot change that.
+    Unopenable,
 }
 
 struct Repairer {
@@ -120,11 +135,8 @@ struct Repairer {
     staged: Option<StagedCopy>,
     /// Since damage was found: the first offset that was in a hole. `None` again once the outcome is logged.
     first_lost: Option<Offset>,
-    /// The log does not open, and splitting its segments cannot change that.
-    is_unopenable: bool,
-    /// Every batch was read since the last damage.
-    is_verified: bool,
-    has_diverged: bool,
+    condition: LogCondition,
+    has_logged_divergence: bool,
 }
 
 impl Repairer {
@@ -132,8 +144,8 @@ impl Repairer {
         let mut backoff = BACKOFF_MIN;
         while let Some(assigned) = self.assigned().filter(|_| !self.partition.is_deleted()) {
             let search = Box::pin(self.step(&assigned)).await;
-            let is_moving = search.is_worth_repeating || self.copy.is_some();
-            self.partition.recovery(|state| state.obstacles = search.obstacles);
+            let is_moving = verdict(&search, &self.partition) == Verdict::Retry || self.copy.is_some();
+            self.partition.recovery(|state| state.obstacles = search.obstacles());
             if self.first_lost.is_some() && !self.partition.is_damaged() {
                 self.stop_copy();
                 self.conclude().await;
@@ -149,12 +161,15 @@ impl Repairer {
 
     async fn step(&mut self, assigned: &PartitionImage) -> Search {
         let (broker, partition) = (Arc::clone(&self.broker), Arc::clone(&self.partition));
-        let (mut search, node) = (Search { is_worth_repeating: true, ..Search::default() }, broker.node_id());
+        let mut search = Search::ended_by(Observation::Changed);
+        let node = broker.node_id();
         if let Some(loss) = partition.due_loss().filter(|_| partition.reader().is_some() && partition.is_following()) {
             let _turn = partition.turn_to_repair().await;
             let truncated = report_replica::truncate(&broker, &partition, loss.offset, Some(loss)).await;
             if !truncated.as_ref().is_err_and(LogError::is_damage) {
-                search.obstacles.extend(truncated.err().map(|error| error.to_string()));
+                if let Err(error) = truncated {
+                    search.note(Observation::Obstacle(error.to_string()));
+                }
                 return search;
             }
             partition.found_damaged("the log cannot be truncated for a loss that the operator has accepted");
@@ -166,14 +181,16 @@ impl Repairer {
         }
         match partition.phase() {
             Phase::Diverged { offset, leader_epoch } if leader_epoch == assigned.leader_epoch => {
-                if !std::mem::replace(&mut self.has_diverged, true) {
+                if !std::mem::replace(&mut self.has_logged_divergence, true) {
                     tracing::error!(partition = %partition.id,
                         "the leader lacks committed records of this replica from offset {offset} on; they are kept");
                 }
-                search
-                    .obstacles
-                    .extend(report_replica::replace_leader(&broker, &partition, assigned, offset).await.err());
-                search.is_worth_repeating = search.obstacles.is_empty();
+                let mut obstacles = search.obstacles();
+                obstacles.extend(report_replica::replace_leader(&broker, &partition, assigned, offset).await.err());
+                if !obstacles.is_empty() {
+                    return Search::ended_by(Observation::Obstacle(obstacles.join("; ")));
+                }
+                search.note(Observation::Changed);
             }
             Phase::Serving if assigned.only_survivor() == Some(node) && assigned.isr.contains(&node) => {
                 if partition.is_damaged() || !self.verify().await {
@@ -188,17 +205,24 @@ impl Repairer {
     }
 
     async fn repair(&mut self, assigned: &PartitionImage) -> Search {
-        self.is_verified = false;
+        if self.condition == LogCondition::Verified {
+            self.condition = LogCondition::Unverified;
+        }
+
         let is_leader = assigned.leader == Some(self.broker.node_id());
         let has_yielded = is_leader && self.partition.is_damaged() && self.yield_leadership(assigned).await;
         let was_damaged = self.partition.has_proven_damage() || self.partition.phase() == Phase::AwaitsBackup;
         let has_lost_disk = has_lost_disk(&self.broker, &self.partition);
         self.note_first_lost(self.partition.is_damaged() && !has_lost_disk);
         let mut search = self.search().await;
-        self.note_first_lost(was_damaged && search.has_filled && !has_lost_disk);
-        search.is_worth_repeating |= has_yielded;
+        self.note_first_lost(was_damaged && search.has(&Observation::Filled) && !has_lost_disk);
+        if has_yielded {
+            search.note(Observation::Changed);
+        }
+
+        let needs_copy = search.has(&Observation::NeedsCopy) || search.has(&Observation::Unusable);
         let may_copy = matches!(self.partition.phase(), Phase::Serving | Phase::AwaitsCopy);
-        if may_copy && search.needs_copy && self.partition.is_damaged() {
+        if may_copy && needs_copy && self.partition.is_damaged() {
             if self.copy(&mut search).await {
                 self.first_lost = None;
             }
@@ -239,19 +263,19 @@ impl Repairer {
 
     /// Reads the whole log, unless that was done since its last damage; whether it is intact.
     async fn verify(&mut self) -> bool {
-        if !self.is_verified
+        if self.condition != LogCondition::Verified
             && let Ok(reader) = self.partition.online_reader().cloned()
         {
             let _permit = self.broker.permits.repairs.acquire().await;
             match blocking(move || reader.survey_all()).await {
-                Ok(plan) if plan.is_empty() => self.is_verified = true,
+                Ok(plan) if plan.is_empty() => self.condition = LogCondition::Verified,
                 Ok(_) => self
                     .partition
                     .found_damaged("the log has damaged records, which were found when all of it was verified"),
                 Err(error) => tracing::warn!(partition = %self.partition.id, "the log cannot be verified: {error}"),
             }
         }
-        self.is_verified && !self.partition.is_damaged()
+        self.condition == LogCondition::Verified && !self.partition.is_damaged()
     }
 
     fn assigned(&self) -> Option<Arc<PartitionImage>> {
@@ -264,7 +288,8 @@ impl Repairer {
         for node in candidates.filter(|node| **node != self.broker.node_id()) {
             // A damaged replica of an older release leaves the ISR by itself. Any replica serves more than a log that does not open.
             let is_intact = log_ranges::is_intact(&self.broker, *node, &self.partition, false).await;
-            if self.is_unopenable || matches!(is_intact, Ok(true) | Err(CallError::Unsupported)) {
+            if self.condition == LogCondition::Unopenable || matches!(is_intact, Ok(true) | Err(CallError::Unsupported))
+            {
                 self.step_aside().await;
                 return true;
             }
@@ -281,33 +306,37 @@ impl Repairer {
         let _turn = partition.turn_to_repair().await;
         if partition.reader().is_none() && !partition.is_damaged() {
             // It is being opened again, and its files may come back.
-            return Search { is_worth_repeating: true, ..Search::default() };
+            return Search::ended_by(Observation::Changed);
         }
         if partition.reader().is_none() {
             return self.open_with_holes().await;
         }
         let mut search = recover(&self.broker, &partition).await;
-        let is_final = search.obstacles.is_empty() && !search.is_worth_repeating;
-        if is_final && let Err(error) = self.broker.pass_lost_beginning(&partition).await {
-            search.obstacles.push(error);
+        if let Verdict::Absent(absent) = verdict(&search, &partition)
+            && let Err(error) = self.broker.pass_lost_beginning(&partition, &absent).await
+        {
+            search.note(Observation::Obstacle(error));
         }
         search
     }
 
     async fn open_with_holes(&mut self) -> Search {
-        let mut search = Search::default();
-        if !self.is_unopenable {
-            let (broker, partition) = (Arc::clone(&self.broker), Arc::clone(&self.partition));
-            let _permit = self.broker.permits.repairs.acquire().await;
-            match blocking(move || partition.isolate_and_open(&broker.log_dirs)).await {
-                Ok(may_open) => (search.is_worth_repeating, self.is_unopenable) = (true, !may_open),
-                Err(error) => {
-                    self.is_unopenable = !error.is_no_space();
-                    search.obstacles.push(error.to_string());
-                }
-            }
+        if self.condition == LogCondition::Unopenable {
+            return Search::ended_by(Observation::Unusable);
         }
-        (search.needs_copy, search.is_unusable) = (self.is_unopenable, true);
+
+        let (broker, partition) = (Arc::clone(&self.broker), Arc::clone(&self.partition));
+        let _permit = self.broker.permits.repairs.acquire().await;
+        let (observation, may_open) = match blocking(move || partition.isolate_and_open(&broker.log_dirs)).await {
+            Ok(may_open) => (Observation::Changed, may_open),
+            Err(error) => (Observation::Obstacle(error.to_string()), error.is_no_space()),
+        };
+
+        let mut search = Search::ended_by(observation);
+        if !may_open {
+            self.condition = LogCondition::Unopenable;
+            search.note(Observation::Unusable);
+        }
         search
     }
 
@@ -339,7 +368,7 @@ impl Repairer {
                 // Both take long, and the decision holds only for the leader epoch in which it was made.
                 let is_current = self.assigned().is_some_and(|now| now.leader_epoch == assigned.leader_epoch);
                 if is_verified && is_current && self.replace(leader).await {
-                    self.is_unopenable = false;
+                    self.condition = LogCondition::Unverified;
                     self.stop_copy();
                     return true;
                 }
@@ -350,13 +379,13 @@ impl Repairer {
 
     /// Stages the leader's log, unless that is of no use or impossible. `false` if the repair has to wait.
     async fn stage(&mut self, leader: Option<NodeId>, search: &mut Search) -> bool {
-        let is_skipped = search.is_unusable || planted::is("a-whole-copy-is-not-staged");
+        let is_skipped = search.has(&Observation::Unusable) || planted::is("a-whole-copy-is-not-staged");
         let Some(leader) = leader.filter(|_| !is_skipped) else { return true };
         match StagedCopy::complete(&self.broker, &self.partition, leader, self.staged.take()).await {
             Ok(staged) => self.staged = Some(staged),
             Err(StagingError::Unsupported) => {}
             Err(error) => {
-                search.obstacles.push(format!("the log of broker {leader} cannot be copied: {error}"));
+                search.note(Observation::Obstacle(format!("the log of broker {leader} cannot be copied: {error}")));
                 return false;
             }
         }
