@@ -139,7 +139,8 @@ impl Log {
         let mut group = Group::new(self.log_end(), log_start);
         for placed in self.check_leaders_batches(records)? {
             let last_offset = placed.header.last_offset();
-            if !group.has_room(placed.size() as u64, last_offset, self.config.segment_bytes_max) {
+            let has_room = group.has_room(placed.size() as u64, last_offset, self.config.segment_bytes_max);
+            if !has_room || self.is_too_late_for(&group, &placed) {
                 self.write_as_it_came(&mut group, &mut rest, now.wall)?;
                 group = Group::new(self.log_end(), log_start);
             }
@@ -148,6 +149,13 @@ impl Log {
         }
         self.write_as_it_came(&mut group, &mut rest, now.wall)?;
         Ok(group.next_offset)
+    }
+
+    /// Whether a copied batch belongs in a later segment than the group. Segments roll only between groups.
+    fn is_too_late_for(&self, group: &Group, placed: &Placed) -> bool {
+        let Some(first) = group.batches.first() else { return false };
+        let start = self.active.first_timestamp.unwrap_or(first.header.max_timestamp);
+        start >= 0 && placed.header.max_timestamp.saturating_sub(start) > self.config.copied_segment_ms()
     }
 
     /// Writes a group whose batches `rest` begins with.

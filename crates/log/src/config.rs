@@ -36,6 +36,14 @@ pub struct LogConfig {
 }
 
 impl LogConfig {
+    /// How much later than its first batch a copied batch may be in one segment (milliseconds).
+    ///
+    /// Retention deletes whole segments, so a copy has to roll where the original did. Without retention it need not, and must not:
+    /// compaction has merged the original's segments, and years of them would come back.
+    pub(crate) fn copied_segment_ms(&self) -> i64 {
+        if self.delete { self.segment_ms } else { i64::MAX }
+    }
+
     /// For work on a stopped node. Kafka's defaults where they decide what is written: the indexes. Nothing is too old.
     pub const OFFLINE: LogConfig = LogConfig {
         segment_bytes_max: 1024 * 1024 * 1024,

@@ -35,6 +35,10 @@ pub struct Fill {
     size: u64,
     /// A larger fill of a hole is continued in another segment (bytes).
     size_max: u64,
+    /// So is a batch that is this much later than the first (milliseconds).
+    span_max_ms: i64,
+    /// That of the first batch with records. The empty ones that stand for gaps have no time of their own.
+    first_timestamp: Option<i64>,
     /// The hole, or the unreadable segment.
     bounds: Range<Offset>,
     /// No batch begins before this.
@@ -75,18 +79,27 @@ impl Fill {
         self.offsets.end < self.bounds.end && (self.size < self.size_max || self.unreadable.is_some())
     }
 
-    /// Stages the batches up to the first that does not continue the log.
+    /// Stages the batches up to the first that does not continue the log, or whose time belongs in the next segment.
     ///
     /// # Errors
-    /// When that is the very first, or the disk refuses. Nothing is added then.
+    /// When the very first does not continue it, or the disk refuses. Nothing is added then.
     pub fn append(&mut self, records: &Bytes) -> Result<(), FillError> {
         let (mut offsets, mut len) = (self.offsets(), 0);
         while len < records.len() || len == 0 {
+            if BatchHeader::parse(&records[len..]).is_ok_and(|header| self.is_too_late(&header)) {
+                // The segment is full.
+                self.size_max = self.size + len as u64;
+                break;
+            }
+
             let is_first = self.size == 0 && len == 0;
             match self.check(&records.slice(len..), &offsets, is_first) {
                 Ok(header) => {
                     offsets = if is_first { header.base_offset } else { offsets.start }..header.next_offset();
                     len += header.size();
+                    if header.record_count > 0 && header.max_timestamp >= 0 {
+                        self.first_timestamp.get_or_insert(header.max_timestamp);
+                    }
                 }
                 Err(reason) if len == 0 => return Err(FillError::Mismatch(reason)),
                 Err(_) => break,
@@ -115,6 +128,10 @@ impl Fill {
         }
         self.pad(&mut padded, next..end, epoch);
         self.append(&padded.freeze())
+    }
+
+    fn is_too_late(&self, header: &BatchHeader) -> bool {
+        self.first_timestamp.is_some_and(|first| header.max_timestamp.saturating_sub(first) > self.span_max_ms)
     }
 
     fn pad(&self, padded: &mut BytesMut, Range { mut start, end }: Range<Offset>, epoch: Option<LeaderEpoch>) {
@@ -205,6 +222,9 @@ impl Log {
             size: 0,
             // A segment has at most 2 GiB, and a response is far smaller than the rest of that.
             size_max: self.config.segment_bytes_max.min(1 << 30),
+            // An unreadable segment is replaced by one file.
+            span_max_ms: if unreadable.is_some() { i64::MAX } else { self.config.copied_segment_ms() },
+            first_timestamp: None,
             bounds,
             floor,
             offsets: offset..offset,
@@ -223,6 +243,8 @@ impl Log {
         let Some(size) = self.disk().file_len(&path).ok().filter(|size| *size > 0) else { return Ok(None) };
         let returned = SegmentFile { file: self.disk().open(&path).context("open", &path)?, base_offset, size };
         let (mut fill, mut scanner) = (self.begin_fill(base_offset)?, returned.scanner(0, WALK_CHUNK_BYTES));
+        // The file stays one segment.
+        fill.span_max_ms = i64::MAX;
         while let Step::Batch(header) = scanner.step().context("read", &path)? {
             match fill.append(&Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?)) {
                 Ok(()) => scanner.skip(&header),

@@ -363,6 +363,34 @@ fn every_way_back_reads_around_a_damaged_object() {
 }
 
 #[test]
+fn every_way_back_rolls_segments_by_their_records_times() {
+    const DAY_MS: i64 = 24 * 3_600_000;
+    on_virtual_host(async || {
+        for way in [Way::Restore, Way::TopicRestore, Way::LostDisk] {
+            let scratch = Scratch::create();
+            let voter = if matches!(way, Way::LostDisk) { 2 } else { 1 };
+            let cluster = Cluster::new(&[1], &[voter], &format!("{CONTINUOUS} {}", scratch.store("store")));
+            cluster.start_all().await;
+            cluster.create_topic("orders", &[&[1]], "retention.ms=-1").await;
+            for days_ago in [33, 32, 25, 24, 17, 16, 9, 8, 1, 0] {
+                let batch =
+                    batch_at(BatchBuilder::new(), stream_client::wall_millis() - days_ago * DAY_MS, "key", "old");
+                cluster.produce_batch("orders", 0, &batch).await;
+            }
+            cluster.back_up(&[1]).await;
+
+            assert_eq!(Box::pin(bring_back(way, &cluster, &scratch)).await.len(), 10, "after {way:?}");
+            let log = if matches!(way, Way::TopicRestore) { "restored-0" } else { LOG };
+            let segments = cluster.segments(1, log);
+            for base_offset in [0, 2, 4, 6, 8] {
+                let name = format!("{base_offset:020}.log");
+                assert!(segments.iter().any(|path| path.ends_with(&name)), "after {way:?}: {segments:?}");
+            }
+        }
+    });
+}
+
+#[test]
 fn a_damaged_batch_without_another_copy_costs_no_other() {
     on_virtual_host(async || {
         for way in WAYS {
