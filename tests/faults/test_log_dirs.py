@@ -143,6 +143,7 @@ def commit_to_all(connection: Connection, topic: str, offset: int) -> None:
 def test_groups_read_what_is_written_after_a_disk_was_given_up(two_disks, tmp_path, is_killed):
     """Their old offsets would skip it. The broker may be killed at the moment at which it forgets the disk."""
     broker, topic, first, second = two_disks
+    broker.expect_complaint("any records from offset 0 on are lost")
     if is_killed and (reason := strace.why_not(tmp_path)):
         pytest.skip(reason)
     broker.data = listed(first)
@@ -163,12 +164,14 @@ def test_groups_read_what_is_written_after_a_disk_was_given_up(two_disks, tmp_pa
         assert log_dirs(broker, "--forget", second).returncode == 0
         wait_for(lambda: metric(broker, "kafka_offline_partitions") == 0, 30, "the partitions to begin anew")
     with Connection(broker.bootstrap, 30) as connection:
-        assert committed(connection, topic) == [0 if partition in lost else 500 for partition in range(PARTITIONS)]
+        expected = [0 if partition in lost else 500 for partition in range(PARTITIONS)]
+        wait_for(lambda: committed(connection, topic) == expected, 60, "the election resets the lost partitions' offsets")
 
 
 def test_a_disk_that_was_taken_off_the_list_is_given_up(two_disks):
     """Nobody but the operator decides that; should it come back, it does not take the place of what was written since."""
     broker, topic, first, second = two_disks
+    broker.expect_complaint("any records from offset 0 on are lost")
     broker.data = listed(first)
     checked = server(listed(first), "--check")
     assert checked.returncode == 0 and f"log directory {second} is missing: the partitions in it will be offline" in checked.stderr

@@ -101,6 +101,7 @@ def test_io_errors_last_through_a_restart(broker, tmp_path):
 
 
 def test_a_disk_beyond_repair_is_given_up(broker):
+    broker.expect_complaint("any records from offset 0 on are lost")
     second = broker.log_dirs[1]
     chmod("-R a-w", second)
     broker.start()

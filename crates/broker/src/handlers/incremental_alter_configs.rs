@@ -168,7 +168,9 @@ async fn give_up(
             (ErrorCode::None, None)
         }
         Err(error @ GiveUpError::Unwritten(_)) => (ErrorCode::KafkaStorageError, Some(error.to_string())),
-        Err(error @ GiveUpError::Groups(_)) => (ErrorCode::CoordinatorNotAvailable, Some(error.to_string())),
+        Err(error @ (GiveUpError::Groups(_) | GiveUpError::Controller(_))) => {
+            (ErrorCode::CoordinatorNotAvailable, Some(error.to_string()))
+        }
         Err(error) => (ErrorCode::InvalidConfig, Some(error.to_string())),
     }
 }

@@ -95,7 +95,7 @@ impl Publisher {
         Some((partition, opened))
     }
 
-    /// No directory is missing any more, so the partitions that were offline for one restart empty.
+    /// No directory is missing any more, so the partitions that were offline for one get empty logs.
     pub(super) async fn open_given_up(&self) {
         let image = self.broker.image();
         let mut partitions = self.broker.partitions.all();
@@ -108,7 +108,7 @@ impl Publisher {
         let opening: Vec<Opening> = partitions.into_iter().filter_map(open).collect();
         let count = opening.len();
         self.opened(opening, false).await;
-        tracing::info!("{count} replicas restart with empty logs, because their log directory was abandoned");
+        tracing::info!("{count} replicas get new logs, because their log directory was abandoned");
     }
 
     /// Waits for logs to be open, or to be left for later; with `may_be_stray` gives back the partitions whose directory

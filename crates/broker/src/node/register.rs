@@ -203,7 +203,8 @@ fn report_missing_dirs(broker: &Broker) {
         let dir = dir.display();
         tracing::error!(
             "log directory {dir} {state}, and {offline} partitions that are in no other directory are offline: \
-             {remedy}, and restart; to continue without it: hanzo-stream cluster log-dirs --forget {dir}"
+             {remedy}, and restart; to continue without it, and lose its records, committed offsets and schemas \
+             unless another replica or a backup has them: hanzo-stream cluster log-dirs --forget {dir}"
         );
     }
 }

@@ -19,7 +19,7 @@ Examples:
   hanzo-stream cluster log-dirs
   hanzo-stream cluster log-dirs --broker 1 --partitions --topic orders
   hanzo-stream cluster log-dirs --forget /mnt/disk2
-      the disk is lost: its replicas restart with empty logs";
+      the disk is lost: its replicas are refilled from other replicas or a backup";
 
 /// Arguments of `cluster log-dirs`.
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ pub struct LogDirsArguments {
     /// Only partitions of this topic
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
-    /// Abandon a missing log directory: its replicas restart with empty logs
+    /// Abandon a missing log directory, and lose what neither another replica nor a backup has
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["partitions", "topic"])]
     forget: Option<String>,
     /// With --forget: do not prompt for confirmation (scripts are never prompted)
@@ -93,8 +93,10 @@ async fn forget(client: &Client, brokers: &[i32], dir: &str, arguments: &LogDirs
     let preview = async || {
         client.alter_configs(&resource, std::slice::from_ref(&change), true).await.map_err(refused)?;
         let names = offline(&client.all_topics().await.tried(tried)?);
-        let question =
-            format!("abandon log directory {dir} of broker {broker}, with the records of {}", summary(&names));
+        let question = format!(
+            "abandon log directory {dir} of broker {broker}, with the records of {}, except what is backed up",
+            summary(&names)
+        );
         Ok::<_, CliError>(Preview { lines: Vec::new(), question: Some(question), impact: Impact::of(names) })
     };
     let is_json = arguments.connection.is_json();
@@ -113,8 +115,8 @@ async fn forget(client: &Client, brokers: &[i32], dir: &str, arguments: &LogDirs
         return print_json(&json!({"broker": broker, "forgotten": dir}));
     }
     print(&format!(
-        "log directory {dir} of broker {broker} is abandoned; once no other is missing, its partitions are replicated \
-         from other replicas, and those without one restart at offset 0\n"
+        "log directory {dir} of broker {broker} is abandoned; once no other is missing, its partitions are refilled \
+         from other replicas or a backup, and those with neither restart empty\n"
     ))
 }
 

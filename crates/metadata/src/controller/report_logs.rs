@@ -1,8 +1,9 @@
-//! ReportLogs: a broker describes its replicas. One report has one of three effects:
+//! ReportLogs: a broker describes its replicas. One report has one of four effects:
 //!
 //! - It records the replica's log directory, like Kafka's AssignReplicasToDirs (KIP-858).
 //! - From a leader, it bounds what the offline replicas can hold. A leader that cannot read its log steps down.
 //! - Without a leader, it enters the log comparison, and may complete the election (KIP-966).
+//! - From a sole replica whose log is lost, it begins such an election.
 //!
 //! A report for another partition epoch is ignored: the broker repeats it.
 
@@ -14,6 +15,7 @@ use stream_types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, 
 
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
+use super::restarted_replicas::await_sole_replica;
 use super::{ApiError, Controller, Decision};
 use crate::config_def::effective_topic_config;
 use crate::features::has_version_4;
@@ -53,6 +55,25 @@ pub struct LogReport {
     /// Whether the log is not readable because its files are damaged, so that waiting for it is of no use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_damaged: bool,
+    /// Whether the operator has given up the disk of this sole replica. Release 0.6.0 ignores it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lost: bool,
+}
+
+impl LogReport {
+    /// The report of a sole replica whose disk was given up.
+    pub fn lost(topic_id: Uuid, index: PartitionIndex, partition_epoch: PartitionEpoch) -> LogReport {
+        LogReport {
+            topic_id,
+            index,
+            partition_epoch,
+            directory: None,
+            position: None,
+            offline: Vec::new(),
+            is_damaged: false,
+            is_lost: true,
+        }
+    }
 }
 
 impl Controller {
@@ -79,6 +100,13 @@ impl Controller {
                 Some(directory) if !broker.log_dirs.contains(&directory) => {}
                 Some(directory) if directory != assigned => {
                     records.extend(self.assign_directory(broker, topic, partition, report, directory));
+                }
+                None if report.is_lost && partition.replicas == [broker.id] => {
+                    // A stale disk is no survivor, so the election records a loss even if a backup has refilled the log.
+                    let mut recovery = partition.recovery.clone();
+                    recovery.update(broker.id, |evidence| evidence.disk = DiskState::Stale);
+                    records.push(await_sole_replica(topic.id, report.index, broker.id));
+                    records.push(recovery.to_record(topic.id, report.index).into());
                 }
                 None if partition.leader == Some(broker.id) => {
                     let mut change = change_of(topic.id, report.index);

@@ -48,10 +48,7 @@ impl Controller {
             }
             let mut change = change_of(topic.id, index);
             if !is_trusted && self.compares_logs() && partition.replicas == [broker] {
-                // There is nothing to compare, but the election records where the log ends now.
-                (change.leader, change.isr) = (NO_LEADER, Some(Vec::new()));
-                change.last_known_elr = Some(vec![broker.get()]);
-                records.push(change.into());
+                records.push(await_sole_replica(topic.id, index, broker));
             } else if !command.fenced && (is_trusted || !self.compares_logs()) {
                 records.extend(self.lead_partition_again(broker, &command.log_dirs, topic, index, partition));
             } else if self.step_down(broker, is_trusted, topic, partition, &mut change) {
@@ -117,4 +114,14 @@ impl Controller {
         let was_removed = command.disks.as_ref().is_some_and(|claim| claim.removed_logs.contains(&id));
         has_log || disk > DiskState::Stale || !was_removed
     }
+}
+
+/// Leaves a partition without a leader until its only replica reports. There is nothing to compare, but the election records where the
+/// log ends then.
+pub(super) fn await_sole_replica(topic_id: Uuid, index: PartitionIndex, replica: NodeId) -> MetadataRecord {
+    let mut change = change_of(topic_id, index);
+    change.leader = NO_LEADER;
+    change.isr = Some(Vec::new());
+    change.last_known_elr = Some(vec![replica.get()]);
+    change.into()
 }

@@ -147,6 +147,15 @@ impl LogReporter {
         };
         let partition_epoch = partition.partition_epoch;
         let (position, is_damaged) = (local.position, local.is_damaged && local.position.is_none());
-        is_ready.then_some(LogReport { topic_id, index, partition_epoch, directory, position, offline, is_damaged })
+        is_ready.then_some(LogReport {
+            topic_id,
+            index,
+            partition_epoch,
+            directory,
+            position,
+            offline,
+            is_damaged,
+            is_lost: false,
+        })
     }
 }
