@@ -380,6 +380,11 @@ fn repair(
     node: StoppedNodeArguments,
     command: impl FnOnce(&ServerConfig, bool) -> Result<(), OfflineError>,
 ) -> ExitCode {
+    // An interrupted command is run again, so there is nothing to finish first.
+    if let Err(error) = process::exit_at_stop_signals() {
+        eprintln!("hanzo-stream: warning: cannot catch SIGTERM: {error}");
+    }
+
     let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
     let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ..Arguments::default() });
     let loaded = loaded.map_err(|error| OfflineError::Refused(error.to_string()));

@@ -18,6 +18,9 @@ use stream_types::NodeId;
 
 use super::error::OfflineError;
 
+/// What a file system or a provisioner puts into an empty volume. Offline commands leave these alone.
+pub(super) const VOLUME_ENTRIES: [&str; 4] = ["lost+found", ".snapshot", ".zfs", ".keep"];
+
 #[derive(Debug)]
 pub(super) struct StoppedNode {
     pub(super) disk: Arc<dyn Disk>,
@@ -124,8 +127,12 @@ pub(super) fn list(items: &[impl ToString]) -> String {
 fn give_to(owner: &fs::Metadata, dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
+        if VOLUME_ENTRIES.iter().any(|name| entry.file_name() == *name) {
+            continue;
+        }
+
         let found = entry.metadata()?;
-        let is_dir = found.is_dir() && entry.file_name() != "lost+found";
+        let is_dir = found.is_dir();
         if is_dir {
             give_to(owner, &entry.path())?;
         }

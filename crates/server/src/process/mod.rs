@@ -21,6 +21,8 @@ use self::supervisor::Supervisor;
 use crate::adopt::{adopt_at_start, end_retention_check};
 use crate::ephemeral;
 
+pub use self::signals::exit_at_stop_signals;
+
 /// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or the environment does not allow a
 /// start; 4: the storage failed.
 pub fn run_server(config: ServerConfig) -> ExitCode {

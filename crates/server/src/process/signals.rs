@@ -18,6 +18,31 @@ pub(super) fn survive_quit() -> io::Result<()> {
     Ok(())
 }
 
+/// Lets SIGTERM and Ctrl-C end process 1, as they end any other. Linux sends a container's first process only the signals that it catches.
+///
+/// # Errors
+/// When the operating system refuses.
+pub fn exit_at_stop_signals() -> io::Result<()> {
+    if std::process::id() != 1 {
+        return Ok(());
+    }
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let mut terminate = runtime.block_on(async { signal(SignalKind::terminate()) })?;
+    let mut interrupt = runtime.block_on(async { signal(SignalKind::interrupt()) })?;
+    let received = async move {
+        tokio::select! {
+            _ = terminate.recv() => SignalKind::terminate(),
+            _ = interrupt.recv() => SignalKind::interrupt(),
+        }
+    };
+
+    // The status is what a shell reports for a process that the signal has ended.
+    let exit = move || std::process::exit(128 + runtime.block_on(received).as_raw_value());
+    std::thread::Builder::new().name("signals".to_owned()).spawn::<_, ()>(exit)?;
+    Ok(())
+}
+
 /// Whether whoever started the process has it ignore SIGHUP, as `nohup` does.
 fn ignores_hang_up() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -254,7 +254,7 @@ pub fn missing(host: &dyn Host, config: &ServerConfig) -> Vec<PathBuf> {
 }
 
 /// Whether the directories belong to no cluster yet; needs no lock.
-pub(crate) fn is_new(host: &dyn Host, config: &ServerConfig) -> bool {
+pub fn is_new(host: &dyn Host, config: &ServerConfig) -> bool {
     matches!(metadata_log::find(&*host.disk(), &config.log_dirs), Ok(None))
 }
 

@@ -14,6 +14,7 @@ mod logs;
 mod plan;
 mod report;
 mod segments;
+mod space;
 mod target;
 mod watch;
 
@@ -33,7 +34,7 @@ use stream_quorum::NodeConfig;
 use stream_remote::backup::{Metadata, Restored, Writer};
 use stream_store::archive::archived_ends;
 use stream_store::backup::{Spool, period, seal_tails, signs_of_life};
-use stream_store::{Owner, Store};
+use stream_store::{Owner, Store, StoreError};
 use stream_types::WallMillis;
 
 use super::error::OfflineError;
@@ -43,6 +44,7 @@ use crate::adopt;
 pub(super) use later::follow_tiering;
 use logs::Ended;
 use plan::Plan;
+use space::SpaceCheck;
 use target::Target;
 use watch::Watch;
 
@@ -84,10 +86,11 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     }
     let store = open_store(config)?;
     let target = Target::inspect(config)?;
+    let space = SpaceCheck::new(config, target.available_bytes());
     let spool = if options.dry_run { Spool::default() } else { target.spool() };
     let seen = store.block_on(signs_of_life(&store))?;
     let watch = (!(options.clone || options.force)).then(|| Watch::begin(seen.clone()));
-    let mut plan = read_plan(config, &store, options, &spool)?;
+    let mut plan = read_plan(config, &store, options, &spool, &space)?;
     if options.dry_run {
         return report_dry_run(config, &store, plan);
     }
@@ -100,10 +103,10 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     } else {
         let (cluster_id, generation) = (plan.image.cluster_id().to_owned(), plan.generation);
         store.block_on(store.write_owner(&Owner { cluster_id, generation }))?;
-        // Without the seals an old node stops at its next check of the store, within seconds.
-        let has_changed = store.block_on(seal_tails(&store, plan.image.store_generation(), &seen)).unwrap_or(true);
+        let sealed = store.block_on(seal_tails(&store, plan.image.store_generation(), &seen));
+        let has_changed = sealed.inspect_err(warn_of_failed_seal).unwrap_or(true);
         if has_changed && options.at.is_none() {
-            let read = read_plan(config, &store, options, &spool).map_err(OfflineError::after_takeover)?;
+            let read = read_plan(config, &store, options, &spool, &space).map_err(OfflineError::after_takeover)?;
             plan = Plan { generation, ..read };
         }
         store.block_on(later::keep_unused(&store, &mut plan));
@@ -139,14 +142,23 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     Ok(())
 }
 
+/// No reason to fail: without the seals an old node stops at its next check of the store, within seconds.
+fn warn_of_failed_seal(error: &StoreError) {
+    print_line(&format!(
+        "warning: cannot seal the old cluster's backup: {error}; make sure that its brokers are stopped, because what they still \
+         upload is not restored"
+    ));
+}
+
 /// Reads and verifies the backup. Changes nothing.
 fn read_plan(
     config: &ServerConfig,
     store: &Store,
     options: RestoreOptions,
     spool: &Spool,
+    space: &SpaceCheck,
 ) -> Result<Plan, OfflineError> {
-    let mut plan = store.block_on(Plan::make(store, options, spool)).map_err(|error| match error {
+    let mut plan = store.block_on(Plan::make(store, options, spool, space)).map_err(|error| match error {
         OfflineError::NoIntactBackup { damage, .. } if options.if_empty => OfflineError::Incomplete(damage.to_string()),
         error => error,
     })?;

@@ -21,6 +21,7 @@ use stream_types::{NodeId, Offset, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
+use super::space::SpaceCheck;
 use crate::offline::error::OfflineError;
 
 /// Plans that are made while a running cluster deletes the objects of the previous one.
@@ -80,6 +81,7 @@ struct Failure(Writer, StoreError);
 
 struct Verifier<'a> {
     store: &'a Store,
+    space: &'a SpaceCheck,
     tiered: Manifests,
     skips_damaged: bool,
     /// The blobs that an earlier attempt has read, by object and position.
@@ -91,20 +93,30 @@ impl Plan {
         self.partitions.iter().any(|one| *one.name.topic == *TRANSACTIONS_TOPIC && one.has_records())
     }
 
-    pub(super) async fn make(store: &Store, options: RestoreOptions, spool: &Spool) -> Result<Plan, OfflineError> {
+    pub(super) async fn make(
+        store: &Store,
+        options: RestoreOptions,
+        spool: &Spool,
+        space: &SpaceCheck,
+    ) -> Result<Plan, OfflineError> {
         for _ in 1..ATTEMPTS_MAX {
             let before = signs_of_life(store).await?;
-            match Box::pin(Plan::attempt(store, options, spool)).await {
+            match Box::pin(Plan::attempt(store, options, spool, space)).await {
                 // A running cluster has let the chosen backups expire, and has written newer ones.
                 Err(OfflineError::NoIntactBackup { damage: StoreError::NotFound { .. }, .. })
                     if signs_of_life(store).await? != before => {}
                 plan => return plan,
             }
         }
-        Box::pin(Plan::attempt(store, options, spool)).await
+        Box::pin(Plan::attempt(store, options, spool, space)).await
     }
 
-    async fn attempt(store: &Store, options: RestoreOptions, spool: &Spool) -> Result<Plan, OfflineError> {
+    async fn attempt(
+        store: &Store,
+        options: RestoreOptions,
+        spool: &Spool,
+        space: &SpaceCheck,
+    ) -> Result<Plan, OfflineError> {
         let skips_damaged = options.skip_damaged;
         let owner = store.read_owner().await?;
         let point = match options.at {
@@ -118,7 +130,7 @@ impl Plan {
             backups.forget_abandoned(owner.generation);
         }
         let tiered = Manifests::new(store.clone());
-        let mut verifier = Verifier { store, tiered, skips_damaged, verified: BTreeSet::new() };
+        let mut verifier = Verifier { store, space, tiered, skips_damaged, verified: BTreeSet::new() };
         let mut plan = loop {
             let lost = backups.rejected().find(|(.., previous)| previous.is_none());
             let has_others = backups.found().next().is_some();
@@ -218,6 +230,7 @@ impl Verifier<'_> {
             }
         }
         self.add_remote(&mut plan).await.map_err(|error| Failure(metadata, error))?;
+        self.space.warn(&plan);
         self.verify_pieces(&mut plan).await?;
         let used: Vec<&Found> = backups.found().filter(|found| writers.contains(&found.manifest.writer)).collect();
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();

@@ -1,28 +1,30 @@
 //! The directories that a restore fills.
 //!
 //! From before the first write until after the last, the first of them has a file that lists them all. No broker starts on it, and the
-//! next restore empties the directories that it lists. A last line says if `--if-empty` has written it.
+//! next restore removes its files from those that it lists. A last line says if `--if-empty` has written it.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use stream_broker::offline::data_dir::RESTORING;
+use stream_broker::offline::data_dir::{self, RESTORING};
 use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::{DirEntry, Disk, DiskLock};
-use stream_log::log_dir::LOCK;
+use stream_log::log_dir::{CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, parse_partition_dir};
 use stream_store::backup::Spool;
 
 use crate::offline::error::OfflineError;
-use crate::offline::stopped_node::lock_all;
+use crate::offline::stopped_node::{VOLUME_ENTRIES, lock_all};
 
 const UNATTENDED: &str = "--if-empty";
 
 /// What the directories hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Content {
+    /// Nothing that a broker would start from. There may be foreign files.
     Nothing,
     Data,
     /// An interrupted `restore --if-empty`.
@@ -59,10 +61,8 @@ impl Target {
     /// Changes nothing either.
     pub(super) fn content(config: &ServerConfig) -> Result<Content, OfflineError> {
         let target = Target::of(config)?;
-        let mut is_empty = true;
-        for dir in &target.dirs {
-            is_empty &= entries(dir)?.is_empty();
-        }
+        // The broker's own check, so that it never finds a node empty that was said to have data.
+        let is_empty = data_dir::is_new(&*stream_broker::linux_host(), config);
         Ok(match fs::read_to_string(target.marker()) {
             Err(error) if error.kind() == ErrorKind::NotFound && is_empty => Content::Nothing,
             Err(error) if error.kind() == ErrorKind::NotFound => Content::Data,
@@ -90,6 +90,20 @@ impl Target {
     /// The free bytes on that volume.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         FileDisk.free_bytes(self.volume()?)
+    }
+
+    /// The free bytes on all volumes, once an interrupted restore is removed.
+    pub(super) fn available_bytes(&self) -> Option<u64> {
+        let mut by_device = BTreeMap::new();
+        for dir in &self.dirs {
+            let volume = dir.ancestors().find(|dir| dir.is_dir())?;
+            by_device.insert(fs::metadata(volume).ok()?.dev(), FileDisk.free_bytes(volume)?);
+        }
+
+        let leftovers = self.leftovers().ok()?;
+        let files = leftovers.iter().filter_map(|dir| fs::read_dir(dir).ok()).flatten().flatten();
+        let sizes = files.filter_map(|file| file.metadata().ok()).map(|file| file.len());
+        Some(by_device.into_values().chain(sizes).sum())
     }
 
     fn volume(&self) -> Option<&Path> {
@@ -133,9 +147,11 @@ impl Target {
             let entries = entries(dir)?;
             // The first directory holds the list, and may be mounted elsewhere by now.
             let is_listed = (index == 0 && self.marker().exists()) || listed.lines().any(|line| Path::new(line) == dir);
-            if let Some(name) = entries.iter().map(|entry| &entry.name).min().filter(|_| !is_listed) {
+            let foreign = entries.iter().filter(|entry| !(is_listed && is_written_by_restore(entry)));
+            if let Some(name) = foreign.map(|entry| &entry.name).min() {
                 return Err(OfflineError::Refused(format!(
-                    "data directory {} is not empty (it has {}): restore needs empty directories; name another with --data-dir",
+                    "data directory {} is not empty (it has {}): restore needs empty directories; move that away, or name \
+                     another with --data-dir",
                     dir.display(),
                     name.escape_debug()
                 )));
@@ -160,8 +176,16 @@ fn entries(dir: &Path) -> Result<Vec<DirEntry>, OfflineError> {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
         entries => entries.map_err(failed(dir))?,
     };
-    entries.retain(|entry| ![LOCK, RESTORING, "lost+found"].contains(&entry.name.as_str()));
+    entries.retain(|entry| ![LOCK, RESTORING].iter().chain(&VOLUME_ENTRIES).any(|name| entry.name == *name));
     Ok(entries)
+}
+
+fn is_written_by_restore(entry: &DirEntry) -> bool {
+    let name = entry.name.strip_suffix(".tmp").unwrap_or(&entry.name);
+    name.starts_with("hanzo-")
+        || name.ends_with("-offset-checkpoint")
+        || [META_PROPERTIES, CLEAN_SHUTDOWN].contains(&name)
+        || (entry.is_dir && parse_partition_dir(name).is_some())
 }
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> OfflineError {
