@@ -19,6 +19,7 @@ mod planted;
 mod queue_handovers;
 mod queues;
 mod recovery;
+mod refill;
 mod repair;
 mod replication;
 mod restored;
