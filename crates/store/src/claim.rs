@@ -70,7 +70,9 @@ impl Store {
                 Step::Commit(claim) => cluster.commit(generation, claim).await.map(|()| Outcome::Decided)?,
                 Step::Proved(old) => {
                     // A store that denies deletions must not prevent uploads. The next renewal retries.
-                    futures_util::future::join_all(old.iter().map(|key| self.delete(key))).await;
+                    // Nor must one that does not respond. A deletion that arrives late is harmless, because only the newest claim counts.
+                    futures_util::future::join_all(old.iter().map(|key| self.small_request(|| self.delete_once(key))))
+                        .await;
                     return Ok(());
                 }
                 Step::Lost => return Err(self.written_by_another()),

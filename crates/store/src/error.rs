@@ -130,6 +130,14 @@ impl StoreError {
         StoreError::Damaged { key: key.to_string(), reason: reason.to_string() }
     }
 
+    /// Names the object in the store's refusal of a read.
+    pub(crate) fn in_read_of(mut self, key: &str) -> StoreError {
+        if let StoreError::Denied { reason, .. } | StoreError::Unavailable { reason, .. } = &mut self {
+            *reason = format!("{reason}, reading {key}");
+        }
+        self
+    }
+
     /// The kind of its finding in `cluster status`.
     pub fn kind(&self) -> &'static str {
         match self {

@@ -94,7 +94,7 @@ impl Store {
                 let page = self.root.run(0, request_page(Arc::clone(bucket), query(&prefix, &cursor))).await?;
                 page.map_err(|source| self.root.classify(&object_store::Error::Generic { store: "S3", source }, None))
             };
-            let page = self.request(attempt).await?;
+            let page = self.small_request(attempt).await?;
             page.objects.iter().filter_map(|meta| self.info(meta)).try_for_each(&mut *visit)?;
             match page.next(&cursor) {
                 None => return Ok(()),

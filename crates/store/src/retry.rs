@@ -16,11 +16,12 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const ATTEMPTS_MAX: u32 = 8;
 /// How many of them may time out.
 const TIMEOUTS_MAX: u32 = 3;
-/// A PUT is sent again after this time, and a second for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
+/// A request is sent again after this time, and a second for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
 const RESEND_AFTER: Duration = Duration::from_secs(2);
 const UPLOAD_BYTES_PER_SECOND_MIN: f64 = 1024.0 * 1024.0;
 
 /// Makes further attempts beside one that has no response, and returns the first success, or the outcome of the first attempt.
+/// That an object is missing counts as a success.
 ///
 /// That one is not cancelled, so a slow store still gets every object, and an outage is reported as soon as without this.
 pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
@@ -34,7 +35,7 @@ pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>
             biased;
             result = &mut first => return result,
             Some(result) = later.next() => {
-                if Result::is_ok(&result) {
+                if matches!(result, Ok(_) | Err(StoreError::NotFound { .. })) {
                     return result;
                 }
             }
@@ -81,7 +82,21 @@ impl Store {
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
         let attempt = || Box::pin(attempt());
-        if self.shared.has_retries { self.root.retry_transient(attempt).await } else { attempt().await }
+        if self.has_retries { self.root.retry_transient(attempt).await } else { attempt().await }
+    }
+
+    /// As [`Store::request`], for one that transfers little: it is sent again while it has no response.
+    ///
+    /// Every attempt begins after this call, so any response is as recent as the proof of the claim needs it.
+    pub(crate) async fn small_request<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
+        // A file system loses no request, and each further attempt would block a thread.
+        if self.root.is_directory() {
+            return self.request(attempt).await;
+        }
+        self.request(|| resend_if_slow(0, &attempt)).await
     }
 
     /// Repeats an attempt until it succeeds, whatever the error, and reports each outcome.

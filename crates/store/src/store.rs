@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use stream_remote::backup::Key;
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 
@@ -23,6 +24,8 @@ use crate::status::Status;
 pub const PART_BYTES: usize = 8 << 20;
 /// The most that one read returns.
 pub const OBJECT_BYTES_MAX: u64 = 256 << 20;
+/// A read of at most this size is sent again if it is slow. A larger one may be slow because the link is full.
+const SMALL_READ_BYTES: u64 = 64 << 10;
 
 /// A handle to the objects below one URL. Its methods may be awaited on any runtime.
 #[derive(Debug, Clone)]
@@ -32,6 +35,8 @@ pub struct Store {
     url: Arc<StoreUrl>,
     /// What comes before a key in the library's paths.
     pub(crate) prefix: Arc<str>,
+    /// As [`Shared::has_retries`], unless this handle is from [`Store::with_retries`].
+    pub(crate) has_retries: bool,
 }
 
 /// What all handles of a process share.
@@ -62,6 +67,13 @@ pub struct ObjectInfo {
     pub size: u64,
     /// By the store's clock.
     pub modified: WallMillis,
+}
+
+/// The response to a read.
+enum Body {
+    Small(Bytes),
+    /// Not downloaded yet, and its size.
+    Large(Box<GetResult>, u64),
 }
 
 impl Store {
@@ -98,7 +110,12 @@ impl Store {
             StoreUrl::S3 { prefix, .. } => prefix.as_str().into(),
             StoreUrl::Directory(_) => directory.into(),
         };
-        Store { shared, root, url: Arc::new(url), prefix }
+        Store { has_retries: shared.has_retries, shared, root, url: Arc::new(url), prefix }
+    }
+
+    /// A handle that retries like that of [`Store::open`], for a step of many requests that is not repeated as a whole.
+    pub(crate) fn with_retries(&self) -> Store {
+        Store { has_retries: true, ..self.clone() }
     }
 
     /// Where its objects are.
@@ -149,7 +166,12 @@ impl Store {
 
     /// Reads a whole object of at most [`OBJECT_BYTES_MAX`].
     pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.request(|| self.read(key, None)).await
+        self.read(key, None, true).await
+    }
+
+    /// The same for one that is probably large, so that a slow response is no reason to send the request again.
+    pub(crate) async fn get_large(&self, key: &str) -> Result<Bytes, StoreError> {
+        self.read(key, None, false).await
     }
 
     /// Reads exactly these bytes of an object.
@@ -157,18 +179,18 @@ impl Store {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let bytes = self.request(|| self.read(key, Some(range.clone().into()))).await?;
+        let bytes = self.read(key, Some(range.clone().into()), range.end - range.start <= SMALL_READ_BYTES).await?;
         if bytes.len() as u64 == range.end - range.start { Ok(bytes) } else { Err(StoreError::too_short(key)) }
     }
 
     /// Reads so many bytes at the end of an object, or all of a smaller one.
     pub(crate) async fn get_suffix(&self, key: &str, bytes: usize) -> Result<Bytes, StoreError> {
-        self.request(|| self.read(key, Some(GetRange::Suffix(bytes as u64)))).await
+        self.read(key, Some(GetRange::Suffix(bytes as u64)), bytes as u64 <= SMALL_READ_BYTES).await
     }
 
     /// The size of an object in bytes.
     pub async fn size(&self, key: &str) -> Result<u64, StoreError> {
-        self.request(|| self.size_once(key)).await
+        self.small_request(|| self.size_once(key)).await
     }
 
     async fn size_once(&self, key: &str) -> Result<u64, StoreError> {
@@ -182,7 +204,7 @@ impl Store {
         self.request(|| self.delete_once(key)).await
     }
 
-    async fn delete_once(&self, key: &str) -> Result<(), StoreError> {
+    pub(crate) async fn delete_once(&self, key: &str) -> Result<(), StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         self.root.check_directory().await?;
         let deleted = self.root.run(0, async move { client.objects().delete(&path).await }).await?;
@@ -239,7 +261,24 @@ impl Store {
         }
     }
 
-    async fn read(&self, key: &str, range: Option<GetRange>) -> Result<Bytes, StoreError> {
+    async fn read(&self, key: &str, range: Option<GetRange>, may_be_small: bool) -> Result<Bytes, StoreError> {
+        let is_resent = may_be_small && !self.root.is_directory();
+        let attempt = || async {
+            let begin = || self.begin_read(key, range.clone());
+            let body = if is_resent { resend_if_slow(0, begin).await? } else { begin().await? };
+            match body {
+                Body::Small(bytes) => Ok(bytes),
+                Body::Large(response, size) => self.download(*response, size).await,
+            }
+        };
+
+        // One unreadable object of a backup can hold up all later backups, in a store that works otherwise.
+        self.request(attempt)
+            .await
+            .map_err(|error| if Key::parse(key).is_some() { error.in_read_of(key) } else { error })
+    }
+
+    async fn begin_read(&self, key: &str, range: Option<GetRange>) -> Result<Body, StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         let options = GetOptions::new().with_range(range);
         let response = self.root.run(0, async move { client.objects().get_opts(&path, options).await }).await?;
@@ -249,6 +288,13 @@ impl Store {
             let reason = format!("it has {size} bytes, more than the limit of {OBJECT_BYTES_MAX}");
             return Err(StoreError::Damaged { key: key.to_owned(), reason });
         }
+        if size > SMALL_READ_BYTES {
+            return Ok(Body::Large(Box::new(response), size));
+        }
+        self.download(response, size).await.map(Body::Small)
+    }
+
+    async fn download(&self, response: GetResult, size: u64) -> Result<Bytes, StoreError> {
         self.root.run(size, response.bytes()).await?.map_err(|error| self.root.classify(&error, None))
     }
 

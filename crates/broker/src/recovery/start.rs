@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use stream_remote::backup::{Comparison, Contents};
 use stream_replica::Phase;
-use stream_store::backoff;
 use stream_store::backup::Backups;
+use stream_store::{Task, backoff};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -23,6 +23,8 @@ use crate::storage::partitions::{Partition, blocking};
 
 /// How long the start waits for the store, in all.
 const WAIT_MAX: Duration = Duration::from_secs(2);
+/// The subject of failures to read the backups.
+const COMPARISON: &str = "the unreplicated partitions";
 
 /// Returns when clients may connect. No backup begins while `first_backup` lives.
 pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'static) {
@@ -84,17 +86,20 @@ async fn compare_all(
     answer: oneshot::Sender<(Arc<Backups>, oneshot::Sender<()>)>,
     first_backup: impl Send,
 ) {
+    let Some(store) = &broker.store.client else { return };
     let (_shared, mut answer, mut failures) = (broker.store.share_backups(), Some(answer), 0);
     let backups = loop {
         match broker.store.read_backups().await {
             Ok(backups) => break backups,
             // The check of the claim reports the error. This one does not pass in a moment.
             Err(error) if error.kind() == "store-owner" => answer = None,
-            Err(_) => {}
+            // No other task may meet this error, and no backup begins while it lasts.
+            Err(error) => store.failed(Task::Backup, COMPARISON, &error),
         }
         failures += 1;
         tokio::time::sleep(backoff(failures)).await;
     };
+    store.succeeded(Task::Backup, COMPARISON);
     let (released, is_released) = oneshot::channel();
     if answer.is_some_and(|answer| answer.send((Arc::clone(&backups), released)).is_ok()) {
         let _ = is_released.await;
