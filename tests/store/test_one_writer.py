@@ -186,6 +186,7 @@ def test_a_new_cluster_with_the_old_id_and_another_node_id_writes_nothing(node_o
         broker.settings |= SETTINGS | directory.settings()
         broker.restart()
         assert "an earlier cluster with the same id" in refusal(new, directory)
+        assert "another cluster with the same cluster id" in new.refusal("backup", "takeover")
         new.stop()
     assert digests(directory.path) == before
 

@@ -119,6 +119,15 @@ impl StoreState {
             if !are_identity_checks_enabled(&image) {
                 return Err("a takeover needs hanzo.version 2: run `hanzo-stream cluster upgrade` first".to_owned());
             }
+            // Before anything is written: the new generation would let those backups expire.
+            if Box::pin(claims::has_other_founding(store, &image)).await.map_err(|error| error.to_string())? {
+                return Err(format!(
+                    "the object store {} has the backups of another cluster with the same cluster id, and a takeover would let them \
+                     expire: get that cluster back with `hanzo-stream restore` on an empty data directory, or give this one another \
+                     hanzo.store.url",
+                    store.url()
+                ));
+            }
             let generation = store.begin_takeover(claims::owner(&image)).await.map_err(|error| error.to_string())?;
             self.context
                 .controller

@@ -1,5 +1,6 @@
 //! Gives the store's client this cluster's claim and its controller, and checks the claim periodically.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -138,6 +139,37 @@ async fn newest_image(store: &Store, generation: u64) -> Result<Option<MetadataI
             Err(error) if error.is_damage() => backups.reject(newest.writer, error).await?,
             read => return read.map(Some),
         }
+    }
+}
+
+/// Whether the store's backups are provably those of a cluster that was founded separately, and only has the same cluster id.
+///
+/// A restored cluster draws a new founding id. It is still a copy of the original, and either may take the store from the other. So
+/// the backups of every generation count, and so does a topic id, which two foundings never share.
+pub(super) async fn has_other_founding(store: &Store, own: &MetadataImage) -> Result<bool, StoreError> {
+    let Some(founding_id) = own.founding_id() else { return Ok(false) };
+    let mut backups = Backups::checkpoints(store).await?;
+    let mut compared = BTreeSet::new();
+    let mut differs = false;
+
+    loop {
+        let next = backups.found().find(|found| !compared.contains(&found.manifest.writer));
+        let Some(found) = next else { return Ok(differs) };
+        let writer = found.manifest.writer;
+        let stored = match read_image(store, &found.manifest).await {
+            Err(error) if error.is_damage() => {
+                backups.reject(writer, error).await?;
+                continue;
+            }
+            read => read?,
+        };
+
+        let shares_topic = stored.topics().iter().any(|topic| own.topics().by_id(topic.id).is_some());
+        if shares_topic || stored.founding_id() == Some(founding_id) {
+            return Ok(false);
+        }
+        differs |= stored.founding_id().is_some();
+        compared.insert(writer);
     }
 }
 
