@@ -16,6 +16,7 @@ use super::cut::{Chunk, Cut, LogCut, PartitionCut, State};
 use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Blob, Entry, Manifest, PartitionId, Piece};
 use super::tail_object::{TailRange, TailStart};
+use super::verify::{LogDamage, ReadFailure};
 
 /// A piece is merged with the data after it while it is at most this many times as large.
 const MERGE_RATIO: usize = 2;
@@ -34,6 +35,8 @@ pub(super) struct Round {
     pub(super) omitted: Vec<String>,
     /// Those of them that were compacted after the cut.
     pub(super) interrupted: BTreeSet<PartitionId>,
+    /// Those of them that are damaged, until the driver takes them.
+    pub(super) damage: Vec<LogDamage>,
     /// The objects that this round has written. It deletes those that no kept manifest names.
     pub(super) written: BTreeSet<Key>,
     /// For partitions that this broker has not backed up: the pieces in other backups that have an object of their own.
@@ -92,6 +95,7 @@ impl Round {
             entries: BTreeMap::new(),
             omitted: Vec::new(),
             interrupted: BTreeSet::new(),
+            damage: Vec::new(),
             written: BTreeSet::new(),
             donors: BTreeMap::new(),
             writer,
@@ -114,11 +118,19 @@ impl Round {
             let earlier = previous.manifest.and_then(|manifest| manifest.entry(partition.id));
             let read = match &partition.state {
                 State::Led(log) => self.read_piece(partition.id, log, previous, true),
-                State::Unavailable => Err("its leader is not ready".to_owned()),
+                State::Unavailable => Err(ReadFailure::Other("its leader is not ready".to_owned())),
                 State::Other(_) => {
                     let is_released =
                         self.released.contains(&partition.id) || planted::is("a-backup-forgets-a-partition");
-                    self.finish_partition(self.frozen(earlier.filter(|_| !is_released), previous));
+                    // This broker may have led it only between two checkpoints, and the next leader may have no backup yet.
+                    let is_in_tail =
+                        self.cut.tail.as_ref().is_some_and(|tail| tail.last_objects.contains_key(&partition.id));
+                    let kept = match earlier {
+                        _ if is_released => None,
+                        None if is_in_tail => self.only_in_tail(partition.id, previous),
+                        _ => self.frozen(earlier, previous),
+                    };
+                    self.finish_partition(kept);
                     continue;
                 }
             };
@@ -132,6 +144,7 @@ impl Round {
                     }
                 }
                 Err(reason) => {
+                    // Also the pieces that were to be merged stay: they may be the only intact copy.
                     let kept = self.frozen(earlier, previous).or_else(|| self.only_in_tail(partition.id, previous));
                     self.omit(&partition, &reason, kept);
                 }
@@ -181,7 +194,7 @@ impl Round {
         log: &LogCut,
         previous: Previous<'_>,
         merges: bool,
-    ) -> Result<Progress, String> {
+    ) -> Result<Progress, ReadFailure> {
         let is_first = self.pieces.is_none();
         let mut pieces = self.pieces.take().unwrap_or_else(|| self.earlier_pieces(id, log, previous));
         let from = pieces.last().map_or(log.from, |piece| piece.end);
@@ -236,7 +249,9 @@ impl Round {
     }
 
     fn reusable(&self, entry: &Entry, log: &LogCut, missing: &BTreeSet<Key>) -> Vec<Piece> {
-        let is_usable = |piece: &Piece| piece.end <= log.end && !missing.contains(&piece.blob.key(self.writer));
+        let is_usable = |piece: &Piece| {
+            piece.end <= log.end && !piece.blob.is_in_tail && !missing.contains(&piece.blob.key(self.writer))
+        };
         let needed = entry.pieces.iter().copied().skip_while(|piece| piece.end <= log.from);
         let pieces: Vec<Piece> = needed.take_while(is_usable).collect();
         let (Some(first), Some(last)) = (pieces.first(), pieces.last()) else { return pieces };
@@ -289,7 +304,8 @@ impl Round {
         Some(Object { key, bytes: bytes.into(), original: None })
     }
 
-    fn omit(&mut self, partition: &PartitionCut, reason: &str, earlier: Option<Entry>) {
+    fn omit(&mut self, partition: &PartitionCut, reason: &ReadFailure, earlier: Option<Entry>) {
+        self.damage.extend(reason.damage(partition.id));
         if matches!(&partition.state, State::Led(log) if log.was_compacted()) {
             self.interrupted.insert(partition.id);
         }
@@ -316,7 +332,7 @@ impl Round {
         Some(Entry { as_of: entry.as_of.or(previous.completed_at), tail, ..entry.clone() })
     }
 
-    /// For an unreadable partition that is newer than the last checkpoint. The tail may have the only intact copy of its records,
+    /// For a partition that the last checkpoint lacks, and this one cannot read. The tail may have the only intact copy of its records,
     /// and a manifest that did not name those objects would hide them from a repair and from a restore.
     fn only_in_tail(&self, id: PartitionId, previous: Previous<'_>) -> Option<Entry> {
         let entry = self.frozen(Some(&Entry::placeholder(id)), previous)?;

@@ -10,14 +10,15 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use stream_codec::batch::Batch;
+use stream_log::LogReader;
 use stream_log::disk::Disk;
 use stream_log::linked::LinkedLog;
-use stream_log::{LogReader, ReadBound};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, TopicPartition, WallMillis, planted};
 
 use super::manifest::{AppendTimes, Entry, PartitionId};
 use super::tail_object::TailStart;
 use super::undo::{PendingUndo, Undo};
+use super::verify::{ReadFailure, read_verified, set_epoch};
 
 /// How often the high watermarks are read before a cut is accepted as inconsistent.
 const ATTEMPTS_MAX: usize = 64;
@@ -92,6 +93,8 @@ pub(super) struct TailCut {
     pub(super) start: TailStart,
     /// The last object with a section of each partition, since the previous checkpoint.
     pub(super) last_objects: BTreeMap<PartitionId, u32>,
+    /// The highest leader epoch and end that this process has stored of each partition.
+    pub(super) stored: BTreeMap<PartitionId, (LeaderEpoch, Offset)>,
 }
 
 #[derive(Clone, Debug)]
@@ -251,7 +254,7 @@ impl LogCut {
 
     /// Reads and verifies about `bytes_max` bytes from `from`, or up to a batch that begins at `stop`. The error says why the log no
     /// longer shows this cut.
-    pub(super) fn read(&self, from: Offset, bytes_max: usize, stop: Option<Offset>) -> Result<Chunk, String> {
+    pub(super) fn read(&self, from: Offset, bytes_max: usize, stop: Option<Offset>) -> Result<Chunk, ReadFailure> {
         let mut chunk = Chunk { from, end: from, last_epoch: None, bytes: Vec::new() };
         let is_full = |chunk: &Chunk| chunk.bytes.len() >= bytes_max || Some(chunk.end) == stop;
         while chunk.end < self.end && !is_full(&chunk) {
@@ -262,15 +265,13 @@ impl LogCut {
                     chunk.end = self.end;
                     break;
                 }
-                chunk.from = chunk.from.min(header.base_offset);
-                chunk.end = header.next_offset();
-                chunk.bytes.extend_from_slice(batch.bytes());
+                self.add_batch(&mut chunk, &batch)?;
                 if is_full(&chunk) {
                     break;
                 }
             }
             if chunk.end <= offset || chunk.end > self.end {
-                return Err(format!("its log has no batch that ends at offset {}", self.end));
+                return Err(ReadFailure::Other(format!("its log has no batch that ends at offset {}", self.end)));
             }
         }
         chunk.last_epoch = self.epoch_of(chunk.end.plus(-1));
@@ -279,22 +280,52 @@ impl LogCut {
         if version(&*open(log)?) == *at_cut || planted::is("a-backup-reads-across-a-compaction") {
             Ok(chunk)
         } else {
-            Err("it was compacted or truncated".to_owned())
+            Err(changed())
         }
     }
 
-    fn read_intact(&self, offset: Offset, bytes: usize) -> Result<Vec<Batch>, String> {
+    fn add_batch(&self, chunk: &mut Chunk, batch: &Batch) -> Result<(), ReadFailure> {
+        let header = batch.header();
+        let position = chunk.bytes.len();
+        if position > 0 && header.base_offset < chunk.end {
+            return Err(ReadFailure::Other(format!("its batches overlap at offset {}", header.base_offset)));
+        }
+
+        chunk.from = chunk.from.min(header.base_offset);
+        chunk.end = header.next_offset();
+        chunk.bytes.extend_from_slice(batch.bytes());
+
+        // No repair reaches the links of deleted records. A batch gets the log's epoch here, as it would from a repair.
+        if let Records::Links(links) = &self.records
+            && let Some(epoch) = links.epoch_of(header.last_offset())
+            && header.partition_leader_epoch != LeaderEpoch::NONE
+        {
+            set_epoch(&mut chunk.bytes[position..], header, epoch);
+        }
+        Ok(())
+    }
+
+    fn read_intact(&self, offset: Offset, bytes: usize) -> Result<Vec<Batch>, ReadFailure> {
         match &self.records {
-            Records::Log(log, _) => {
-                open(log)?.read_intact(offset, bytes, ReadBound::LogEnd).map_err(|error| error.to_string())
+            Records::Log(log, at_cut) => {
+                let log = open(log)?;
+                // A file that is truncated or replaced during the read only looks damaged.
+                read_verified(&log, offset, bytes)
+                    .map_err(|failure| if version(&log) == *at_cut { failure } else { changed() })
             }
-            Records::Links(links) => links.read_intact(offset, bytes).map_err(|error| error.to_string()),
+            Records::Links(links) => {
+                links.read_intact(offset, bytes).map_err(|error| ReadFailure::Other(error.to_string()))
+            }
         }
     }
 }
 
-fn open(log: &Weak<LogReader>) -> Result<Arc<LogReader>, String> {
-    log.upgrade().ok_or_else(|| "its log was closed".to_owned())
+fn open(log: &Weak<LogReader>) -> Result<Arc<LogReader>, ReadFailure> {
+    log.upgrade().ok_or_else(|| ReadFailure::Other("its log was closed".to_owned()))
+}
+
+fn changed() -> ReadFailure {
+    ReadFailure::Other("it was compacted or truncated".to_owned())
 }
 
 fn version(log: &LogReader) -> LogVersion {

@@ -62,11 +62,14 @@ impl Backup {
             self.remember(&manifest);
             self.kept.push(manifest);
         } else if let (Some(round), Some(own)) = (&mut self.round, self.kept.first()) {
-            let superseded = own
-                .partitions
-                .iter()
-                .filter(|own| manifest.entry(own.id).is_some_and(|other| other.leader_epoch > own.leader_epoch));
-            round.released.extend(superseded.map(|entry| entry.id));
+            for entry in &own.partitions {
+                let Some(other) = manifest.entry(entry.id) else { continue };
+                // The tail may have continued the entry in a later epoch, if leadership has gone back and forth.
+                let in_tail = round.cut.tail.as_ref().and_then(|tail| tail.stored.get(&entry.id).copied());
+                if other.leader_epoch > entry.leader_epoch && Some((other.leader_epoch, other.end)) >= in_tail {
+                    round.released.insert(entry.id);
+                }
+            }
         }
     }
 

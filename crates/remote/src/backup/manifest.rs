@@ -56,7 +56,8 @@ pub struct Manifest {
     /// The changes since the previous backup that have deleted records.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub undo: Vec<Undo>,
-    /// The previous backup has records of a topic that is deleted now. A crash may have kept the deletion out of `undo`.
+    /// The previous backup has records of a topic that is deleted now. A crash may have kept the deletion out of `undo`. In an anchor,
+    /// any change of the metadata counts as that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drops_topic: bool,
 }
@@ -136,6 +137,9 @@ pub struct Blob {
     /// From `hanzo.version` 4: who wrote an object that a restored node has inherited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) inherited_from: Option<Writer>,
+    /// It is in the chain of an earlier process, so the next checkpoint uploads its batches. Release 0.6.0 reuses it instead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_in_tail: bool,
 }
 
 impl Manifest {
@@ -247,6 +251,7 @@ impl Blob {
             size: bytes.len() as u32,
             checksum: stream_codec::batch::crc32c(bytes),
             inherited_from: None,
+            is_in_tail: false,
         }
     }
 

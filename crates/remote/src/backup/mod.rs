@@ -11,6 +11,7 @@
 //! - A broker keeps a partition that it no longer leads until the new leader's backup has it.
 //! - No key is written with two different contents, except `latest` and `heartbeat`.
 
+mod anchor;
 mod at_time;
 mod collect;
 mod cut;
@@ -18,6 +19,7 @@ mod keys;
 mod load;
 mod manifest;
 mod plan;
+mod position;
 mod restored;
 mod retention;
 mod round;
@@ -27,6 +29,7 @@ mod tail_object;
 #[cfg(test)]
 mod tests;
 mod undo;
+mod verify;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -45,6 +48,7 @@ pub use select::{Selection, select};
 pub use tail::{Coverage, Tail};
 pub use tail_object::{Heartbeat, SEAL, TailObject, TailRange, TailStart};
 pub use undo::{PendingUndo, TopicState, Undo, UndoCause, UndoPartition};
+pub use verify::{LogDamage, raise_epochs};
 
 /// Sizes and periods.
 #[derive(Clone, Copy, Debug)]
@@ -206,6 +210,11 @@ impl Backup {
     /// The partitions that were compacted during their upload. Compaction should leave them alone until a round has had no such case.
     pub fn interrupted(&self) -> &BTreeSet<PartitionId> {
         &self.interrupted
+    }
+
+    /// The damaged logs that [`Backup::poll`] has met since the last call.
+    pub fn take_damage(&mut self) -> Vec<LogDamage> {
+        self.round.as_mut().map(|round| std::mem::take(&mut round.damage)).unwrap_or_default()
     }
 
     /// The newest stored manifest.

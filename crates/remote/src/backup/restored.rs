@@ -75,7 +75,7 @@ impl Restored<'_> {
 fn inherit(id: PartitionId, plan: &RestorePlan) -> Entry {
     let inherit = |&(writer, piece): &(Writer, Piece)| {
         let inherited_from = Some(piece.blob.key(writer).writer());
-        Piece { blob: Blob { inherited_from, ..piece.blob }, ..piece }
+        Piece { blob: Blob { inherited_from, is_in_tail: false, ..piece.blob }, ..piece }
     };
     Entry {
         pieces: plan.pieces.iter().map(inherit).collect(),

@@ -178,8 +178,8 @@ impl Backup {
     }
 
     fn keep(&mut self, manifest: Manifest) {
-        let round = self.round.as_mut().expect("a round is under way");
-        self.image = Some(round.cut.metadata.image.clone());
+        // An anchor has no round, and names the image of an earlier process.
+        self.image = self.round.as_ref().map(|round| round.cut.metadata.image.clone());
         self.remember(&manifest);
         self.kept.insert(0, manifest);
         let count = if planted::is("only-the-newest-backup-is-kept") { 1 } else { KEPT };

@@ -5,7 +5,8 @@
 //! changed. It counts once its last object is stored.
 //!
 //! A partition has a *position* while its sections continue each other. They can be restored only on top of a *base*: an entry of a
-//! checkpoint, or a section with the whole log. A large log without a position, as after an election, waits for a checkpoint.
+//! checkpoint or of the anchor, or a section with the beginning of the log. A large log without a position, as after an election, waits
+//! for a checkpoint. A new partition, and one that the anchor has, catches up in the chain without delaying the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,9 @@ use super::Limits;
 use super::cut::{Chunk, Cut, LogCut, State, TailCut};
 use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Blob, Manifest, PartitionId, Piece, compress};
+use super::position::{Base, Pace, Position};
 use super::tail_object::{Section, TailObject, TailStart};
+use super::verify::{LogDamage, ReadFailure};
 
 /// A read fails when the log changes under it. One that keeps failing leaves the partition to the checkpoints, which report why.
 const FAILURES_MAX: u32 = 3;
@@ -31,15 +34,22 @@ pub struct Tail {
     next: u32,
     /// Counts the cuts of rounds and of checkpoints.
     cuts: u64,
-    /// The start and the number of the newest checkpoint's cut. No round begins before the first.
+    /// The start and the number of the newest checkpoint's cut, or of the anchor. No round begins before the first.
     checkpoint: Option<(TailStart, u64)>,
-    /// A checkpoint that names this chain is stored.
+    /// A manifest that names this chain is stored.
     is_anchored: bool,
     /// The newest object is not the last of a round, so a last one is due even if it is empty.
     has_uncounted: bool,
     /// The metadata that a restore would have.
     image: Option<Bytes>,
     positions: BTreeMap<PartitionId, Position>,
+    /// Where the checkpoint that is being written will put the partitions that catch up.
+    checkpoint_positions: BTreeMap<PartitionId, Position>,
+    /// The partitions of the newest cut, or of the anchor's image. Any other is new.
+    known: BTreeSet<PartitionId>,
+    /// The highest leader epoch and end in this process's manifests and sections. A replay ignores a section that is not above them.
+    stored: BTreeMap<PartitionId, (LeaderEpoch, Offset)>,
+    damage: Vec<LogDamage>,
     /// The last object with a section of each partition, since the cut of the last stored checkpoint.
     last_objects: BTreeMap<PartitionId, u32>,
     /// Partitions for which a checkpoint was requested.
@@ -52,37 +62,11 @@ pub struct Tail {
 pub enum Coverage {
     /// Every record up to its cut.
     Complete,
-    /// Less: a log is not open, could not be read just now, or waits for a checkpoint.
+    /// Less: a log is not open, could not be read just now, catches up, or waits for a checkpoint.
     Incomplete {
         /// One should begin now.
         is_checkpoint_due: bool,
     },
-}
-
-/// How far a partition is uploaded.
-#[derive(Clone, Copy, Debug)]
-struct Position {
-    leader_epoch: LeaderEpoch,
-    log_start: Offset,
-    /// The first offset that is backed up.
-    from: Offset,
-    end: Offset,
-    /// The epoch that wrote the offset before `end`.
-    last_epoch: Option<LeaderEpoch>,
-    base: Base,
-    /// The cut in which it got that base.
-    since_cut: u64,
-    failures: u32,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Base {
-    /// The checkpoint that is being written.
-    Pending,
-    /// A section with the whole log.
-    Section,
-    /// A stored checkpoint.
-    Checkpoint,
 }
 
 #[derive(Debug)]
@@ -91,6 +75,12 @@ struct Round {
     number: u64,
     /// The index in the cut of the partition that is being read.
     index: usize,
+    /// How much it reads of each partition that catches up.
+    share_bytes: usize,
+    /// One of those has more.
+    has_backlog: bool,
+    /// It began before the chain, and reads nothing.
+    is_early: bool,
     has_failed: bool,
     is_over: bool,
 }
@@ -109,9 +99,36 @@ impl Tail {
             has_uncounted: false,
             image: None,
             positions: BTreeMap::new(),
+            checkpoint_positions: BTreeMap::new(),
+            known: BTreeSet::new(),
+            stored: BTreeMap::new(),
+            damage: Vec::new(),
             last_objects: BTreeMap::new(),
             awaited: BTreeSet::new(),
             round: None,
+        }
+    }
+
+    /// The id of the chain.
+    pub fn chain(&self) -> BackupId {
+        self.chain
+    }
+
+    /// Begins the chain behind its stored `anchor`, whose image has these `partitions`.
+    pub fn resume(&mut self, anchor: &Manifest, partitions: BTreeSet<PartitionId>) {
+        assert!(self.checkpoint.is_none(), "an anchor comes before the first checkpoint");
+        let start = anchor.tail.expect("an anchor names a chain");
+        assert_eq!((start.chain, start.next), (self.chain, self.next), "the anchor names this chain's first object");
+
+        self.cuts += 1;
+        self.checkpoint = Some((start, self.cuts));
+        self.is_anchored = true;
+        self.known = partitions;
+
+        // Nothing is proved yet: a log may not even be open. Each round compares the log with its position before it reads.
+        for entry in &anchor.partitions {
+            self.note_stored(entry.id, entry.leader_epoch, entry.end);
+            self.positions.extend(Position::after(entry, self.cuts).map(|position| (entry.id, position)));
         }
     }
 
@@ -120,15 +137,29 @@ impl Tail {
         assert!(cut.tail.is_none(), "a checkpoint is tied to one place in one chain");
         assert!(self.last_objects.values().all(|last| *last < self.next), "a checkpoint names only earlier objects");
         self.cuts += 1;
+        self.note_new_partitions(cut);
+
         let mut is_base = !self.is_anchored;
         for partition in &cut.partitions {
             let State::Led(log) = &partition.state else { continue };
-            if !self.positions.get(&partition.id).is_some_and(|position| position.is_continued_by(log)) {
-                let position = Position::at(log, log.end, Base::Pending, self.cuts);
-                self.positions.insert(partition.id, position);
-                is_base = true;
+            let continued = self.positions.get(&partition.id).filter(|position| position.is_continued_by(log));
+            if continued.is_some_and(|position| position.pace == Pace::InSync) {
+                continue;
             }
+
+            is_base = true;
+            let mut position = Position::at(log, log.end, Base::Pending, self.cuts);
+            if continued.is_some() {
+                self.checkpoint_positions.insert(partition.id, position);
+                continue;
+            }
+            if self.stored.get(&partition.id).is_some_and(|(_, end)| *end >= log.end) {
+                position.pace = Pace::Paused;
+            }
+            position.is_section_due = self.is_anchored;
+            self.positions.insert(partition.id, position);
         }
+
         if self.checkpoint.is_none() {
             self.image = Some(cut.metadata.image.clone());
         }
@@ -136,7 +167,7 @@ impl Tail {
         self.image.take_if(|image| *image != cut.metadata.image);
         let start = TailStart { chain: self.chain, next: self.next, is_base };
         self.checkpoint = Some((start, self.cuts));
-        cut.tail = Some(TailCut { start, last_objects: self.last_objects.clone() });
+        cut.tail = Some(TailCut { start, last_objects: self.last_objects.clone(), stored: self.stored.clone() });
     }
 
     /// That checkpoint is stored, or has found `manifest` to be current. A restore no longer reads the objects before its cut.
@@ -144,17 +175,22 @@ impl Tail {
         let Some((start, cut)) = self.checkpoint else { return };
         self.is_anchored = true;
         self.last_objects.retain(|_, last| *last >= start.next);
+        for entry in &manifest.partitions {
+            self.note_stored(entry.id, entry.leader_epoch, entry.end);
+        }
+
+        let checkpoint_positions = std::mem::take(&mut self.checkpoint_positions);
         self.positions.retain(|id, position| {
             let entry = manifest.entry(*id);
             if position.since_cut > cut {
                 return true;
             }
             if entry.is_some_and(|entry| entry.as_of.is_none()) {
-                position.base = Base::Checkpoint;
+                position.rebase(checkpoint_positions.get(id));
             }
             // An entry that the checkpoint has carried over names the objects that continue it.
             let is_in_chain = entry.is_some_and(|entry| entry.tail.is_none_or(|range| range.chain == start.chain));
-            is_in_chain && position.base == Base::Checkpoint
+            (is_in_chain && position.base == Base::Checkpoint) || position.base == Base::New
         });
         // Only the cut of a checkpoint makes a base pending, and this checkpoint has the newest.
         assert!(
@@ -164,13 +200,32 @@ impl Tail {
         self.awaited.retain(|id| !self.positions.contains_key(id));
     }
 
-    /// Begins a round, unless no checkpoint has begun yet. The previous round must have ended.
+    /// Begins a round, unless the chain has no anchor and no checkpoint has begun. The previous round must have ended.
     pub fn begin(&mut self, cut: Cut) {
         assert!(self.round.is_none(), "a round ends before the next begins");
         assert!(cut.undo.is_empty(), "only a checkpoint uploads changes to undo");
         self.cuts += 1;
-        let is_over = self.checkpoint.is_none();
-        self.round = Some(Round { cut, number: self.cuts, index: 0, has_failed: false, is_over });
+        self.note_new_partitions(&cut);
+
+        let behind =
+            cut.partitions.iter().filter(|partition| match (&partition.state, self.positions.get(&partition.id)) {
+                (State::Led(log), Some(position)) => {
+                    position.pace == Pace::CatchingUp && position.end.max(log.from) < log.end
+                }
+                _ => false,
+            });
+        let share_bytes = self.limits.piece_bytes.div_ceil(behind.count().max(1));
+        let is_early = self.checkpoint.is_none();
+        self.round = Some(Round {
+            cut,
+            number: self.cuts,
+            index: 0,
+            share_bytes,
+            has_backlog: false,
+            is_early,
+            has_failed: false,
+            is_over: is_early,
+        });
     }
 
     /// Reads the logs for the round's next object. It must be stored before the next call.
@@ -186,17 +241,23 @@ impl Tail {
     pub fn end(&mut self) -> Coverage {
         // The coverage would otherwise vouch for records that were never uploaded.
         assert!(self.round.as_ref().is_none_or(|round| round.is_over), "a round ends after its last partition");
-        let Round { cut, number, has_failed, .. } = self.round.take().expect("a round has begun");
+        let Round { cut, number, has_failed, is_early, .. } = self.round.take().expect("a round has begun");
+        if is_early {
+            return Coverage::Incomplete { is_checkpoint_due: false };
+        }
+
         let (mut is_complete, mut is_checkpoint_due) = (!has_failed && self.is_anchored, false);
         let mut held = BTreeSet::new();
         for partition in &cut.partitions {
             match (&partition.state, self.positions.get(&partition.id)) {
                 (State::Other(_), _) => continue,
                 (State::Unavailable, _) => is_complete = false,
-                (State::Led(_), Some(position)) => is_complete &= position.base != Base::Pending,
+                (State::Led(log), Some(position)) => {
+                    is_complete &= position.base != Base::Pending && position.has_reached(log);
+                }
                 (State::Led(_), None) => {
                     is_complete = false;
-                    is_checkpoint_due |= self.checkpoint.is_some() && self.awaited.insert(partition.id);
+                    is_checkpoint_due |= self.awaited.insert(partition.id);
                 }
             }
             held.insert(partition.id);
@@ -216,26 +277,47 @@ impl Tail {
         self.round.as_ref().is_some_and(|round| round.has_failed)
     }
 
+    /// Whether the round has uploaded only a part of a partition that catches up.
+    pub fn has_backlog(&self) -> bool {
+        self.round.as_ref().is_some_and(|round| round.has_backlog)
+    }
+
+    /// The damaged logs that the rounds have met since the last call.
+    pub fn take_damage(&mut self) -> Vec<LogDamage> {
+        std::mem::take(&mut self.damage)
+    }
+
+    /// Only a new partition is uploaded in parts from its beginning. Of an older one, a backup of an earlier generation may have more,
+    /// and a restore would prefer the part.
+    fn note_new_partitions(&mut self, cut: &Cut) {
+        for partition in &cut.partitions {
+            let is_new = self.checkpoint.is_some() && !self.known.contains(&partition.id);
+            if is_new && !matches!(partition.state, State::Other(_)) && !self.stored.contains_key(&partition.id) {
+                self.positions.insert(partition.id, Position::new(self.cuts));
+            }
+        }
+
+        self.known = cut.partitions.iter().map(|partition| partition.id).collect();
+        self.stored.retain(|id, _| self.known.contains(id));
+    }
+
+    fn note_stored(&mut self, id: PartitionId, leader_epoch: LeaderEpoch, end: Offset) {
+        let highest = self.stored.entry(id).or_insert((leader_epoch, end));
+        *highest = (*highest).max((leader_epoch, end));
+    }
+
     fn collect(&mut self, round: &mut Round) -> Option<(Key, Bytes)> {
         assert!(self.checkpoint.is_some(), "a chain has no object before its first checkpoint begins");
-        let (mut content, mut sections) = (Vec::new(), Vec::new());
-        while content.len() < self.limits.piece_bytes
-            && let Some(partition) = round.cut.partitions.get(round.index)
-        {
-            let mut is_read = true;
-            if let State::Led(log) = &partition.state {
-                match self.read_section(partition.id, log, round.number, &mut content) {
-                    Ok(Some(section)) => {
-                        is_read = section.end == log.end;
-                        self.last_objects.insert(partition.id, self.next);
-                        sections.push(section);
-                    }
-                    Ok(None) => {}
-                    Err(_) => round.has_failed |= self.count_failure(partition.id),
-                }
+        let mut content = Vec::new();
+        let mut sections = Vec::new();
+        while content.len() < self.limits.piece_bytes && round.index < round.cut.partitions.len() {
+            if let Some(section) = self.next_section(round, &mut content) {
+                self.last_objects.insert(section.id, self.next);
+                self.note_stored(section.id, section.leader_epoch, section.end);
+                sections.push(section);
             }
-            round.index += usize::from(is_read);
         }
+
         round.is_over = round.index == round.cut.partitions.len();
         let Cut { time, metadata, is_consistent, partitions, .. } = &round.cut;
         let is_last = round.is_over && !round.has_failed;
@@ -248,7 +330,7 @@ impl Tail {
             return None;
         }
         let is_omitted = |state: &State, id| match state {
-            State::Led(_) => !self.positions.contains_key(id),
+            State::Led(log) => !self.positions.get(id).is_some_and(|position| position.has_reached(log)),
             State::Unavailable => true,
             State::Other(_) => false,
         };
@@ -270,47 +352,112 @@ impl Tail {
         Some((Key::Data(self.writer, self.chain, self.next - 1), object.encode(content)))
     }
 
-    /// Adds the partition's next batches to `content`. `None` if nothing has changed, or it waits for a checkpoint.
+    /// Adds batches of the round's current partition to `content`, and goes on to the next partition unless the round needs more.
+    fn next_section(&mut self, round: &mut Round, content: &mut Vec<u8>) -> Option<Section> {
+        let partition = &round.cut.partitions[round.index];
+        let id = partition.id;
+        let is_new = self.positions.get(&id).is_some_and(|position| position.base == Base::New);
+
+        let mut section = None;
+        if let State::Led(log) = &partition.state {
+            match self.read_section(id, log, round, content) {
+                Ok(read) => section = read,
+                Err(failure) => {
+                    self.damage.extend(failure.damage(id));
+                    round.has_failed |= self.count_failure(id);
+                }
+            }
+            if section.as_ref().is_some_and(|section| section.end < log.end) {
+                if self.positions[&id].pace == Pace::InSync {
+                    return section;
+                }
+                round.has_backlog = true;
+            }
+        }
+        round.index += 1;
+
+        // The round's image has the new partition, and a restore must not take it for one whose backup is lost.
+        if is_new && section.is_none() {
+            self.positions.entry(id).and_modify(|position| position.base = Base::Section);
+            return Some(Section::of_new_partition(id));
+        }
+        section
+    }
+
+    /// `None` if nothing has changed, or the partition waits for a checkpoint.
     fn read_section(
         &mut self,
         id: PartitionId,
         log: &LogCut,
-        cut: u64,
+        round: &Round,
         content: &mut Vec<u8>,
-    ) -> Result<Option<Section>, String> {
+    ) -> Result<Option<Section>, ReadFailure> {
         let known = self.positions.get(&id).copied();
         // A checkpoint has begun it at a later cut.
-        if known.is_some_and(|position| position.since_cut > cut) {
+        if known.is_some_and(|position| position.since_cut > round.number) {
             return Ok(None);
         }
-        let (follows, chunk, base, since_cut) = match known.filter(|position| position.is_continued_by(log)) {
-            Some(position) if position.is_current(log) => return Ok(None),
-            // The offsets in between are tiered or deleted, so this section has all that is needed.
-            Some(position) if position.end < log.from => {
-                (None, log.read(log.from, self.limits.piece_bytes, None)?, position.base, position.since_cut)
-            }
-            Some(Position { end, base, since_cut, .. }) => {
-                (Some(end), log.read(end, self.limits.piece_bytes, None)?, base, since_cut)
-            }
-            None => {
-                self.positions.remove(&id);
-                let whole = (!self.awaited.contains(&id)).then(|| log.read(log.from, self.limits.pack_bytes, None));
-                let Some(chunk) = whole.and_then(Result::ok).filter(|chunk| chunk.end == log.end) else {
-                    return Ok(None);
-                };
-                (None, chunk, Base::Section, cut)
-            }
+
+        // A small log need not wait for a checkpoint, which may have large ones to upload.
+        let continued = known.filter(|position| position.is_continued_by(log));
+        if continued.is_none_or(|position| position.base == Base::Pending && position.is_section_due)
+            && let Some(chunk) = self.read_small_log(id, log)
+        {
+            self.positions.insert(id, Position::at(log, log.end, Base::Section, round.number));
+            return Ok(Some(self.section(id, log, None, chunk, content)));
+        }
+        let Some(position) = continued else {
+            self.positions.remove(&id);
+            return Ok(None);
         };
+
+        let bytes_max = match position.pace {
+            _ if position.is_current(log) => return Ok(None),
+            Pace::Paused => {
+                self.positions.insert(id, Position { is_section_due: false, ..position });
+                return Ok(None);
+            }
+            Pace::CatchingUp if position.base == Base::New => round.share_bytes.max(self.limits.pack_bytes),
+            Pace::CatchingUp => round.share_bytes,
+            Pace::InSync => self.limits.piece_bytes,
+        };
+        // Any offsets between the position and `log.from` are tiered or deleted, so the section then needs no earlier one.
+        let follows = (position.base != Base::New && position.end >= log.from).then_some(position.end);
+        let chunk = log.read(follows.unwrap_or(log.from), bytes_max, None)?;
+
+        self.positions.insert(id, position.advanced(log, &chunk, self.checkpoint_positions.get(&id)));
+        Ok(Some(self.section(id, log, follows, chunk, content)))
+    }
+
+    /// The whole log, if one section can replace what is stored. A failed read is left to the checkpoint, which reports it.
+    fn read_small_log(&self, id: PartitionId, log: &LogCut) -> Option<Chunk> {
+        let is_ignored = self.stored.get(&id).is_some_and(|stored| *stored >= (log.leader_epoch, log.end));
+        if is_ignored || self.awaited.contains(&id) {
+            return None;
+        }
+        log.read(log.from, self.limits.pack_bytes, None).ok().filter(|chunk| chunk.end == log.end)
+    }
+
+    /// The section that has led to the partition's position.
+    fn section(
+        &self,
+        id: PartitionId,
+        log: &LogCut,
+        follows: Option<Offset>,
+        chunk: Chunk,
+        content: &mut Vec<u8>,
+    ) -> Section {
         let Chunk { from, end, last_epoch, bytes } = chunk;
         // `LogCut::read` fails for batches that break either.
         assert!(end <= log.end, "a section has no record above its cut");
         assert!(follows.is_none_or(|previous| previous <= end), "a section never ends before the one that it follows");
+
         let piece = (!bytes.is_empty()).then(|| Piece { from, end, last_epoch, blob: self.place(&bytes, content) });
-        self.positions.insert(id, Position::at(log, end, base, since_cut));
-        let LogCut { leader_epoch, log_start, tombstone_horizon, .. } = *log;
-        let tombstone_horizon = Some(tombstone_horizon).filter(|horizon| follows.is_none() && *horizon > Offset::ZERO);
+        let Position { leader_epoch, log_start, .. } = self.positions[&id];
+        let tombstone_horizon =
+            Some(log.tombstone_horizon).filter(|horizon| follows.is_none() && *horizon > Offset::ZERO);
         let append_times = log.append_times_of(from, end);
-        Ok(Some(Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon, append_times }))
+        Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon, append_times }
     }
 
     fn place(&self, bytes: &[u8], content: &mut Vec<u8>) -> Blob {
@@ -327,31 +474,5 @@ impl Tail {
             self.positions.remove(&id);
         }
         self.positions.contains_key(&id)
-    }
-}
-
-impl Position {
-    fn at(log: &LogCut, end: Offset, base: Base, since_cut: u64) -> Position {
-        let LogCut { leader_epoch, log_start, from, .. } = *log;
-        Position {
-            leader_epoch,
-            log_start,
-            from,
-            end,
-            last_epoch: log.epoch_of(end.plus(-1)),
-            base,
-            since_cut,
-            failures: 0,
-        }
-    }
-
-    fn is_current(&self, log: &LogCut) -> bool {
-        (self.leader_epoch, self.log_start, self.end) == (log.leader_epoch, log.log_start, log.end)
-    }
-
-    /// Whether the log has the same records up to here, and no removed tombstone or newly wanted record is missing from the chain.
-    fn is_continued_by(&self, log: &LogCut) -> bool {
-        let is_same_log = self.end <= log.from || log.epoch_of(self.end.plus(-1)) == self.last_epoch;
-        is_same_log && self.end <= log.end && self.from <= log.from && log.tombstone_horizon <= self.end.max(log.from)
     }
 }

@@ -4,6 +4,8 @@
 //! batches and the image, as the header places them | header: JSON in gzip | the header's size: u32
 //! ```
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
@@ -83,6 +85,22 @@ pub(super) struct Section {
     /// Of the records in `piece`, with deduplication. Release 0.5.0 does not write it either.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) append_times: AppendTimes,
+}
+
+impl Section {
+    /// The empty log that a partition is created with. Every other backup of it supersedes this.
+    pub(super) fn of_new_partition(id: PartitionId) -> Section {
+        Section {
+            id,
+            leader_epoch: LeaderEpoch(0),
+            log_start: Offset::ZERO,
+            end: Offset::ZERO,
+            follows: None,
+            piece: None,
+            tombstone_horizon: None,
+            append_times: Vec::new(),
+        }
+    }
 }
 
 impl TailStart {
@@ -172,6 +190,7 @@ impl Manifest {
         assert!(last.is_last, "only a complete round is replayed");
         assert_eq!(round.iter().filter(|object| object.is_last).count(), 1, "rounds are replayed one at a time");
         let before = self.time;
+        let omitted: BTreeSet<PartitionId> = last.omitted.iter().copied().collect();
         for section in round.iter().flat_map(|object| &object.sections) {
             let index = match self.partitions.binary_search_by_key(&section.id, |entry| entry.id) {
                 Ok(index) => index,
@@ -182,7 +201,9 @@ impl Manifest {
                 }
             };
             let entry = &mut self.partitions[index];
-            entry.as_of = if entry.apply(section, unreadable) { None } else { entry.as_of.or(Some(before)) };
+            // A partition that catches up stays as old as it was, until it reaches a cut.
+            let is_current = entry.apply(section, unreadable) && !omitted.contains(&section.id);
+            entry.as_of = if is_current { None } else { entry.as_of.or(Some(before)) };
         }
         for id in &last.omitted {
             if let Ok(index) = self.partitions.binary_search_by_key(id, |entry| entry.id) {

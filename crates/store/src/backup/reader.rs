@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_codec::batch::{Batch, BatchIter};
 use stream_remote::backup::{BackupId, Entry, Key, Manifest, PartitionId, Piece, Writer};
-use stream_types::{Offset, WallMillis};
+use stream_types::{LeaderEpoch, Offset, WallMillis};
 use tokio::sync::OnceCell;
 
 use super::find::{manifest_keys, read_manifest};
@@ -43,9 +43,17 @@ pub struct StoredPiece {
     pub absent: Vec<Range<Offset>>,
     /// Why its own object was rejected, also if nothing is absent.
     pub damage: Option<StoreError>,
+    /// The first batch that was uploaded with a wrong leader epoch. It has that of a neighbour in `bytes`.
+    pub wrong_epoch: Option<Offset>,
 }
 
 impl StoredPiece {
+    /// The leader epoch of its last batch that begins below `end`.
+    pub fn last_epoch_below(&self, end: Offset) -> Option<LeaderEpoch> {
+        let headers = BatchIter::new(self.bytes.clone()).map_while(Result::ok).map(|batch| *batch.header());
+        headers.take_while(|header| header.base_offset < end).map(|header| header.partition_leader_epoch).max()
+    }
+
     /// For a caller that accepts no loss.
     ///
     /// # Errors
@@ -75,6 +83,25 @@ impl PieceReader {
     /// # Errors
     /// When the store is unavailable. Damage is no error.
     pub async fn read(&self, id: PartitionId, writer: Writer, piece: &Piece) -> Result<StoredPiece, StoreError> {
+        let stored = self.read_as_uploaded(id, writer, piece).await?;
+
+        // The log may have been damaged when the piece was read from it. Nothing says which of two overlapping batches is right.
+        if !Piece::has_ascending_offsets(&stored.bytes) {
+            let damage = Some(StoreError::damaged(piece.blob.key(writer), "the offsets of its batches overlap"));
+            return Ok(StoredPiece { absent: Vec::from([piece.from..piece.end]), damage, ..StoredPiece::default() });
+        }
+        Ok(match piece.correct_epochs(&stored.bytes) {
+            Some((bytes, offset)) => StoredPiece { bytes, wrong_epoch: Some(offset), ..stored },
+            None => stored,
+        })
+    }
+
+    async fn read_as_uploaded(
+        &self,
+        id: PartitionId,
+        writer: Writer,
+        piece: &Piece,
+    ) -> Result<StoredPiece, StoreError> {
         match self.tails.read_blob(&self.store, writer, &piece.blob).await {
             Ok(bytes) => Ok(StoredPiece { bytes, ..StoredPiece::default() }),
             Err(damage) if damage.is_damage() => {
@@ -214,5 +241,5 @@ fn intact_batches(remains: &Bytes, piece: &Piece) -> StoredPiece {
     if absent.is_empty() {
         return nothing;
     }
-    StoredPiece { bytes: bytes.into(), absent, damage: None }
+    StoredPiece { bytes: bytes.into(), absent, ..StoredPiece::default() }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_remote::backup::{Blob, Heartbeat, Key, Manifest, SEAL, TailObject, TailRange, TailStart, Writer};
+use stream_remote::backup::{Blob, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, Writer};
 use stream_types::WallMillis;
 
 use super::find::read_blob;
@@ -36,6 +36,8 @@ pub(super) struct TailCache {
 struct Cached {
     objects: BTreeMap<Key, Option<Bytes>>,
     bytes: usize,
+    /// Those with a piece that is not uniform. Only a read of that piece shows whether its batches fit together.
+    mixed: BTreeSet<Key>,
 }
 
 /// How far a replay has come.
@@ -103,7 +105,8 @@ impl TailCache {
 
     /// Whether the object was verified as a whole.
     pub(super) fn is_verified(&self, key: Key) -> bool {
-        !self.skips_damaged && self.cached.lock().objects.contains_key(&key)
+        let cached = self.cached.lock();
+        !self.skips_damaged && cached.objects.contains_key(&key) && !cached.mixed.contains(&key)
     }
 
     /// As [`read_blob`].
@@ -118,7 +121,7 @@ impl TailCache {
         };
         let object = match object {
             Some(None) if has_room || self.spool.wants(key) => {
-                let whole = store.get(&key.to_string()).await?;
+                let whole = store.get_large(&key.to_string()).await?;
                 self.insert(key, Some(whole.clone()));
                 Some(whole)
             }
@@ -228,17 +231,24 @@ impl TailCache {
     /// `None` for a seal.
     async fn read_object(&self, store: &Store, key: Key) -> Result<Option<TailObject>, StoreError> {
         let name = key.to_string();
-        let mut bytes =
-            if self.skips_damaged { store.get_suffix(&name, SUFFIX_BYTES).await? } else { store.get(&name).await? };
+        let mut bytes = if self.skips_damaged {
+            store.get_suffix(&name, SUFFIX_BYTES).await?
+        } else {
+            store.get_large(&name).await?
+        };
         if bytes == SEAL {
             return Ok(None);
         }
         let mut is_whole = !self.skips_damaged || bytes.len() < SUFFIX_BYTES;
         if !is_whole && TailObject::header_bytes(&bytes) > bytes.len() {
-            (bytes, is_whole) = (store.get(&name).await?, true);
+            (bytes, is_whole) = (store.get_large(&name).await?, true);
         }
         let decode = if self.skips_damaged { TailObject::decode_header } else { TailObject::decode };
         let mut object = decode(&bytes, key).map_err(|error| StoreError::damaged(key, error))?;
+        let is_uniform = |piece: Piece| piece.is_uniform(&bytes.slice(piece.blob.byte_range()));
+        if !self.skips_damaged && !object.changes().flat_map(|change| change.pieces).all(is_uniform) {
+            self.cached.lock().mixed.insert(key);
+        }
         self.insert(key, is_whole.then_some(bytes));
         if let Some(image) = object.image.filter(|_| self.skips_damaged) {
             match self.read_blob(store, key.writer(), &image).await {

@@ -1,7 +1,7 @@
 //! The rounds of a continuous backup between its checkpoints, and its heartbeat.
 //!
 //! A round costs one request. It relies on the periodic check of the claim, because its object is safe in a store of any owner: only a
-//! checkpoint makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
+//! manifest makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,7 +50,7 @@ impl<H: Host> Chain<'_, H> {
                 tail.begin(cut);
                 Ok(Covered { until: began, others })
             };
-            let mut is_repeated = false;
+            let mut period = interval;
             match spawn_blocking(cut).await.ok()? {
                 Ok(covered) => {
                     while let Some((key, bytes)) = self.with_tail(Tail::next_object).await? {
@@ -66,8 +66,10 @@ impl<H: Host> Chain<'_, H> {
                         }
                         self.progress.lock().0 += 1;
                     }
-                    let coverage;
-                    (is_repeated, coverage) = self.with_tail(|tail| (tail.has_failed(), tail.end())).await?;
+                    let end = move |tail: &mut Tail| (next_round_after(tail, interval), tail.take_damage(), tail.end());
+                    let (next_after, damage, coverage) = self.with_tail(end).await?;
+                    period = next_after;
+                    self.host.report_damage(damage);
                     match coverage {
                         Coverage::Complete => {
                             self.progress.lock().1 = Some(time);
@@ -79,7 +81,7 @@ impl<H: Host> Chain<'_, H> {
                 }
                 Err(reason) => self.store.failed(Task::Backup, SUBJECT, &StoreError::Other(reason)),
             }
-            sleep_until(began + if is_repeated { interval.min(backoff(1)) } else { interval }).await;
+            sleep_until(began + period).await;
         }
     }
 
@@ -138,5 +140,17 @@ impl<H: Host> Chain<'_, H> {
             }
             None => false,
         }
+    }
+}
+
+/// The time from the beginning of the current round to that of the next.
+fn next_round_after(tail: &Tail, interval: Duration) -> Duration {
+    if tail.has_failed() {
+        interval.min(backoff(1))
+    } else if tail.has_backlog() {
+        // Such a round has uploaded records, so the store sets the pace.
+        Duration::ZERO
+    } else {
+        interval
     }
 }

@@ -2,18 +2,21 @@
 //!
 //! Rounds begin at multiples of the interval on the wall clock, so that the brokers of a cluster cut their logs at nearly the same time.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::throttle::in_background;
 use stream_remote::backup::{
-    Action, Backup, BackupId, Blob, Cut, Key, KeySet, Limits, Manifest, Request, Response, Tail, Writer,
+    Action, Backup, BackupId, Blob, Cut, Key, KeySet, Limits, LogDamage, Manifest, PartitionId, Request, Response,
+    Tail, Writer,
 };
 use stream_types::WallMillis;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
+use super::replay::TailCache;
 use super::status::Waiter;
 use super::tail::Chain;
 use super::{BackupStatus, Covered, read_blob};
@@ -69,6 +72,15 @@ pub trait Host: Send + Sync + 'static {
     /// The last checkpoint's cut is stored. Called on a thread that may block.
     fn checkpoint_stored(&self, manifest: &Manifest);
 
+    /// Whether every release that the cluster can roll back to is known to restore an anchor, and to keep its objects.
+    fn may_write_anchor(&self) -> bool;
+
+    /// The partitions in the blob of a stored image. Called on a thread that may block.
+    fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String>;
+
+    /// Starts the repair of these logs.
+    fn report_damage(&self, damage: Vec<LogDamage>);
+
     /// Whether expired backups have to stay.
     fn is_deletion_suspended(&self) -> bool;
 
@@ -110,12 +122,15 @@ pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: 
     let mut id = BackupId::default();
     loop {
         let writer = host.writer();
+        // A later chain follows a takeover, or one that another process has written to. Leader epochs prove nothing about those.
+        let resumes = id == BackupId::default();
         // Other low bits than the ids of this process's backups.
         id = id.next(host.now(), !(random as u16));
         let tail = schedule.tail_interval.map(|_| Arc::new(Mutex::new(Tail::new(writer, id, limits))));
         let deletions = JoinSet::new();
         let rounds = Rounds { store, status, host, writer, oldest_image: None, tail: tail.clone(), deletions };
-        let checkpoints = Box::pin(rounds.run(Backup::new(writer, limits, random), millis(schedule.interval).max(1)));
+        let checkpoints =
+            Box::pin(rounds.run(Backup::new(writer, limits, random), millis(schedule.interval).max(1), resumes));
         let continuous = Box::pin(async {
             let Some((tail, interval)) = tail.zip(schedule.tail_interval) else { return std::future::pending().await };
             let (progress, has_heartbeat_failed) = (Mutex::new((1, None)), Default::default());
@@ -137,7 +152,7 @@ pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: 
 
 impl<H: Host> Rounds<'_, H> {
     /// Ends after a takeover, or with the runtime.
-    async fn run(mut self, mut backup: Backup, interval_ms: i64) -> Option<()> {
+    async fn run(mut self, mut backup: Backup, interval_ms: i64, mut resumes: bool) -> Option<()> {
         let Rounds { store, status, host, .. } = self;
         let (mut complete_at, mut incomplete_rounds) = (host.now(), 0);
         loop {
@@ -147,6 +162,10 @@ impl<H: Host> Rounds<'_, H> {
             store.retry(Task::Backup, "", || store.check_owner()).await;
             status.delay_ended().await;
             self.is_current().then_some(())?;
+            // After the delay, in which a volume that went back gives up the claim.
+            if std::mem::take(&mut resumes) && host.may_write_anchor() {
+                backup = Box::pin(self.resume(backup)).await?;
+            }
             let waiters = std::mem::take(&mut status.0.lock().waiters);
             let (began, instant) = (host.now(), Instant::now());
             let (source, tail) = (Arc::clone(host), self.tail.clone());
@@ -194,31 +213,79 @@ impl<H: Host> Rounds<'_, H> {
         self.host.writer() == self.writer
     }
 
+    /// Stores an anchor if the previous backup allows it. Otherwise the chain counts from the first checkpoint on.
+    async fn resume(&mut self, backup: Backup) -> Option<Backup> {
+        let Some(tail) = self.tail.clone() else { return Some(backup) };
+        let (mut backup, _) = self.send_requests(backup).await?;
+        let Some(previous) = backup.resumable().cloned() else { return Some(backup) };
+
+        let replayed = replay(&self.store.with_retries(), previous).await;
+        let host = Arc::clone(self.host);
+        let chain = tail.lock().chain();
+        let begin = move |backup: &mut Backup| {
+            let (replayed, image) = replayed.map_err(|error| error.to_string())?;
+            let partitions = host.partitions_in(&image)?;
+            if !backup.begin_anchor(replayed, chain, &host.cut(Scope::Tail)?) {
+                return Err("it has gaps, too many pieces, or later metadata than this broker".to_owned());
+            }
+            Ok(partitions)
+        };
+        let (begun, backup) = spawn_blocking(move || (begin(&mut backup), backup)).await.ok()?;
+        let partitions = match begun {
+            Ok(partitions) => partitions,
+            Err(reason) => {
+                tracing::info!(
+                    "new records wait for a checkpoint, because the last backup cannot be continued: {reason}"
+                );
+                return Some(backup);
+            }
+        };
+
+        // The tail vouches for its rounds from `resume` on, so the anchor is stored first.
+        let (backup, _) = self.send_requests(backup).await?;
+        let anchor = Arc::new(backup.newest().expect("the anchor is stored").clone());
+        self.status.0.lock().newest = Some(Arc::clone(&anchor));
+        spawn_blocking(move || tail.lock().resume(&anchor, partitions)).await.ok()?;
+        Some(backup)
+    }
+
+    /// Sends the machine's requests, and returns its first other action.
+    async fn send_requests(&mut self, mut backup: Backup) -> Option<(Backup, Action)> {
+        let mut failures = 0;
+        loop {
+            let action;
+            (action, backup) = spawn_blocking(move || (in_background(|| backup.poll()), backup)).await.ok()?;
+            self.host.report_damage(backup.take_damage());
+            let Action::Request(request) = action else { return Some((backup, action)) };
+
+            let response = self.send(request).await;
+            self.is_current().then_some(())?;
+            failures = if response == Response::Failed { failures + 1 } else { 0 };
+            if failures > 0 {
+                sleep(backoff(failures)).await;
+            }
+            backup.respond(response);
+
+            let mut state = self.status.0.lock();
+            // That of an earlier process, once it is loaded.
+            if state.completed == 0 {
+                state.completed_at = backup.completed_at();
+            }
+        }
+    }
+
     async fn round(
         &mut self,
         mut backup: Backup,
         mut waiters: Vec<Waiter>,
         covered: Covered,
     ) -> Option<(Backup, Outcome)> {
-        let (mut outcome, mut failures) = (Outcome::Complete, 0);
+        let mut outcome = Outcome::Complete;
         loop {
             let action;
-            (action, backup) = spawn_blocking(move || (in_background(|| backup.poll()), backup)).await.ok()?;
+            (backup, action) = Box::pin(self.send_requests(backup)).await?;
             match action {
-                Action::Request(request) => {
-                    let response = self.send(request).await;
-                    self.is_current().then_some(())?;
-                    failures = if response == Response::Failed { failures + 1 } else { 0 };
-                    if failures > 0 {
-                        sleep(backoff(failures)).await;
-                    }
-                    backup.respond(response);
-                    let mut state = self.status.0.lock();
-                    // That of an earlier process, once it is loaded.
-                    if state.completed == 0 {
-                        state.completed_at = backup.completed_at();
-                    }
-                }
+                Action::Request(_) => unreachable!("all requests are sent"),
                 Action::Completed { time, omitted } => {
                     let newest = Arc::new(backup.newest().expect("a backup is complete").clone());
                     let (host, tail, manifest) = (Arc::clone(self.host), self.tail.clone(), Arc::clone(&newest));
@@ -361,6 +428,18 @@ impl<H: Host> Rounds<'_, H> {
         (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
         Ok(Response::Done)
     }
+}
+
+/// Applies its whole tail to a manifest, and reads the image of the result. Of the tail it reads only the headers.
+async fn replay(store: &Store, mut manifest: Manifest) -> Result<(Manifest, bytes::Bytes), StoreError> {
+    let replayed = Box::pin(TailCache::skipping_damaged().replay(store, &mut manifest, None)).await?;
+    if let Some(damage) = replayed.damage {
+        return Err(damage);
+    }
+
+    manifest.time = manifest.time.max(replayed.complete_at.unwrap_or(manifest.time));
+    let image = read_blob(store, manifest.writer, &manifest.image).await?;
+    Ok((manifest, image))
 }
 
 async fn list(store: &Store, directory: &str) -> Result<KeySet, StoreError> {

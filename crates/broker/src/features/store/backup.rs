@@ -1,15 +1,17 @@
 //! Gives the backup task this broker's metadata image and logs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
 use stream_metadata::config_def::{BACKUP_KEY, StaticConfig, effective_topic_config};
+use stream_metadata::features::has_version_4;
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord, PartitionImage, encode_entry};
 use stream_remote::backup::{
-    AmbiguousTime, Contents, Cut, Leader, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
+    AmbiguousTime, Contents, Cut, Leader, LogDamage, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
 };
 use stream_store::backup::{Host, Schedule, Scope, read_blob, run};
 use stream_store::{Store, StoreError};
@@ -183,6 +185,27 @@ impl Host for BrokerHost {
 
     fn writer(&self) -> Writer {
         Writer { generation: self.0.context.image().store_generation(), node: self.0.context.node_id() }
+    }
+
+    fn may_write_anchor(&self) -> bool {
+        has_version_4(&self.0.context.image())
+    }
+
+    fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String> {
+        let image = decode_image(self.0.context.image().cluster_id(), blob)?;
+        let mut partitions = BTreeSet::new();
+        for topic in image.topics().iter() {
+            partitions.extend(topic.partitions.keys().map(|index| PartitionId { topic_id: topic.id, index: *index }));
+        }
+        Ok(partitions)
+    }
+
+    fn report_damage(&self, damage: Vec<LogDamage>) {
+        for LogDamage { id, reason } in damage {
+            if let Some(partition) = self.0.context.partitions.get(id.topic_id, id.index) {
+                partition.found_damaged(&reason);
+            }
+        }
     }
 
     fn is_deletion_suspended(&self) -> bool {

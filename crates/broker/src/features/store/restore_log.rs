@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, BatchIter, Marker};
 use stream_log::{AbortedTransaction, EpochStart, Log, LogError, LogState, OpenTransaction};
-use stream_remote::backup::Outcome;
+use stream_remote::backup::{Outcome, raise_epochs};
 use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
 use stream_store::backup::StoredPiece;
@@ -40,7 +40,9 @@ pub fn append_piece(
     };
     let append_below = |log: &mut Log, end: Offset| {
         let skipped = size_below(log.reader().log_end());
-        append(log, name, &piece.bytes.slice(skipped..size_below(end).max(skipped)), now)
+        let batches = piece.bytes.slice(skipped..size_below(end).max(skipped));
+        let raised = raise_epochs(&batches, log.reader().latest_epoch().unwrap_or(LeaderEpoch::NONE));
+        append(log, name, &raised.map_or(batches, |(bytes, _)| bytes), now)
     };
     for absent in &piece.absent {
         append_below(log, absent.start)?;

@@ -82,7 +82,7 @@ pub(super) fn write_all(
         fill(store, &mut downloads, &mut log, partition, plan.skips_damaged, now)?;
         log.restore_append_times(now, &partition.records.append_times).map_err(OfflineError::write)?;
         let outcomes = tiered_outcomes(store, plan, partition, &log)?;
-        transactions.end_open(&mut log, &partition.name, &outcomes, now)?;
+        transactions.end_open(&mut log, partition, &outcomes, now)?;
         if is_state(&partition.name) {
             transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
         }
@@ -185,11 +185,14 @@ impl Transactions {
     fn end_open(
         &mut self,
         log: &mut Log,
-        name: &TopicPartition,
+        partition: &PartitionPlan,
         tiered: &TieredOutcomes,
         now: Now,
     ) -> Result<(), OfflineError> {
-        let last = |open: &OpenTransaction| Outcome::of(open, name, self.prepared.get(&open.producer_id), None);
+        let name = &partition.name;
+        // In a log that is older than the coordinator's, the open transaction may be an earlier one, which was aborted.
+        let last =
+            |open: &OpenTransaction| Outcome::of(open, name, self.prepared.get(&open.producer_id), partition.as_of);
         let ended = end_open_transactions(log, name, now, tiered, last)?;
         self.ended.extend(ended.iter().map(|(open, outcome)| (open.producer_id, *outcome == Outcome::Commit)));
         Ok(())

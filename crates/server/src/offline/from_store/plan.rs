@@ -1,7 +1,7 @@
 //! Chooses the backups to restore, and verifies every object that the restore needs. Of tiered data that is one manifest and one
 //! state object for each partition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stream_admin::time::format_moment;
@@ -12,12 +12,12 @@ use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::without_remote_segments;
-use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Writer, select};
+use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Writer, raise_epochs, select};
 use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, Catalog, Found, PieceReader, Spool, signs_of_life};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
-use stream_types::{NodeId, Offset, TopicPartition, WallMillis};
+use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
@@ -48,7 +48,7 @@ pub(super) struct Plan {
     pub(super) warnings: Vec<String>,
     /// The damage because of which it has less than the newest backup had. The warnings say the same.
     pub(super) losses: Vec<String>,
-    /// Whether any piece was read from other objects, or only in part.
+    /// Whether any piece was read from other objects, only in part, or with a wrong leader epoch.
     pub(super) has_damaged_piece: bool,
     /// Why it is older than `--at`.
     pub(super) shortfall: Option<String>,
@@ -293,11 +293,25 @@ impl Verifier<'_> {
             unread.extend(partition.downloads().filter(is_unread).map(|download| (&partition.name, download)));
         }
         let mut downloads = Downloads::new(&plan.reader, "verified", unread.iter().map(|(_, it)| *it).collect());
-        for (name, (_, writer, piece)) in unread {
+        let mut last_epochs = BTreeMap::new();
+        for (name, (id, writer, piece)) in unread {
             let stored = downloads.take().await.and_then(|it| if self.skips_damaged { Ok(it) } else { it.complete() });
             let stored = stored.map_err(|error| Failure(writer, error))?;
+
+            let last_epoch = last_epochs.entry(id).or_insert(LeaderEpoch::NONE);
+            let wrong_epoch = stored.wrong_epoch.or_else(|| Some(raise_epochs(&stored.bytes, *last_epoch)?.1));
+            *last_epoch = stored.last_epoch_below(piece.end).unwrap_or(*last_epoch);
+            if let Some(offset) = wrong_epoch {
+                plan.has_damaged_piece = true;
+                plan.warnings.push(format!(
+                    "the batch at offset {offset} of {name} has a wrong leader epoch in the object {}; it gets that of its \
+                     neighbours, so no record is lost",
+                    piece.blob.key(writer)
+                ));
+            }
+
             let Some(error) = stored.damage else {
-                self.verified.insert(place(writer, &piece));
+                self.verified.extend(wrong_epoch.is_none().then(|| place(writer, &piece)));
                 continue;
             };
             plan.has_damaged_piece = true;
