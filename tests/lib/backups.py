@@ -9,8 +9,9 @@ import time
 
 from lib.broker import Broker, wait_for
 from lib.metrics import metric, samples
-from lib.object_store import ENVIRONMENT, ObjectStore
+from lib.object_store import ENVIRONMENT, Bucket, ObjectStore
 from lib.production import Deployment
+from lib.s3_gateway import UNANSWERED, Error, Request
 
 SETTINGS = {
     "remote.log.storage.system.enable": "true",
@@ -50,6 +51,16 @@ def wait_for_tail(deployment: Deployment) -> None:
 
     called = time.monotonic()
     wait_for(lambda: all(map(has_all, deployment.running())), 90, "the tail is uploaded", every=0.05)
+
+
+def hold_checkpoints(bucket: Bucket) -> None:
+    """Leaves their uploads without a response. Those of the tail pass: only they are conditional."""
+
+    def hold(request: Request) -> Error | None:
+        is_upload = request.method == "PUT" and "/backup/data/" in request.path
+        return UNANSWERED if is_upload and "if-none-match" not in request.headers else None
+
+    bucket.refuse(hold)
 
 
 def manifests(store: ObjectStore, generation: int = 0, node: int = 1) -> list[str]:

@@ -3,6 +3,7 @@
 mod acks;
 mod backup;
 mod backup_lag;
+mod backup_restart;
 mod decisions;
 mod deletion;
 mod divergence;

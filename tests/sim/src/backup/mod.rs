@@ -2,6 +2,7 @@
 //!
 //! The backup machine and the logs are real. Replication is not simulated: a partition has one log, which its leader reads.
 
+mod chains;
 mod oracle;
 mod partition;
 
@@ -16,6 +17,7 @@ use crate::store::twins::{self, Twin};
 use crate::store::{Request, Response, SimStore};
 use crate::trace::Trace;
 use crate::violation::{Checked, Violation, promise};
+pub use chains::run_chains;
 use oracle::{Oracle, Position};
 use partition::{Kind, Partition};
 

@@ -17,7 +17,7 @@ use stream_types::{LeaderEpoch, Offset, WallMillis};
 use super::partition::{Kind, Partition, Record};
 use crate::violation::{Checked, Violation, promise};
 
-type Objects = BTreeMap<String, Bytes>;
+pub(super) type Objects = BTreeMap<String, Bytes>;
 /// A partition's leader epoch and end.
 pub(super) type Position = (PartitionId, LeaderEpoch, Offset);
 
@@ -152,18 +152,22 @@ impl Oracle {
     }
 }
 
-fn read(objects: &Objects, writer: Writer, blob: &Blob) -> Result<Bytes, Violation> {
+pub(super) fn read(objects: &Objects, writer: Writer, blob: &Blob) -> Result<Bytes, Violation> {
     let range = blob.range();
     let bytes = objects[&blob.key(writer).to_string()].slice(range.start as usize..range.end as usize);
     blob.verify(&bytes).map_err(broken)?;
     Ok(bytes)
 }
 
-fn records(objects: &Objects, writer: Writer, entry: &Entry) -> Result<Vec<(usize, Record)>, Violation> {
+pub(super) fn records(objects: &Objects, writer: Writer, entry: &Entry) -> Result<Vec<(usize, Record)>, Violation> {
     let mut records = Vec::new();
     for piece in &entry.pieces {
         for batch in BatchIter::new(read(objects, writer, &piece.blob)?) {
             let batch = batch.map_err(broken)?;
+            // A replay of the tail may have moved the end.
+            if batch.header().base_offset >= piece.end {
+                break;
+            }
             for record in batch.records(1 << 16).map_err(broken)? {
                 let record = record.map_err(broken)?;
                 let value = record.value.as_ref().and_then(|value| Some(u64::from_be_bytes(*value.first_chunk()?)));

@@ -15,6 +15,8 @@ use crate::trace::Trace;
 use crate::violation::{Checked, Violation};
 
 const KEYS: u64 = 12;
+/// The most records that an unclean election loses.
+pub(super) const TRUNCATED_MAX: u64 = 6;
 const CONFIG: LogConfig = LogConfig {
     segment_bytes_max: 700,
     segment_ms: i64::MAX,
@@ -123,7 +125,7 @@ impl Partition {
 
     /// The new leader lacks some committed records.
     pub(super) fn elect_unclean(&mut self, leader: usize, now: u64, random: &mut Random, trace: &mut Trace) -> Checked {
-        let end = self.end().plus(-(random.between(1, 6) as i64)).max(self.tiered).max(self.compacted);
+        let end = self.end().plus(-(random.between(1, TRUNCATED_MAX) as i64)).max(self.tiered).max(self.compacted);
         self.log.truncate_to(end, WallMillis(now as i64))?;
         self.records.truncate(end.0 as usize);
         trace.outcome("backup/truncated");

@@ -1,5 +1,6 @@
 //! The integration tests of `stream-sim`, linked as one program.
 
+mod chains;
 #[cfg(feature = "planted")]
 mod found;
 mod kept;
