@@ -67,8 +67,11 @@ impl PartitionMirror {
             timestamp: WallMillis(last.max_timestamp),
         });
         self.commit_first = request.log_end;
+
+        // A batch whose records were all repeats is empty, and has no timestamp.
+        let newest = batches.iter().map(Batch::header).rfind(|header| header.record_count > 0).unwrap_or(&last);
         // The source appended them after this log was last complete, whatever their producer's clock says.
-        let appended_at = self.observed.complete.map_or(0, |(at, _)| at.0).max(last.max_timestamp);
+        let appended_at = self.observed.complete.map_or(0, |(at, _)| at.0).max(newest.max_timestamp);
         let age_ms = Some(now.wall.0.saturating_sub(appended_at).max(0));
         Some(MirrorAppend { age_ms, ..self.append(request.log_end, batches) })
     }
