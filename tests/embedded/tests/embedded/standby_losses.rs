@@ -142,18 +142,23 @@ async fn pair_after_expiry(scratch: &Scratch) -> (Cluster, Cluster) {
     (a, b)
 }
 
+async fn rejoin_gets_expired_records_back(config: &str) {
+    let scratch = Scratch::create();
+    let (a, b) = pair_after_expiry(&scratch).await;
+    b.alter_config(&ConfigResource::topic(ORDERS), config).await;
+    a.rejoin().await;
+    switch(&b, &a).await;
+    assert_eq!(read(&a).await, "abc");
+}
+
 #[test]
 fn a_rejoin_goes_by_the_retention_of_the_new_primary() {
-    for config in ["retention.ms=86400000", "hanzo.retention.groups=billing"] {
-        on_virtual_host(async || {
-            let scratch = Scratch::create();
-            let (a, b) = pair_after_expiry(&scratch).await;
-            b.alter_config(&ConfigResource::topic(ORDERS), config).await;
-            a.rejoin().await;
-            switch(&b, &a).await;
-            assert_eq!(read(&a).await, "abc", "{config}");
-        });
-    }
+    on_virtual_host(async || rejoin_gets_expired_records_back("retention.ms=86400000").await);
+}
+
+#[test]
+fn a_rejoin_goes_by_the_retention_groups_of_the_new_primary() {
+    on_virtual_host(async || rejoin_gets_expired_records_back("hanzo.retention.groups=billing").await);
 }
 
 #[test]
