@@ -35,8 +35,8 @@ Examples:
   hanzo-stream produce llm_usage --schema < usage.jsonl
       JSON lines, encoded with the topic's Avro, Protobuf or JSON schema
   hanzo-stream consume orders --exit-at-end --read-committed \\
-      --format json | hanzo-stream produce copy --format json
-      the same keys, values, headers and timestamps in another topic
+      --format json | hanzo-stream produce copy --format json --keep-partition
+      the same partitions, keys, values, headers and timestamps in another topic
   hanzo-stream produce orders --key-separator : --header source=import \\
       --compression zstd --rate 1000";
 
@@ -70,6 +70,9 @@ pub struct ProduceArguments {
     /// Send every record to this partition
     #[arg(short, long, value_name = "N")]
     partition: Option<i32>,
+    /// With --format json, send each record to the partition that its line names
+    #[arg(long, conflicts_with = "partition")]
+    keep_partition: bool,
     /// Send at most this many records a second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
@@ -220,11 +223,14 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     if arguments.format == RecordFormat::Text && arguments.key_separator.is_none() && arguments.schemas.encodes_keys() {
         return Err(CliError::usage("--key-schema needs keys: give --key-separator or --format json"));
     }
+    if arguments.keep_partition && arguments.format != RecordFormat::Json {
+        return Err(CliError::usage("--keep-partition needs --format json: a line of text names no partition"));
+    }
     let client = arguments.connection.client()?;
     let topic = &arguments.topic;
     let tried = || format!("producing to topic '{topic}'");
     // A missing topic is told before anything is typed.
-    client.topic(topic).await.tried(tried)?;
+    let partition_count = client.topic(topic).await.tried(tried)?.partitions.len();
     let encoder = Box::pin(Encoder::load(&client, topic, &arguments.schemas, &arguments.connection)).await?;
     if std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
         eprintln!("each line that you type becomes a record of topic '{topic}'; Ctrl-D ends");
@@ -239,7 +245,7 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     let options = arguments.tuning.options();
     let mut producer = start(&client, options, on_delivery, &tried).await?;
     let mut input = InputPosition::default();
-    let sent = send_lines(&arguments, &encoder, &mut producer, &mut input).await;
+    let sent = send_lines(&arguments, partition_count, &encoder, &mut producer, &mut input).await;
     let flushed = producer.flush().await.tried(tried);
     bar.finish_and_clear();
     let stored = stored.lock().clone();
@@ -293,6 +299,7 @@ async fn has_no_controller(client: &Client) -> bool {
 /// Sends standard input, and counts the lines that the producer took.
 async fn send_lines(
     arguments: &ProduceArguments,
+    partition_count: usize,
     encoder: &Encoder<'_>,
     producer: &mut Producer,
     input: &mut InputPosition,
@@ -329,7 +336,7 @@ async fn send_lines(
                 continue;
             }
             let number = input.line_of(input.records + 1);
-            let record = record_of(&line, arguments).and_then(|record| encoder.encode(record));
+            let record = record_of(&line, arguments, partition_count).and_then(|record| encoder.encode(record));
             let mut record = record.map_err(|problem| {
                 CliError::usage(format!("stopped before line {number} of standard input: {problem}"))
             })?;
@@ -341,7 +348,7 @@ async fn send_lines(
                     crate::time::format_second(time)
                 );
             }
-            record.partition = arguments.partition;
+            record.partition = record.partition.or(arguments.partition);
             record.headers.extend_from_slice(&headers);
             let tried = || format!("producing to topic '{}'", arguments.topic);
             producer.send(&arguments.topic, record).await.tried(tried)?;
@@ -355,7 +362,10 @@ async fn send_lines(
 }
 
 /// The record that a line means, or what is wrong with it.
-fn record_of(line: &Bytes, arguments: &ProduceArguments) -> Result<ProducerRecord, String> {
+fn record_of(line: &Bytes, arguments: &ProduceArguments, partition_count: usize) -> Result<ProducerRecord, String> {
+    if arguments.keep_partition {
+        return json_line::parse_with_partition(line, partition_count);
+    }
     if arguments.format == RecordFormat::Json {
         return json_line::parse(line);
     }

@@ -17,10 +17,29 @@ type Fields = BTreeMap<String, Box<RawValue>>;
 
 /// Reads a record, or says what is wrong with the line.
 pub(super) fn parse(line: &[u8]) -> Result<ProducerRecord, String> {
-    // The mark with which some editors begin a file.
+    record(fields(line)?)
+}
+
+/// As [`parse`], for a record that keeps its partition in a topic with so many.
+pub(super) fn parse_with_partition(line: &[u8], partition_count: usize) -> Result<ProducerRecord, String> {
+    let object = fields(line)?;
+    let field = object.get("partition").ok_or("it has no \"partition\", which --keep-partition needs")?;
+    let partition: i32 =
+        serde_json::from_str(field.get()).map_err(|_| "\"partition\" is not a partition's number".to_owned())?;
+    if !usize::try_from(partition).is_ok_and(|index| index < partition_count) {
+        return Err(format!("the topic has no partition {partition}: it has {partition_count}, counted from 0"));
+    }
+
+    Ok(ProducerRecord { partition: Some(partition), ..record(object)? })
+}
+
+fn fields(line: &[u8]) -> Result<Fields, String> {
+    // The UTF-8 byte order mark.
     let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
-    let mut object: Fields =
-        serde_json::from_slice(line).map_err(|error| format!("it is not a JSON object: {error}"))?;
+    serde_json::from_slice(line).map_err(|error| format!("it is not a JSON object: {error}"))
+}
+
+fn record(mut object: Fields) -> Result<ProducerRecord, String> {
     PLACE.iter().for_each(|name| drop(object.remove(*name)));
     if !object.contains_key("value") && !object.contains_key("value_base64") {
         return Err("it has no \"value\"; a tombstone has \"value\": null".to_owned());
