@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import re
+import shutil
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -52,6 +53,10 @@ def run(command: str, a: OneNode, b: OneNode, status: int = 0) -> str:
     done = subprocess.run(shell, check=False, env=environment, capture_output=True, text=True, timeout=SECONDS)
     assert done.returncode == status, (command, done.stdout, done.stderr)
     return done.stdout + done.stderr
+
+
+def printed_commands(output: str) -> list[str]:
+    return re.findall(r"^  (hanzo-stream .*)", output, re.MULTILINE)
 
 
 class Writes:
@@ -169,13 +174,16 @@ def test_a_failover_and_the_pipe_bring_every_committed_record_to_the_new_primary
         m.wait_for_finding(a, "mirror-peer-promoted", "later records are only here")
         assert "to set aside: the records of orders" in run(preview, a, b)
         writes.send()
-        run(rejoin, a, b)
+        [pipe] = printed_commands(run(rejoin, a, b))
     m.catch_up(a)
     assert "torn" not in m.values(b, "orders")
 
     [copy] = json.loads(a.command("cluster", "set-aside", "--output=json"))
-    [pipe] = [command for command in commands("storage", "## Records that were set aside") if "| hanzo-stream produce" in command]
-    output = run(f"cd {copy['path']}/.. && " + re.sub(r"orders-0\.\S+/", f"{copy['name']}/", pipe) + " -b b:9092", a, b)
+    if not is_busy:
+        # This copy has only what B lacks, so the general procedure gives the same.
+        [pipe] = [command for command in commands("storage", "## Records that were set aside") if "| hanzo-stream produce" in command]
+        pipe = f"cd {copy['path']}/.. && " + re.sub(r"orders-0\.\S+/", f"{copy['name']}/", pipe) + " -b b:9092"
+    output = run(pipe, a, b)
     assert "transactions that have no marker in these files (1)" in output
     expected = ["first", "torn", "late", *writes.acknowledged]
     # The leader resigns for the rejoin. As in Kafka, a record that it has appended but not yet acknowledged then gets this error.
@@ -198,7 +206,11 @@ def test_a_rejoin_of_the_wrong_cluster_changes_nothing(pair):
     m.write(a, "empty", "b")
     run(rejoin.replace("a:9092", "b:9092"), a, b, status=1)
     assert m.states(b) == {"orders": "promoted", "empty": "promoted"} and not m.status(b)["all"]
-    assert "to set aside: the records of empty that the source does not have (1)" in run(rejoin, a, b)
+    output = run(rejoin, a, b)
+    assert "to set aside: the records of empty that the source does not have (1)" in output
+    [pipe] = printed_commands(output)
+    run(pipe, a, b)
+    assert m.values(b, "empty") == ["b"]
 
 
 def test_a_standby_that_was_promoted_by_mistake_blocks_a_switch_until_it_mirrors_again(pair):
@@ -245,3 +257,127 @@ def test_the_oldest_records_stay_on_the_standby_when_repair_log_finds_them_lost(
     m.wait_for_finding(b, "mirror-last-copy", "offsets 0 to 0 of large-0")
     assert "the source has lost offsets 0 to 0" in b.refusal("mirror", "verify", "large")
     assert [value[0] for value in m.values(b, "large")] == list("abc")
+
+
+def test_the_printed_command_copies_back_only_what_a_compacted_topic_lacks(pair):
+    a, b = pair
+    force, _, rejoin = commands("standby", "## Fail over")
+    a.create_topic("state", 2, config={"cleanup.policy": "compact"})
+    a.rest().register("orders-value", '"long"', "AVRO")
+    producer = transaction(a, "aggregator")
+    producer.produce("state", "copied", "total", 1)
+    producer.commit_transaction(SECONDS)
+    producer.begin_transaction()
+    producer.produce("state", "torn", "total", 1)
+    assert producer.flush(SECONDS) == 0
+    m.write(a, "state", [(f"key-{number}", "old") for number in range(100)], 1)
+    m.catch_up(b)
+
+    run(force, a, b)
+    producer.commit_transaction(SECONDS)
+    m.write(a, "state", [(f"late-{number}", "missed") for number in range(5)], 1)
+    wait_for(lambda: "missed" in m.values(a, "state"), SECONDS, "the transaction has its marker")
+    a.rest().register("late-value", '"int"', "AVRO")
+    m.write(b, "state", [(f"key-{number}", "new") for number in range(100)], 1)
+    before = m.records(b, "state")
+
+    output = run(rejoin, a, b)
+    assert "no command copies _schemas-0 back" in output
+    assert "can overwrite newer values" in output
+    [pipe] = printed_commands(output)
+    run(pipe, a, b)
+    added = [(record[0], record[3]) for record in m.records(b, "state")[len(before) :]]
+    assert added == [(1, b"torn")] + [(1, b"missed")] * 5
+    everything = re.sub(r"--from-offset \d+", "", pipe.partition("|")[0])
+    assert len(run(everything, a, b).splitlines()) == 107
+
+    # The command of a second failover leaves the first one's copy alone.
+    m.catch_up(a)
+    for step in commands("standby", "## Switch without loss")[1:]:
+        assert printed_commands(run(step, b, a)) == []
+    m.catch_up(b)
+    run(force, a, b)
+    m.write(a, "state", [("late-0", "again")], 1)
+    [step] = mirror(a, "start", "--all", "--rejoin")["copy_back"]
+    run(step["command"], a, b)
+    assert m.values(b, "state")[len(before) + len(added) :] == ["again"]
+
+
+def restore_and_write(a: OneNode, b: OneNode) -> None:
+    """A returns to a snapshot, and gives the offsets that it has lost to another record and another schema."""
+    data, snapshot = a.brokers[1].data, a.directory / "snapshot"
+    a.rest().register("orders-value", '"long"', "AVRO")
+    a.stop()
+    shutil.copytree(data, snapshot)
+    a.start()
+    m.write(a, "orders", ["lost"])
+    a.rest().register("lost-value", '"int"', "AVRO")
+    m.catch_up(b)
+
+    a.stop()
+    shutil.rmtree(data)
+    snapshot.rename(data)
+    run(f"hanzo-stream restore --in-place --data-dir {data}", a, b)
+    a.start()
+    m.write(a, "orders", ["new"])
+    a.rest().register("new-value", '"string"', "AVRO")
+    m.wait_for_finding(b, "mirror-failed", "mirror start orders --copy-again")
+
+
+def test_a_standby_copies_a_restored_primary_again(pair, tmp_path):
+    a, b = pair
+    resume, save, copy_again = commands("standby", "### Copy a topic again")
+    assert "has not failed" in run(copy_again, a, b)
+    run(f"{resume} --copy-again", a, b, status=2)
+    restore_and_write(a, b)
+
+    assert "mirror start orders --copy-again" in run(resume, a, b, status=1)
+    assert '"lost"' in run(f"cd {tmp_path} && {save} && cat orders-on-b.jsonl", a, b)
+    assert "to set aside: all of orders (2)" in run(copy_again, a, b)
+    run(copy_again.replace("orders", "_schemas"), a, b)
+    m.wait_until_healthy(b)
+    m.catch_up(b)
+    assert m.values(b, "orders") == ["first", "new"]
+    assert m.committed(b, "billing", "orders") == 1
+    wait_for(lambda: b.rest().ask("GET", "/subjects") == (200, ["new-value", "orders-value"]), SECONDS, "B serves A's schemas")
+
+
+def test_a_restored_primary_that_rejoins_gets_no_command(pair):
+    a, b = pair
+    force, _, rejoin = commands("standby", "## Fail over")
+    restore_and_write(a, b)
+    run(force, a, b)
+    output = run(rejoin, a, b)
+    assert "no command copies orders-0 back" in output
+    assert printed_commands(output) == []
+
+
+def test_the_dry_run_names_transactional_producers_and_counts_hidden_topics(own_production, target, tmp_path):
+    a, b = own_production(), target
+    a.start()
+    m.write_source_file(tmp_path / "source.properties", a, "alice")
+    a.allow("alice", "--cluster", "--group", "*", "--transactional-id", "aggregator", "--operation", "Describe")
+    a.allow("alice", "--topic", a.create_topic("orders"), "--operation", "Read", "--operation", "DescribeConfigs")
+    mirror(b, "start", "--all", "--skip", "acls", "--except", "_schemas")
+    producers = [transaction(a, name) for name in ("aggregator", "secret")]
+    for producer in producers:
+        send(producer, b"open")
+    m.catch_up(b)
+
+    preview, _, promote, _ = commands("standby", "## Switch without loss")
+    output = run(preview, a, b)
+    assert "'aggregator' (open in orders-0)" in output
+    assert re.search(r"producer \d+ \(open in orders-0\)", output)
+    assert "may not describe" not in output
+    for producer in producers:
+        producer.commit_transaction(SECONDS)
+
+    a.create_topic("secret")
+    mirror(a, "demote", "--all")
+    for command in (preview, f"{promote} --timeout 2s"):
+        output = run(command, a, b, status=1)
+        assert "may not describe (1)" in output
+        assert "secret" not in output
+    run(f"{preview} --force", a, b)
+    mirror(b, "start", "--all", "--except", "_schemas|sec.*")
+    run(promote, a, b)

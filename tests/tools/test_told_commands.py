@@ -65,7 +65,7 @@ PLACES = {
     "{{ $labels.topic }}": "orders", "{{ $labels.group }}": "billing", "topics create NAME": "topics create new", "NAME": "orders",
     "SUBJECT FILE": "new-value order.json", "SEGMENT": "data/payments-0/00000000000000000000.log",
 }  # fmt: skip
-TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 1, "load": 4, "lat": 1, "copy": 1, "not_needed_any_more": 1}
+TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 1, "load": 4, "lat": 1, "copy": 8, "not_needed_any_more": 1}
 # Subjects and their versions, in the order of their ids.
 SCHEMAS = {"common": ["common.proto"], "orders-value": ["order.json", "wider.json"], "llm_usage-value": ["llm_usage.json"]}
 FILES = {

@@ -32,6 +32,7 @@ def test_the_clusters_switch_in_both_directions(tmp_path, commit):
             assert "snapshots" in unchecked["message"] and ("its demotion" in unchecked["message"]) == (commit == "c134d22")
         if commit != "c134d22":
             assert "has not confirmed its demotion" in new.refusal("mirror", "promote", "--all", "--timeout", "2s")
+        assert "has not counted them" in new.run("mirror", "promote", "--all", "--dry-run").stderr
         for primary, standby, value in ((old, new, "c"), (new, old, "d")):
             mirror(primary, "demote", "--all")
             mirror(standby, "promote", "--all", "--quiet-time", "1s")
@@ -48,4 +49,7 @@ def test_the_clusters_switch_in_both_directions(tmp_path, commit):
         subprocess.run(restore, check=True, capture_output=True, timeout=60)
         old.start()
         m.wait_for_finding(new, "mirror-failed", "restored")
+        assert m.values(new, "events") == list("abcd")
+        assert mirror(new, "start", "events", "--copy-again")["topics"][0]["replaced"]
+        m.catch_up(new)
         assert m.values(new, "events") == list("abcd")

@@ -88,6 +88,9 @@ pub struct StartOptions {
     pub rejoin: bool,
     #[serde(default)]
     pub skip: Vec<String>,
+    /// Sets the named topics aside if they have failed. Release 0.6.0 ignores it.
+    #[serde(default)]
+    pub copy_again: bool,
 }
 
 /// The response to a [`ChangeRequest`].
@@ -106,6 +109,9 @@ pub struct Changed {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Plan {
     pub source_cluster_id: String,
+    /// The addresses in the source file. Release 0.6.0 sends none.
+    #[serde(default)]
+    pub source_bootstrap: String,
     pub topics: Vec<PlannedTopic>,
     pub groups: Vec<String>,
     pub acls: usize,
@@ -137,6 +143,23 @@ pub struct PlannedTopic {
     /// Why the topic here is set aside as a whole, and copied from its beginning.
     #[serde(default)]
     pub replaced: Option<String>,
+    /// For a rejoin, one for each partition here.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub divergences: Vec<Divergence>,
+}
+
+/// Where a rejoining partition's log parts from the source's.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Divergence {
+    /// The topic's id here, which is in the names of its set-aside copies.
+    pub topic_id: String,
+    pub partition: i32,
+    /// The leader, whose log was compared.
+    pub broker: Option<i32>,
+    /// The source lacks exactly what was committed here from this offset on. `None` if that is not proved.
+    pub offset: Option<i64>,
+    /// Whether the log had offsets that the source may lack when it was compared.
+    pub has_records: bool,
 }
 
 /// The state of all mirrors. Times are milliseconds since 1970.
@@ -167,6 +190,9 @@ pub struct Status {
     /// Every mirror partition has the records that the source had at this time.
     #[serde(default)]
     pub complete_timestamp: Option<i64>,
+    /// With `all`, the source's topics that the mirror's user may not describe, and that are not excluded. `None` if it cannot count them.
+    #[serde(default)]
+    pub hidden_topics: Option<usize>,
 }
 
 impl Status {
@@ -196,7 +222,7 @@ pub struct TopicStatus {
     /// It would also wait for the demotion in the source. Until a promotion begins, that is no obstacle.
     #[serde(default)]
     pub awaits_demotion: bool,
-    /// If it has failed: how many offsets only one of the clusters has, when they were last compared.
+    /// If it has failed: how many offsets only one of the clusters has. `None` unless the logs were seen to agree where they overlap.
     #[serde(default)]
     pub only_here: Option<i64>,
     #[serde(default)]

@@ -61,6 +61,8 @@ pub struct PeerRequest {
     pub lists_removals: bool,
     /// What the sender last saw of the receiver's history.
     pub known_history: Option<HistoryPosition>,
+    /// Requests [`Peer::hidden_topics`], with the patterns of `--except`.
+    pub all_except: Option<Vec<String>>,
 }
 
 /// The other cluster, as one of its brokers knows it.
@@ -86,6 +88,8 @@ pub struct Peer {
     /// The source's topics whose promotion here nothing holds up any more.
     pub completing: BTreeSet<Uuid>,
     pub backups: Option<Backups>,
+    /// How many topics outside the request's patterns the sender may not describe. Release 0.6.0 does not count them.
+    pub hidden_topics: Option<usize>,
 }
 
 /// Whether a source has gone on from the `known` position, with which `peer` was requested. A source that tells nothing has not.

@@ -95,7 +95,7 @@ impl PromotedTopic {
         if source.end < common_end || (was_restored && is_doubtful && own_start < source.start) {
             return Err(format!(
                 "the source has lost records of partition {index} below the promotion offset {common_end}, so only this \
-                 cluster has them: copy them there with the commands consume and produce before you delete the topic here"
+                 cluster has them: copy them there with consume and 'produce --keep-partition' before you delete the topic here"
             ));
         }
         if is_doubtful {

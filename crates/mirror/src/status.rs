@@ -10,13 +10,15 @@ use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::MirrorState;
 use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
 
-use crate::api::{Finding, GroupStatus, NOT_DEMOTED, PartitionStatus, RESTORED, Status, TopicStatus};
+use crate::api::{Finding, GroupStatus, NOT_DEMOTED, PartitionStatus, RESTORED, Status, TRUNCATED, TopicStatus};
 use crate::peer::Role;
 use crate::source_topics::RECREATED;
 use crate::{ClusterProgress, Survey};
 
 /// An error of a partition is a problem from this lag on. An election in the source takes less.
 pub(crate) const STALLED_MILLIS: i64 = 10_000;
+
+const UNCOUNTED: &str = "; each cluster may have records that the other lacks, even at the same offsets";
 
 /// What the mirror coordinator's last round has found.
 #[derive(Clone, Debug, Default)]
@@ -42,8 +44,10 @@ pub struct Round {
     pub watch_error: Option<String>,
     /// The topics that lack older records of the source, because they have rejoined without them.
     pub incomplete: BTreeSet<Uuid>,
-    /// Of the topics that have failed.
+    /// Of the topics that have failed, and whose logs agree with the source's where they overlap.
     pub unshared: BTreeMap<Uuid, Unshared>,
+    /// As [`Status::hidden_topics`].
+    pub hidden_topics: Option<usize>,
 }
 
 /// How many offsets only one of the clusters has.
@@ -113,6 +117,7 @@ impl Round {
             skipped: image.mirror_skips().map(str::to_owned).collect(),
             role: Role::of(image),
             epoch: image.mirror_source().epoch,
+            hidden_topics: self.hidden_topics,
             ..Status::default()
         };
         self.add_findings(image, &mut status);
@@ -282,7 +287,7 @@ impl Round {
         let name = &*topic.name;
         match mirror.state {
             MirrorState::Failed => {
-                let unshared = self.unshared.get(&topic.id).map_or(String::new(), |Unshared { here, there }| {
+                let unshared = self.unshared.get(&topic.id).map_or(UNCOUNTED.to_owned(), |Unshared { here, there }| {
                     format!("; by their offsets, {here} records are only here, and {there} only in the source")
                 });
                 let advice = failure_advice(name, &mirror.reason, is_source_restored);
@@ -334,12 +339,25 @@ fn new_copy_advice(name: &str) -> String {
     format!("'hanzo-stream mirror start {name}' sets this copy aside, and copies the topic again")
 }
 
+/// The way on for a failed mirror whose records differ from the source's.
+pub fn copy_again_advice(name: &str) -> String {
+    format!("'hanzo-stream mirror start {name} --copy-again' sets this copy aside, and copies the topic again")
+}
+
 /// No step that it names deletes a record.
 fn failure_advice(name: &str, reason: &str, is_source_restored: bool) -> String {
     if reason.contains(RESTORED) {
-        "the source may also have given offsets to other records. To go on here, stop its producers, run 'mirror promote --all --force', \
-         and have it rejoin, which sets aside what only it has. If it has lost nothing, 'mirror start --all' goes on"
-            .to_owned()
+        format!(
+            "if the clients stay in the source, 'mirror start --all' resumes the topics of which it has lost nothing, and {}. To go on \
+             here instead, stop its producers, run 'mirror promote --all --force', and have it rejoin, which sets aside what only it has",
+            copy_again_advice(name)
+        )
+    } else if reason.contains(TRUNCATED) {
+        format!(
+            "a restore of this cluster can cause that too. {}; 'mirror promote {name} --force' makes it writable without what only \
+             the source has",
+            copy_again_advice(name)
+        )
     } else if is_source_restored {
         format!(
             "the source was restored, so this may be the only copy: 'mirror promote {name} --force' makes it writable"

@@ -1,6 +1,9 @@
 //! `dump --committed`: the records of segments that a `read_committed` consumer would get, as `produce --format json` reads them.
 //!
 //! A transaction's outcome follows its records, perhaps in another file, so the files are read twice.
+//!
+//! With `--from-offset`, they are the records that a copy of the log which ends at that offset does not deliver. Those include the earlier
+//! records of a transaction whose marker that copy lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -9,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use stream_admin::record::as_json;
 use stream_codec::batch::{Batch, BatchError, Marker, check_checksum};
-use stream_types::ProducerId;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use stream_types::{Offset, ProducerId};
 
 use super::segment::next_batch;
 use super::{DumpError, Sink};
@@ -21,6 +24,8 @@ type BatchId = (usize, u64);
 /// The outcomes of the transactions in some segments.
 #[derive(Default)]
 pub(super) struct Outcomes {
+    /// What was committed below this offset is left out.
+    from: Offset,
     committed: BTreeSet<BatchId>,
     /// The batches that no marker has followed, each with its number of records.
     open: BTreeMap<ProducerId, Vec<(BatchId, i32)>>,
@@ -28,8 +33,8 @@ pub(super) struct Outcomes {
 
 impl Outcomes {
     /// Of these files, in their order. What cannot be read is reported by [`Outcomes::dump`].
-    pub(super) fn read(paths: &[PathBuf]) -> Outcomes {
-        let mut outcomes = Outcomes::default();
+    pub(super) fn read(paths: &[PathBuf], from: Offset) -> Outcomes {
+        let mut outcomes = Outcomes { from, ..Outcomes::default() };
         for (file, path) in paths.iter().enumerate() {
             let _ = each_batch(path, |position, batch, is_intact| {
                 outcomes.add((file, position), batch, is_intact);
@@ -49,7 +54,8 @@ impl Outcomes {
         each_batch(path, |position, batch, is_intact| {
             let attributes = batch.header().attributes;
             let is_committed = !attributes.is_transactional() || self.committed.contains(&(file, position));
-            if is_intact && is_committed && !attributes.is_control() { print(batch, sink) } else { Ok(()) }
+            let from = if attributes.is_transactional() { Offset::ZERO } else { self.from };
+            if is_intact && is_committed && !attributes.is_control() { print(batch, from, sink) } else { Ok(()) }
         })
     }
 
@@ -58,7 +64,8 @@ impl Outcomes {
         if header.attributes.is_control() {
             // A damaged marker ends its transaction too, or the producer's next one would decide it.
             let ended = self.open.remove(&header.producer_id).unwrap_or_default();
-            if is_intact && Marker::of(batch).is_some_and(|marker| marker.is_commit) {
+            if is_intact && header.base_offset >= self.from && Marker::of(batch).is_some_and(|marker| marker.is_commit)
+            {
                 self.committed.extend(ended.into_iter().map(|(id, _)| id));
             }
         } else if header.attributes.is_transactional() && is_intact {
@@ -88,9 +95,9 @@ fn each_batch(path: &Path, mut visit: impl FnMut(u64, &Batch, bool) -> Result<()
     })
 }
 
-fn print(batch: &Batch, sink: &mut Sink) -> Result<(), DumpError> {
+fn print(batch: &Batch, from: Offset, sink: &mut Sink) -> Result<(), DumpError> {
     // An empty batch has nothing to decompress.
-    if batch.header().record_count == 0 {
+    if batch.header().record_count == 0 || batch.header().last_offset() < from {
         return Ok(());
     }
     let malformed = |error: BatchError| {
@@ -98,6 +105,9 @@ fn print(batch: &Batch, sink: &mut Sink) -> Result<(), DumpError> {
     };
     for record in batch.records(DECOMPRESSED_BATCH_BYTES_MAX).map_err(malformed)? {
         let record = record.map_err(malformed)?;
+        if batch.offset_of(&record) < from {
+            continue;
+        }
         let mut object = as_json("", 0, batch.offset_of(&record).get(), batch.timestamp_of(&record), &record);
         if let Some(fields) = object.as_object_mut() {
             fields.retain(|name, _| name != "topic" && name != "partition");

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::Value;
+use stream_types::Offset;
 
 use crate::error::CliError;
 use crate::output::{Format, escaped_lines};
@@ -22,7 +23,8 @@ Examples:
   hanzo-stream dump data/orders-0/00000000000000000000.log
   hanzo-stream dump --records \\
       --output json data/orders-0/00000000000000000000.log
-  hanzo-stream dump --committed data/hanzo-set-aside/orders-0.*/*.log \\
+  hanzo-stream dump --committed --from-offset 300 \\
+      data/hanzo-set-aside/orders-0.*.1.committed/*.log \\
       | hanzo-stream produce orders --format json --partition 0
   hanzo-stream dump data/orders-0/00000000000000000000.index
   hanzo-stream dump --records data/hanzo-metadata/00000000000000000000.log";
@@ -40,6 +42,10 @@ pub struct DumpArguments {
     /// Print only the committed records of segments, as JSON for 'produce --format json'
     #[arg(long, conflicts_with_all = ["records", "output"])]
     committed: bool,
+    /// With --committed, only what was committed at this offset or later; a transaction counts at its marker
+    #[arg(long, value_name = "OFFSET", requires = "committed", conflicts_with_all = ["records", "output"])]
+    #[arg(value_parser = clap::value_parser!(i64).range(0..))]
+    from_offset: Option<i64>,
     /// Output format: one line of text or one JSON object per item
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     output: Format,
@@ -79,7 +85,8 @@ impl From<io::Error> for DumpError {
 }
 
 pub(crate) fn run(arguments: &DumpArguments) -> Result<(), CliError> {
-    let outcomes = arguments.committed.then(|| committed::Outcomes::read(&arguments.files));
+    let from = Offset(arguments.from_offset.unwrap_or(0));
+    let outcomes = arguments.committed.then(|| committed::Outcomes::read(&arguments.files, from));
     let format = if arguments.committed { Format::Json } else { arguments.output };
     let mut sink = Sink { out: BufWriter::new(io::stdout().lock()), format };
     let mut failed = None;

@@ -13,7 +13,7 @@ use crate::output::{print, print_json};
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream mirror demote --all
-      producers retry, and open transactions can end
+      stop transactional producers first; the others retry
   hanzo-stream mirror demote --all --undo";
 
 /// Arguments of `mirror demote`.

@@ -1,5 +1,6 @@
 //! `mirror`: copies another cluster with equal offsets, and switches over to the copy.
 
+mod copy_back;
 mod demote;
 mod promote;
 mod resume;
@@ -63,7 +64,7 @@ fn difference_lines(differences: &[Finding]) -> String {
 
 pub(crate) async fn run(command: MirrorCommand) -> Result<(), CliError> {
     match command {
-        MirrorCommand::Start(arguments) => start::run(&arguments).await,
+        MirrorCommand::Start(arguments) => Box::pin(start::run(&arguments)).await,
         MirrorCommand::Status(arguments) => status::run(&arguments).await,
         MirrorCommand::Verify(arguments) => Box::pin(verify::run(&arguments)).await,
         MirrorCommand::Promote(arguments) => promote::run(&arguments).await,

@@ -80,6 +80,9 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
     if arguments.force && !before.topics.is_empty() {
         warn_of_losses(&before);
     }
+    if !arguments.dry_run {
+        warn_of_uncounted_topics(arguments, &before);
+    }
     let status = loop {
         let timeout_ms = millis_left(session);
         let change = if arguments.force { Change::Force } else { Change::Promote { timeout_ms } };
@@ -93,7 +96,9 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
         super::print_warnings(&changed.warnings);
         names.extend(changed.topics);
         if arguments.dry_run {
-            break preview(session, arguments.force).await?;
+            let status = preview(session, arguments.force).await?;
+            warn_of_uncounted_topics(arguments, &status);
+            break status;
         }
         let status = wait(session, &names, arguments, &mut before).await?;
         // The source may have got another topic meanwhile.
@@ -102,7 +107,7 @@ async fn promote(session: &Session, arguments: &PromoteArguments) -> Result<(), 
             break status;
         }
     };
-    if let Some(problem) = status.problems.first().filter(|_| names.is_empty() && status.all) {
+    if let Some(problem) = status.problems.first().filter(|_| names.is_empty() && status.all && !arguments.force) {
         return Err(session.refused(&problem.message));
     }
     if status.topics.is_empty() && !before.all {
@@ -159,6 +164,15 @@ fn outcome(
 
 fn millis_left(session: &Session) -> u32 {
     u32::try_from(session.time_left().as_millis()).unwrap_or(u32::MAX)
+}
+
+fn warn_of_uncounted_topics(arguments: &PromoteArguments, status: &Status) {
+    if arguments.selection.all && !arguments.force && status.all && status.hidden_topics.is_none() {
+        eprintln!(
+            "hanzo-stream: warning: topics that the mirror's user may not describe are not copied, and this source has not counted \
+             them: compare the topics of both clusters as an administrator"
+        );
+    }
 }
 
 /// What `--force` loses besides the newest records.

@@ -5,6 +5,7 @@ use serde_json::json;
 use stream_mirror::api::{Change, Changed, PlannedTopic, StartOptions};
 
 use super::TopicSelection;
+use super::copy_back::{self, Copies, CopyBack};
 use super::session::Session;
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
@@ -19,7 +20,9 @@ Examples:
       also topics that the source gets later
   hanzo-stream mirror start orders --from 2026-01-01
   hanzo-stream mirror start --all --rejoin
-      on the former primary, after a failover";
+      on the former primary, after a failover
+  hanzo-stream mirror start orders --copy-again
+      when its mirror has failed, because the clusters have different records";
 
 /// Arguments of `mirror start`.
 #[derive(Debug, Args)]
@@ -36,6 +39,9 @@ pub struct StartArguments {
     /// Follow the cluster that was promoted in this one's place, and set aside the records that it lacks
     #[arg(long, conflicts_with = "from")]
     rejoin: bool,
+    /// Set the named topics aside if their mirrors have failed, and copy them again from the beginning
+    #[arg(long, conflicts_with_all = ["all", "rejoin"])]
+    copy_again: bool,
     /// Leave this out from now on, as 'mirror skip' does; may be repeated
     #[arg(long, value_name = "ITEM", value_parser = stream_mirror::skip::parse)]
     skip: Vec<String>,
@@ -56,22 +62,63 @@ fn moment(text: &str) -> Result<i64, String> {
 
 pub(super) async fn run(arguments: &StartArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, "starting the mirror")?;
-    let StartArguments { except, from, rejoin, skip, .. } = arguments;
+    let StartArguments { except, from, rejoin, skip, copy_again, .. } = arguments;
     if !skip.is_empty() {
         // Release 0.4.0 refuses this request, and would ignore the option.
         session.change(&arguments.selection.request(Change::Skip { items: skip.clone(), undo: false }, true)).await?;
     }
-    let options = StartOptions { except: except.clone(), from_timestamp: *from, rejoin: *rejoin, skip: skip.clone() };
+    let options = StartOptions {
+        except: except.clone(),
+        from_timestamp: *from,
+        rejoin: *rejoin,
+        skip: skip.clone(),
+        copy_again: *copy_again,
+    };
+
+    let earlier_copies = if *rejoin && !arguments.dry_run { Some(Copies::list(&session).await) } else { None };
     let changed = session.change(&arguments.selection.request(Change::Start(options), arguments.dry_run)).await?;
+    let mut steps = Vec::new();
+    if let Some(earlier_copies) = earlier_copies {
+        steps = copy_back::steps(&changed.plan, &earlier_copies.added_by(&session, &changed.plan).await);
+    }
+
     if arguments.connection.is_json() {
         let mut report = json!(changed.plan);
         (report["refused"], report["dry_run"]) = (json!(changed.refused), json!(arguments.dry_run));
+        report["copy_back"] = json!(steps);
         print_json(&report)?;
     } else if !changed.topics.is_empty() || changed.refused.is_empty() {
         print(&report(&changed, arguments.dry_run))?;
+        print(&steps.iter().map(CopyBack::render).collect::<String>())?;
     }
     super::print_warnings(&changed.warnings);
+    super::print_warnings(&own_warnings(arguments, &changed, &steps));
     session.check(&changed.refused)
+}
+
+fn own_warnings(arguments: &StartArguments, changed: &Changed, steps: &[CopyBack]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if steps.iter().any(|step| step.command.is_some()) {
+        warnings.push(copy_back::OVERWRITE_WARNING.to_owned());
+    }
+
+    let is_older_broker = changed.plan.source_bootstrap.is_empty();
+    if is_older_broker && arguments.rejoin && changed.plan.topics.iter().any(|topic| topic.set_aside_records > 0) {
+        let warning = "the broker runs a release before 0.7.0, which gives no command to copy records back; what it sets aside \
+            can include records that the source has (docs/standby.md)";
+        warnings.push(warning.to_owned());
+    }
+
+    if arguments.copy_again && is_older_broker {
+        warnings.push("the broker runs a release before 0.7.0, and has ignored --copy-again".to_owned());
+    } else if arguments.copy_again {
+        for name in &arguments.selection.topics {
+            if !changed.topics.contains(name) && !changed.refused.contains_key(name) {
+                warnings.push(format!("the mirror of {name} has not failed, so it is not copied again"));
+            }
+        }
+    }
+    warnings
 }
 
 fn report(Changed { plan, refused, .. }: &Changed, is_dry_run: bool) -> String {

@@ -69,21 +69,33 @@ impl Client {
         &self,
         partitions: impl IntoIterator<Item = (i32, &'a str, i32)>,
     ) -> Result<Vec<ActiveProducer>, ClientError> {
+        self.find_producers(partitions, |producer| producer.transaction_start_offset.is_some()).await
+    }
+
+    /// As [`Client::open_transactions`], for the producers that `is_wanted` selects.
+    ///
+    /// # Errors
+    /// When a broker does not respond in time.
+    pub async fn find_producers<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = (i32, &'a str, i32)>,
+        is_wanted: fn(&ActiveProducer) -> bool,
+    ) -> Result<Vec<ActiveProducer>, ClientError> {
         let mut by_broker: BTreeMap<i32, Vec<(&str, i32)>> = BTreeMap::new();
         for (broker, topic, partition) in partitions.into_iter().filter(|(broker, ..)| *broker >= 0) {
             by_broker.entry(broker).or_default().push((topic, partition));
         }
-        let mut open = Vec::new();
+        let mut wanted = Vec::new();
         for (broker, partitions) in by_broker {
             for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
                 for topic in self.call(Target::Node(broker), &describe_request(chunk)).await?.topics {
                     let all = topic.partitions.iter().flat_map(|found| producers(&topic.name, found));
-                    open.extend(all.filter(|producer| producer.transaction_start_offset.is_some()));
+                    wanted.extend(all.filter(is_wanted));
                 }
             }
         }
-        open.sort();
-        Ok(open)
+        wanted.sort();
+        Ok(wanted)
     }
 
     /// Aborts a producer's transaction in one partition, without its coordinator. Only for a transaction that no coordinator will end.

@@ -28,6 +28,7 @@ mod sessions;
 mod short_recovery;
 mod sole_replica;
 mod standby;
+mod standby_divergence;
 mod standby_losses;
 mod standby_switch;
 mod step_aside;

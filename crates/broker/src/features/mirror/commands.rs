@@ -57,7 +57,14 @@ impl Mirrors {
             Change::Start(options) => Box::pin(self.start_topics(request, options, caller)).await,
             Change::Promote { timeout_ms } => {
                 self.look_for_new_topics(request).await?;
-                self.change_states(request, self.promotion(*timeout_ms)).await
+                let mut changed = self.change_states(request, self.promotion(*timeout_ms)).await;
+                if let Ok(Changed { topics, warnings, .. }) = &mut changed
+                    && request.is_dry_run
+                    && !topics.is_empty()
+                {
+                    warnings.extend(Box::pin(self.transactional_producers_warning(topics)).await);
+                }
+                changed
             }
             Change::RenewPromotion { timeout_ms } => return self.renew(request, self.promotion(*timeout_ms)).await,
             Change::CancelPromotion => self.change_states(request, Transition::Cancel).await,

@@ -31,20 +31,23 @@ impl Mirrors {
 }
 
 impl Source {
-    /// What one of its brokers tells now, and whether that is another history than the `known` one.
+    /// What one of its brokers tells now, and whether that is another history than the `known` one. With `all_except`, it
+    /// also counts its hidden topics.
     pub(super) async fn read_history(
         &self,
         broker: Target,
         known: Option<HistoryPosition>,
+        all_except: Option<Vec<String>>,
     ) -> Result<(Option<Peer>, bool), String> {
-        let peer = self.peer(broker, &PeerRequest { known_history: known, ..PeerRequest::default() }).await?;
+        let peer =
+            self.peer(broker, &PeerRequest { known_history: known, all_except, ..PeerRequest::default() }).await?;
         let is_restored = !peer::continues(peer.as_ref(), known);
         Ok((peer, is_restored))
     }
 
     /// The same for a leader, which only waits after a restore: the coordinator fails the topics.
     pub(super) async fn check_history(&self, broker: Target, image: &MetadataImage) -> Result<Option<Peer>, String> {
-        let (peer, is_restored) = self.read_history(broker, image.mirror_source().history).await?;
+        let (peer, is_restored) = self.read_history(broker, image.mirror_source().history, None).await?;
         if is_restored { Err(RESTORED.to_owned()) } else { Ok(peer) }
     }
 

@@ -7,9 +7,11 @@
 mod commands;
 mod fetcher;
 mod groups;
+mod hidden_topics;
 mod history;
 mod late_records;
 mod leaders;
+mod log_pair;
 mod peers;
 mod plan;
 mod ranges;
@@ -23,6 +25,7 @@ mod share_groups;
 mod source;
 mod source_leader;
 mod start;
+mod transactional_producers;
 mod verify;
 
 use std::collections::BTreeMap;

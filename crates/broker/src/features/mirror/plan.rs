@@ -38,6 +38,8 @@ pub(super) struct Planner<'a> {
     logs: BTreeMap<PartitionKey, LocalLog>,
     /// The source's history lacks what this cluster last saw of it.
     pub(super) is_source_restored: bool,
+    /// With `--copy-again`.
+    replaces_failed: bool,
 }
 
 /// A topic that can become a mirror.
@@ -93,6 +95,7 @@ impl<'a> Planner<'a> {
             promotions,
             logs,
             is_source_restored: false,
+            replaces_failed: options.copy_again,
         })
     }
 
@@ -216,6 +219,9 @@ impl<'a> Planner<'a> {
                 require_version_3(&self.image, "setting it aside")
                     .map_err(|advice| format!("{reason}, and may have the only copy of its records; {advice}"))?;
                 return Ok(Some(Replacement { reason, common_ends: Vec::new() }));
+            }
+            if self.replaces_failed {
+                return self.replace_failed(topic, own, &logs).await.map(Some);
             }
             self.check_history(topic, own, &failed.reason, &logs).await?;
             if failed.reason.contains(NEEDS_NEW_COPY) {

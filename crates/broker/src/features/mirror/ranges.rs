@@ -12,10 +12,11 @@ use stream_types::mirror::MirrorState;
 use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 
 use super::Mirrors;
+use super::log_pair::LogPair;
 use super::source::{Configs, Source};
 
 impl Mirrors {
-    /// What only one cluster has of each topic that has failed, as far as both tell.
+    /// What only one cluster has of each topic that has failed, if both tell, and agree where their logs overlap.
     pub(super) async fn compare_failed(&self, source: &Source) -> Result<BTreeMap<Uuid, Unshared>, String> {
         let image = self.context.image();
         let mut found = BTreeMap::new();
@@ -25,6 +26,16 @@ impl Mirrors {
                 || !SourceTopics::is_same(mirror.source_topic_id, topic.id);
             let there = if is_gone { Some(Vec::new()) } else { source.ranges(&topic).await? };
             let Some((here, there)) = self.local_ranges(own).await.zip(there) else { continue };
+
+            let mut agrees = true;
+            for (index, (here, there)) in (0..).zip(here.iter().zip(&there)) {
+                let logs = LogPair { mirrors: self, source, topic: &topic, own, index };
+                agrees = agrees && logs.agrees(here.start.max(there.start)..here.end.min(there.end)).await;
+            }
+            if !agrees {
+                continue;
+            }
+
             let range = |all: &[Range<Offset>], index: usize| all.get(index).cloned().unwrap_or_default();
             let unshared: &mut Unshared = found.entry(own.id).or_default();
             (0..here.len().max(there.len()))

@@ -7,11 +7,13 @@ use stream_metadata::TopicImage;
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::controller::mirror::NewMirrorPartition;
 use stream_metadata::features::{has_version_3, has_version_4};
-use stream_mirror::api::{PlannedTopic, RESTORED, Refusal, TRUNCATED};
+use stream_mirror::api::{Divergence, PlannedTopic, RESTORED, Refusal, TRUNCATED};
 use stream_mirror::history::{self, Evidence};
 use stream_mirror::rejoin::{ComparedLogs, PromotedTopic};
+use stream_mirror::status::copy_again_advice;
 use stream_types::{LeaderEpoch, Offset, PartitionIndex};
 
+use super::log_pair::{Comparison, LogPair};
 use super::peers::{LocalLog, PeerQuery};
 use super::plan::Planner;
 
@@ -39,11 +41,30 @@ impl Planner<'_> {
         let cause = [TRUNCATED, RESTORED].into_iter().find(|cause| failure.contains(cause));
         let Some(cause) = cause.or((has_skipped || self.is_source_restored).then_some(RESTORED)) else { return Ok(()) };
         for (index, log) in (0..).zip(logs).filter(|(_, log)| log.start < log.end) {
-            if self.compare(topic, own, index, log.start..log.end, None).await? != Evidence::Same {
-                return Err(format!("{cause}, and lacks the last record of partition {index}").into());
+            if self.compare(topic, own, index, log.start..log.end, None).await?.evidence != Evidence::Same {
+                let advice = copy_again_advice(&topic.name);
+                return Err(format!("{cause}, and lacks the last record of partition {index}: {advice}").into());
             }
         }
         Ok(())
+    }
+
+    /// For `--copy-again`. The archive goes on where the logs part, so that it gets the source's other records at those offsets.
+    pub(super) async fn replace_failed(
+        &self,
+        topic: &Topic,
+        own: &TopicImage,
+        logs: &[LocalLog],
+    ) -> Result<Replacement, Refusal> {
+        let mut common_ends = Vec::new();
+        // A restored source may have fewer partitions.
+        for (index, log) in (0..).zip(logs).take(topic.partitions.len()) {
+            let archived = self.image.archived_offset(own.id, PartitionIndex(index)).unwrap_or_default();
+            let pair = LogPair { mirrors: self.mirrors, source: self.source, topic, own, index };
+            let start = log.start.max(self.source_start(topic, index));
+            common_ends.push(pair.common_end(start..log.end.min(archived)).await?);
+        }
+        Ok(Replacement { reason: "its mirror has failed".to_owned(), common_ends })
     }
 
     /// Sets where each partition rejoins, unless the topic has to be replaced.
@@ -62,8 +83,9 @@ impl Planner<'_> {
         {
             let source = self.source_start(topic, index)..partition.observed.end;
             let common_end = promoted.copied_end(PartitionIndex(index)).min(log.end);
+            let comparison = self.compare(topic, own, index, log.start..common_end, Some(*log)).await?;
             let logs = ComparedLogs {
-                evidence: self.compare(topic, own, index, log.start..common_end, Some(log)).await?,
+                evidence: comparison.evidence,
                 own: log.start..log.end,
                 source,
                 source_epoch: LeaderEpoch(topic.partition(index).map_or(0, |partition| partition.leader_epoch)),
@@ -71,6 +93,17 @@ impl Planner<'_> {
                 is_compacted: config.cleanup_policy.compact,
             };
             let (point, start_offset) = promoted.decide(PartitionIndex(index), &logs)?;
+            let first_own = point.common_end.max(log.start);
+            // A log that begins after the copied records has none that the source could have.
+            let is_proved = comparison.agrees_to_end || common_end <= log.start;
+            summary.divergences.push(Divergence {
+                topic_id: own.id.to_string(),
+                partition: index,
+                broker: own.partition(PartitionIndex(index)).and_then(|it| it.leader).map(|leader| leader.get()),
+                offset: is_proved.then_some(first_own.get()),
+                has_records: first_own < log.end,
+            });
+
             stored = stored.or(point.stored_beyond(&self.image, own.id, PartitionIndex(index)));
             let mut partition =
                 NewMirrorPartition { start_offset: Some(start_offset), rejoin: Some(point), ..*partition };
@@ -121,29 +154,17 @@ impl Planner<'_> {
             .collect())
     }
 
-    /// Finds the newest of these offsets at which the logs can be compared. `log` has this cluster's batch at the last one.
+    /// As [`LogPair::compare`], for those of the offsets that the source has not deleted.
     async fn compare(
         &self,
         topic: &Topic,
         own: &TopicImage,
         index: i32,
         offsets: Range<Offset>,
-        mut log: Option<&LocalLog>,
-    ) -> Result<Evidence, Refusal> {
-        let (key, is_compacted) = ((own.id, PartitionIndex(index)), self.config(topic).cleanup_policy.compact);
-        for offset in history::offsets_to_compare(offsets.start.max(self.source_start(topic, index))..offsets.end) {
-            let here = match log.take() {
-                Some(log) => Some(*log),
-                None => self.mirrors.local_logs(vec![(key, offset.plus(1))]).await.remove(&key),
-            };
-            let here =
-                here.ok_or_else(|| Refusal::retriable(format!("a partition of {} has no leader here", own.name)))?;
-            let there = self.source.batch_before(topic, index, offset.plus(1)).await.map_err(Refusal::retriable)?;
-            if let Some(evidence) = history::compare(offset, [here.batch, there], is_compacted) {
-                return Ok(evidence);
-            }
-        }
-        Ok(Evidence::None)
+        log: Option<LocalLog>,
+    ) -> Result<Comparison, Refusal> {
+        let logs = LogPair { mirrors: self.mirrors, source: self.source, topic, own, index };
+        logs.compare(offsets.start.max(self.source_start(topic, index))..offsets.end, log).await
     }
 
     /// The source's first offsets that it means to keep, if this cluster lacks any that it has. The retention here may be outdated.

@@ -18,6 +18,7 @@ use stream_wire::node_message::MessageKind;
 use tokio::time::{sleep, timeout};
 
 use super::Mirrors;
+use super::log_pair::LogPair;
 use super::source::{Source, unreadable};
 
 /// While the source file leads to Apache Kafka, which never takes a topic back.
@@ -93,6 +94,7 @@ impl Mirrors {
             may_lag: !is_current,
             completing: self.completing_promotions(&image),
             backups: Some(self.backups()),
+            hidden_topics: None,
         })
     }
 
@@ -114,16 +116,28 @@ impl Mirrors {
         completing.map(|(_, mirror)| mirror.source_topic_id).collect()
     }
 
-    /// What each cluster has got in a topic since the other one promoted it.
+    /// What each cluster has got in a topic since the other one promoted it. `None` unless they agree on the records before.
     async fn records_since(&self, source: &Source, promoted: &PromotedTopic) -> Option<Unshared> {
         let topic = source.topics(Some(&[&promoted.name])).await.ok()?.pop()?;
         let own = Arc::clone(self.context.image().topic(&promoted.name)?);
-        let count = |ranges: Vec<std::ops::Range<stream_types::Offset>>| {
-            let later =
-                (0..).zip(ranges).map(|(index, it)| it.end.get() - promoted.copied_end(PartitionIndex(index)).get());
-            later.map(|count| count.max(0)).sum()
-        };
-        Some(Unshared { here: count(self.local_ranges(&own).await?), there: count(source.ranges(&topic).await.ok()??) })
+        let own_ranges = self.local_ranges(&own).await?;
+        let source_ranges = source.ranges(&topic).await.ok()??;
+
+        let mut unshared = Unshared::default();
+        for position in 0..own_ranges.len().max(source_ranges.len()) {
+            let here = own_ranges.get(position).cloned().unwrap_or_default();
+            let there = source_ranges.get(position).cloned().unwrap_or_default();
+            let index = i32::try_from(position).ok()?;
+            // A restored cluster may end below the promotion offset, or have other records there.
+            let common_end = promoted.copied_end(PartitionIndex(index)).min(here.end).min(there.end);
+            let logs = LogPair { mirrors: self, source, topic: &topic, own: &own, index };
+            if !logs.agrees(here.start.max(there.start)..common_end).await {
+                return None;
+            }
+            unshared.here += here.end.get() - common_end.get();
+            unshared.there += there.end.get() - common_end.get();
+        }
+        Some(unshared)
     }
 
     /// The problem of topics that take writes here, although their mirrors were promoted. Writes go on: that may have been a mistake.

@@ -20,10 +20,10 @@ use stream_types::mirror::{GroupScope, MirrorState};
 use stream_types::{ErrorCode, Monotonic, WallMillis};
 use tokio::time::{sleep, timeout};
 
-use super::Mirrors;
 use super::late_records::{self, LateRecords};
 use super::security::SecurityRead;
 use super::source::{Configs, Source, unreadable};
+use super::{Mirrors, hidden_topics};
 
 /// Also when `mirror status` requests one round after another.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -83,6 +83,7 @@ pub(super) async fn run(mirrors: Arc<Mirrors>) {
         // While the source is down, its last review is the best that a forced promotion has.
         (round.groups, round.differences) = (before.groups.clone(), before.differences.clone());
         round.unshared.clone_from(&before.unshared);
+        round.hidden_topics = before.hidden_topics;
         if let Err(interruption) = Box::pin(coordinator.run_round(&mirrors, &mut round)).await {
             match interruption {
                 Interruption::Source(error) => round.source_error = Some(error),
@@ -206,7 +207,7 @@ impl Coordinator {
             Box::pin(self.compare(mirrors, &source, round)).await?;
         }
         round.watch_error = watched?;
-        round.unshared = mirrors.compare_failed(&source).await?;
+        round.unshared = Box::pin(mirrors.compare_failed(&source)).await?;
         self.source = Some(source);
         Ok(())
     }
@@ -227,7 +228,8 @@ impl Coordinator {
         // These come last. If they show no restore, all that was read before is of the history that this cluster has.
         let topics = source.topics(Some(&Vec::from_iter(survey.topics().map(|(topic, _)| &*topic.name)))).await?;
         let known = image.mirror_source().history;
-        let (peer, is_restored) = source.read_history(Target::Any, known).await?;
+        let (peer, is_restored) =
+            source.read_history(Target::Any, known, image.mirror_source().all_except.clone()).await?;
         let restored = match is_restored {
             true => topics.iter().map(|topic| topic.name.clone()).collect(),
             false => source.restored_by_epochs(&image, &round.progress, &topics).await?,
@@ -254,11 +256,8 @@ impl Coordinator {
         source.read_ends(&topics, peer.as_ref(), &mut survey).await?;
         source.check_rejoined_starts(&topics, &configs, &mut survey, round).await?;
         self.wait_for_offline_topics(&mut survey, &unmirrored)?;
-        round.errors.extend(survey.topic_errors.clone());
-        round.errors.extend(survey.group_errors.first().map(|error| (String::new(), error.clone())));
-        // A promotion would leave these behind, with what groups have written to them.
-        survey.group_errors.extend(unmirrored.values().next().map(|refusal| refusal.message.clone()));
-        round.errors.extend(unmirrored.into_iter().map(|(name, refusal)| (name, refusal.message)));
+        round.hidden_topics = peer.as_ref().and_then(|peer| peer.hidden_topics);
+        report_uncopied(unmirrored, &mut survey, round);
         // A group may have written to a new topic, whose end this survey lacks.
         if group_scope(&context.image(), false) != scope {
             mirrors.needs_round.notify_one();
@@ -434,6 +433,18 @@ impl Coordinator {
         mirrors.submit_transitions(failures).await?;
         Ok(existing)
     }
+}
+
+/// Hidden and `unmirrored` topics stop every promotion, which would leave them behind with what groups have written to them.
+fn report_uncopied(unmirrored: BTreeMap<String, Refusal>, survey: &mut Survey, round: &mut Round) {
+    if let Some(count @ 1..) = round.hidden_topics {
+        survey.group_errors.push(hidden_topics::obstacle(count));
+    }
+    round.errors.extend(survey.topic_errors.clone());
+    round.errors.extend(survey.group_errors.first().map(|error| (String::new(), error.clone())));
+
+    survey.group_errors.extend(unmirrored.values().next().map(|refusal| refusal.message.clone()));
+    round.errors.extend(unmirrored.into_iter().map(|(name, refusal)| (name, refusal.message)));
 }
 
 impl Source {

@@ -1,9 +1,11 @@
 //! The source cluster, as an ordinary client reads it. Errors are sentences for the operator.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use stream_client::client_properties::config_of_file;
 use stream_client::{Client, ClientConfig, ClientError, OffsetSpec, ResourceType, Target, Topic};
 use stream_codec::batch::BatchHeader;
@@ -15,6 +17,7 @@ use stream_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResou
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use stream_wire::node_message::MessageKind;
 
+use super::log_pair::Agreements;
 use crate::context::Context;
 
 const KEY: &str = "hanzo.mirror.source.file";
@@ -30,6 +33,8 @@ pub(super) struct Source {
     pub(super) cluster_id: String,
     /// It is hanzo-stream. Apache Kafka would close the connection at a NodeMessage.
     pub(super) is_ours: bool,
+    /// They are dropped with the client, because a source that was unreachable may have been restored.
+    pub(super) agreements: Arc<Mutex<Agreements>>,
 }
 
 /// Offsets of every partition, by topic. A topic is missing unless all its partitions have responded.
@@ -82,7 +87,7 @@ impl Source {
         }
         let offered = client.offered_versions(Target::Any).await.map_err(unreadable)?;
         let is_ours = offered.features.iter().any(|(name, ..)| name == HANZO_VERSION);
-        Ok(Source { client, cluster_id, is_ours })
+        Ok(Source { client, cluster_id, is_ours, agreements: Arc::default() })
     }
 
     /// Connects to the cluster that is mirrored, unless `kept` still can.

@@ -39,7 +39,7 @@ impl Mirrors {
         caller: Caller<'_>,
     ) -> Result<Changed, Refusal> {
         let (image, is_all) = (self.context.image(), request.topics.is_none());
-        skip::check(&image, &options.skip)?;
+        check_options(&image, request, options)?;
         let (source, skips) = (Source::connect_to_any(&self.context).await?, Skips::of(&image, &options.skip));
         let mut security = self.read_security(&source, &skips, is_all, Some(caller)).await;
         security.acl_error.take().map_or(Ok(()), Err)?;
@@ -47,8 +47,8 @@ impl Mirrors {
         let removed =
             peer.as_ref().filter(|it| it.has_taken_over(&image)).map(|it| it.removed.clone()).unwrap_or_default();
 
-        let plan = Plan { source_cluster_id: source.cluster_id.clone(), ..Plan::default() };
-        let (mut changed, mut except) = (Changed { plan, ..Changed::default() }, options.except.clone());
+        let mut changed = Changed { plan: source.empty_plan(), ..Changed::default() };
+        let mut except = options.except.clone();
         except.extend(source.audit_topic().await.map(|name| regex::escape(&name)));
         let removed_topics =
             if is_all { removed_topics(&image, &removed, &patterns(&except)?, &mut changed) } else { BTreeMap::new() };
@@ -379,6 +379,14 @@ impl Mirrors {
     }
 }
 
+fn check_options(image: &MetadataImage, request: &ChangeRequest, options: &StartOptions) -> Result<(), Refusal> {
+    skip::check(image, &options.skip)?;
+    if options.copy_again && request.topics.is_none() {
+        return Err("--copy-again needs the names of the topics".to_owned().into());
+    }
+    Ok(())
+}
+
 /// Whether a rejoin was sent to the cluster that has taken over. Starting the source's other topics would make it a standby.
 fn is_new_primary(image: &MetadataImage, plans: &[TopicPlan], changed: &Changed) -> bool {
     changed.refused.keys().any(|name| image.mirror_state(name) == Some(MirrorState::Promoted))
@@ -466,7 +474,7 @@ fn automatic(source: &Source, plans: Vec<TopicPlan>) -> StartMirrors {
     StartMirrors { source_cluster_id, all_except: None, is_automatic: true, topics, ..StartMirrors::default() }
 }
 
-fn patterns(except: &[String]) -> Result<RegexSet, String> {
+pub(super) fn patterns(except: &[String]) -> Result<RegexSet, String> {
     RegexSet::new(except.iter().map(|pattern| format!("^(?:{pattern})$"))).map_err(|error| format!("--except: {error}"))
 }
 
@@ -479,6 +487,11 @@ struct Sample {
 }
 
 impl Source {
+    fn empty_plan(&self) -> Plan {
+        let source_bootstrap = self.client.config().bootstrap.join(",");
+        Plan { source_cluster_id: self.cluster_id.clone(), source_bootstrap, ..Plan::default() }
+    }
+
     /// Reads the first batch of each partition, which also proves the permission to.
     async fn sample(&self, topic: &Topic, new: &NewMirror) -> Result<Sample, Refusal> {
         let firsts =

@@ -28,7 +28,7 @@ impl Mirrors {
         let topics = source.topics(Some(&names)).await?;
         let (starts, ends) =
             (source.offsets(&topics, OffsetSpec::Earliest).await?, source.offsets(&topics, OffsetSpec::Latest).await?);
-        let peer = source.read_history(Target::Any, None).await?.0.unwrap_or_default();
+        let peer = source.read_history(Target::Any, None, None).await?.0.unwrap_or_default();
         let (image, mut found) = (self.context.image(), SourceRanges::default());
         for topic in topics {
             let name = topic.name.clone();

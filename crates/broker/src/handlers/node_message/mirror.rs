@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_mirror::api::{Change, ChangeRequest, Refusal, Status, VerifyRequest};
+use stream_mirror::peer::PeerRequest;
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
@@ -36,9 +37,7 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
         }
         MessageKind::MirrorVerify => verify(&broker, &session, from_json(&content).ok_or(invalid)?).await,
         MessageKind::MirrorPromotions => Ok(to_json(&broker.mirrors.promotions().await?)),
-        MessageKind::MirrorRole => {
-            Ok(to_json(&broker.mirrors.describe_role(from_json(&content).ok_or(invalid)?).await?))
-        }
+        MessageKind::MirrorRole => describe_role(&broker, &session, from_json(&content).ok_or(invalid)?).await,
         _ => {
             let _permit = broker.permits.mirror_status.acquire().await;
             let mut status = broker.mirrors.status(from_json(&content).ok_or(invalid)?).await;
@@ -51,6 +50,18 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
             Ok(to_json(&status))
         }
     }
+}
+
+async fn describe_role(broker: &Broker, session: &Session, mut request: PeerRequest) -> Result<Bytes, ErrorCode> {
+    let all_except = request.all_except.take();
+    let mut peer = broker.mirrors.describe_role(request).await?;
+
+    // Afterwards, because this broker has then caught up with the controller, and knows the newest topics.
+    if let Some(except) = all_except {
+        let may_describe = |topic: &str| broker.would_let(session, Operation::Describe, ResourceType::Topic, topic);
+        peer.hidden_topics = broker.mirrors.count_hidden_topics(except, may_describe).await;
+    }
+    Ok(to_json(&peer))
 }
 
 /// The topics and groups of both clusters that the caller may not describe.
@@ -70,6 +81,7 @@ async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -
     let changed = broker.mirrors.change(&request, (&session.principal, session.peer.ip())).await;
     let is_done = !request.is_dry_run && changed.is_ok();
     let (action, flag) = match &request.change {
+        Change::Start(options) if options.copy_again => ("StartMirror", " copy_again=true"),
         Change::Start(options) => ("StartMirror", if options.rejoin { " rejoin=true" } else { "" }),
         Change::Promote { .. } => ("PromoteMirror", ""),
         Change::CancelPromotion => ("PromoteMirror", " cancelled=true"),

@@ -24,7 +24,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         let meaning = if is_problem { "were committed and are in no log" } else { "may be their only copy" };
         let message = format!(
             "broker {node} has set {bytes} bytes of records aside in {}, which {meaning}: {}; read the .log files with \
-             `hanzo-stream dump --records`, or pipe `dump --committed` into `produce --format json`; then run `hanzo-stream cluster set-aside --broker {node} --delete-all`",
+             `hanzo-stream dump --records`, and produce only those that the topic lacks (docs/storage.md); then run `hanzo-stream cluster set-aside --broker {node} --delete-all`",
             log_dir.join(set_aside::DIR).display(),
             named.chain(more).collect::<Vec<_>>().join(", ")
         );
