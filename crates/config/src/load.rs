@@ -298,7 +298,6 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let network = network::resolve(&settings, machine)?;
     let (sasl, net) = (sasl_settings(&settings, &network, &declared)?, network_settings(reader, &network.listeners)?);
     let mut tls = listener_tls(&settings, &network)?;
-    let cluster = cluster_settings(&settings, &network, &declared)?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls, &sasl)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
@@ -307,6 +306,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     tls.extend([http_tls, registry_tls, capture_tls, rest_tls].into_iter().flatten().flatten());
     Ok(ServerConfig {
         tls,
+        cluster: cluster_settings(&settings, &network, &declared)?,
         node_id: network.node_id,
         roles: network.roles,
         cluster_id: cluster_id(reader)?,
@@ -335,7 +335,6 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         tokens: token_settings(reader)?,
         quotas: quota_settings(reader)?,
         log: log_settings(reader)?,
-        cluster,
         authorizer: authorizer::resolve(reader)?,
         allow_unsecured: reader.bool("hanzo.allow.unsecured")?,
         mirror_source_file: reader.text("hanzo.mirror.source.file").map(Into::into),
