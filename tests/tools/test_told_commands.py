@@ -22,6 +22,7 @@ LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream backup": "needs an object store: the suite store",
     "hanzo-stream topics restore": "needs an object store: the suite store",
+    "remote.storage.enable=true": "needs an object store: store/test_disk_full_remedies.py",
     "hanzo-stream capture": "runs until it is stopped: the suite capture",
     **{f"hanzo-stream mirror {name}": "needs two clusters: the suite mirror" for name in ("start", "verify", "promote", "demote", "skip", "resume")},
     "hanzo-stream schemas import": "needs two registries: the suite mirror",
@@ -66,6 +67,7 @@ PLACES = {
     "SUBJECT FILE": "new-value order.json", "SEGMENT": "data/payments-0/00000000000000000000.log",
 }  # fmt: skip
 TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 1, "load": 4, "lat": 1, "copy": 8, "not_needed_any_more": 1}
+TOPICS |= {"debug_log": 1, "page_views": 1}
 # Subjects and their versions, in the order of their ids.
 SCHEMAS = {"common": ["common.proto"], "orders-value": ["order.json", "wider.json"], "llm_usage-value": ["llm_usage.json"]}
 FILES = {
