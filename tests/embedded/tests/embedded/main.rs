@@ -24,6 +24,7 @@ mod refill;
 mod repair;
 mod replication;
 mod restored;
+mod scrub;
 mod sessions;
 mod short_recovery;
 mod sole_replica;
