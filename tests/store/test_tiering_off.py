@@ -89,3 +89,12 @@ def test_the_console_previews_it_and_its_api_needs_no_confirmation(node):
     assert "To confirm" in post(OFF, "retention.bytes=1", execute=True)[1]["error"]
     assert post(OFF, plan=preview["plan"])[1]["is_done"]
     wait_for_log_start(node, 3)
+
+
+def test_the_previewed_command_brings_the_records_back(node):
+    assert f"topics restore {TOPIC} --as NAME" in node.run("topics", "alter", TOPIC, "--config", OFF, "--dry-run").stderr
+    node.command("topics", "alter", TOPIC, "--config", OFF)
+    wait_for_log_start(node, 3)
+    node.command("backup", "now")
+
+    assert "offsets 0 to 3" in node.command("topics", "restore", TOPIC, "--as", "before")

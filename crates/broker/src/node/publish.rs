@@ -81,6 +81,8 @@ impl Publisher {
         if !changes.gone.is_empty() {
             planted::panic_at("panic-in-the-publisher");
         }
+        // Before the logs get a retention that keeps less, or lose their tiered range: that moves their start at once.
+        self.keep_for_undo(&before, image).await;
         // Before the assignments: a new leader with an empty log has to continue after the tiered records.
         remote_ranges::follow(&self.broker, &before, image);
         if !before.shares_topics_with(image) {
@@ -98,8 +100,6 @@ impl Publisher {
             image.topics().iter().for_each(|topic| self.assign(image, topic));
         }
         if !before.shares_configs_with(image) {
-            // Before the logs get a retention that keeps less.
-            self.keep_for_undo(&before, image).await;
             // After the logs are open, so that every partition's worker gets the change.
             self.change_configs(&before, image);
             self.warn_of_unused_keys(&before, image);
@@ -153,6 +153,10 @@ impl Publisher {
     }
 
     async fn keep_for_undo(&self, before: &Arc<MetadataImage>, image: &MetadataImage) {
+        if before.shares_configs_with(image) {
+            return;
+        }
+
         let (store, lowered) = (Arc::clone(&self.broker.store), self.broker.store.lowered_retentions(before, image));
         if !lowered.is_empty() {
             // It ends early only with the runtime.
