@@ -107,12 +107,16 @@ def test_a_retention_without_closed_segments_is_noted(start):
 def test_a_full_disk_names_the_topics_that_still_work(start):
     node, disk = start("node", has_store=False)
     assert metric(node.scrape(), "hanzo_disk_reserve_bytes") == 24 * MIB
+    node.create_topic("too-large", config={"retention.bytes": str(1024 * MIB)})
+    send(node, "too-large", 1000)
 
     (disk.mountpoint / "first").write_bytes(bytes(disk.free_bytes() - 20 * MIB))
     [message] = wait_for(lambda: messages(node, "full-log-directory"), SECONDS, "the problem").values()
     assert "priority topics still work" in message
     assert message.endswith(": billing, audit")
     wait_for(lambda: samples(node.scrape(), "hanzo_log_directory_full") == [1], SECONDS, "the alert's gauge")
+    [advice] = wait_for(lambda: messages(node, "retention-exceeds-disk"), SECONDS, "the note").values()
+    assert "may free nothing while the disk is full" in advice
 
     (disk.mountpoint / "second").write_bytes(bytes(disk.free_bytes() - 6 * MIB))
     [message] = wait_for(lambda: messages(node, "full-log-directory"), SECONDS, "the problem").values()

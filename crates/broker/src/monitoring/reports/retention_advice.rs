@@ -17,6 +17,8 @@ const TIERED_BYTES_MAX: u64 = 256 * MEBIBYTE;
 const SEGMENT_MILLIS_MIN: i64 = 60_000;
 /// Only the largest topics are checked, because each can cost a read.
 const CHECKED_TOPICS_MAX: usize = 256;
+/// A large segment goes only once newer ones hold the limit, and a full disk takes no newer ones.
+const FULL_DISK_CAVEAT: &str = " (this may free nothing while the disk is full: see docs/storage.md#disk-full first)";
 
 impl Reporter<'_> {
     pub(super) fn sees_config_of(self, topic: &str) -> bool {
@@ -29,10 +31,13 @@ impl Reporter<'_> {
         let mut notes = Vec::new();
         for usage in usages.iter().take(CHECKED_TOPICS_MAX).filter(|usage| self.sees_config_of(&usage.topic)) {
             let config = usage.log_config(self.broker);
-            let note = |kind: &str, message| Note {
+            let dir = &self.broker.config.log_dirs[usage.dir];
+            let is_full = self.broker.disk_space.known().any(|(path, _, is_full)| is_full && path == dir.as_path());
+            let caveat = if is_full { FULL_DISK_CAVEAT } else { "" };
+            let note = |kind: &str, message: String| Note {
                 kind: kind.to_owned(),
                 topic: usage.topic.clone(),
-                message,
+                message: message + caveat,
                 ..Note::default()
             };
 

@@ -150,7 +150,7 @@ impl Target {
             let foreign = entries.iter().filter(|entry| !(is_listed && is_written_by_restore(entry)));
             if let Some(name) = foreign.map(|entry| &entry.name).min() {
                 return Err(OfflineError::Refused(format!(
-                    "data directory {} is not empty (it has {}): restore needs empty directories; move that away, or name \
+                    "data directory {} is not empty (it has {}): restore needs empty directories; move its content away, or name \
                      another with --data-dir",
                     dir.display(),
                     name.escape_debug()
