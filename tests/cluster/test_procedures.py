@@ -262,7 +262,7 @@ def test_a_full_disk_gets_room(cluster, under_load, tmp_path):
         with Connection(cluster.brokers[1].bootstrap, timeout=30) as connection:
             wait_for(lambda: produce(connection, "not_needed_any_more", batch).error_code == KAFKA_STORAGE_ERROR, 90, "a full disk", 0)
 
-        follow(cluster, "configs alter --topic llm_usage --set retention.bytes=1073741824")
+        follow(cluster, "configs alter --topic page_views --set retention.bytes=2MB", page_views="llm_usage")
         upto = tmp_path / "upto.json"
         upto.write_text('{"version": 1, "partitions": [{"topic": "llm_usage", "partition": 0, "offset": 100}]}')
         assert "low_watermark: 100" in cluster.command("kafka-delete-records", "--offset-json-file", str(upto))
