@@ -97,8 +97,8 @@ class Ledger:
         lost = [number for number in self.acknowledged if number not in positions]
         assert not lost, self._describe(lost, {partition: len(messages) for partition, messages in stored.items()})
         for number, (partition, offset) in self.acknowledged.items():
-            # An idempotent retry may be told -1: the broker no longer knows the original's offset.
-            assert offset in positions[number] or (self.idempotent and offset < 0), (
+            # An idempotent retry may be told -1: the broker no longer knows the original's offset. The client gives None for no offset.
+            assert offset in positions[number] or (self.idempotent and (offset is None or offset < 0)), (
                 f"record {number} was acknowledged at {partition}:{offset} and is at {positions[number]}"
             )
         if self.idempotent:
