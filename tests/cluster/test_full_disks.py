@@ -1,7 +1,5 @@
 """Disks fill to their reserve: groups and open transactions go on, and the metadata log keeps the last of it."""
 
-import os
-
 import pytest
 from confluent_kafka import Consumer, Producer
 
@@ -45,14 +43,9 @@ def cluster(disks, own_cluster):
     return cluster
 
 
-def leave_free(disk: SmallDisk, free_bytes: int) -> None:
-    with open(disk.mountpoint / "ballast", "ab") as ballast:
-        os.posix_fallocate(ballast.fileno(), ballast.tell(), disk.free_bytes() - free_bytes)
-
-
 def fill_all(cluster, disks) -> None:
     for disk in disks.values():
-        leave_free(disk, RESERVE - MIB)
+        disk.leave_free(RESERVE - MIB)
     for broker in cluster.brokers.values():
         wait_for(lambda broker=broker: any(" is full: " in line for line in broker.log_lines()), 60, "the disk is found full")
     wait_for(lambda: all(len(isr) == 1 for _, isr in states(cluster)), 60, "ordinary replicas leave the ISR", every=0.1)
@@ -102,11 +95,11 @@ def test_an_open_transaction_becomes_visible_while_all_disks_are_full(cluster, d
 def test_internal_topics_leave_a_broker_before_its_reserve_is_gone(cluster, disks):
     leader = cluster.leader_of(OFFSETS)
     others = {1, 2, 3} - {leader}
-    leave_free(disks[leader], RESERVE - MIB)
+    disks[leader].leave_free(RESERVE - MIB)
     wait_for_isr(cluster, others)
     assert states(cluster, OFFSETS) == [(leader, {1, 2, 3})] * 3
 
-    leave_free(disks[leader], RESERVE // 8)
+    disks[leader].leave_free(RESERVE // 8)
     wait_for_isr(cluster, others, OFFSETS)
     commit(cluster, 10)
 

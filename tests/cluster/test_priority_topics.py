@@ -1,7 +1,5 @@
 """Priority topics go on within the disk's headroom, with their dead letters, transactions and holds. The cluster has TLS and ACLs."""
 
-import os
-
 import pytest
 from confluent_kafka import Producer
 
@@ -33,8 +31,7 @@ class SmallCluster(ProductionCluster):
 
     def leave_free(self, free_bytes: int, *numbers: int) -> None:
         for number in numbers:
-            with open(self.disks[number].mountpoint / "ballast", "ab") as ballast:
-                os.posix_fallocate(ballast.fileno(), ballast.tell(), self.disks[number].free_bytes() - free_bytes)
+            self.disks[number].leave_free(free_bytes)
         self.wait_for_full(1, *numbers)
 
     def make_room(self) -> None:

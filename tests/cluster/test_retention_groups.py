@@ -299,12 +299,6 @@ def disk(tmp_path):
     small.remove()
 
 
-def leave_free(disk: SmallDisk, free_bytes: int) -> None:
-    ballast = disk.mountpoint / "ballast"
-    with ballast.open("ab") as file:
-        file.write(bytes(disk.free_bytes() - free_bytes))
-
-
 def test_a_followers_disk_ends_the_hold_and_a_lost_coordinator_does_not(disk, own_production):
     settings = {"offsets.topic.num.partitions": "1", "hanzo.disk.reserve.bytes": "0", "hanzo.journal.bytes": "0"}
     settings["offsets.topic.replication.factor"] = "1"
@@ -319,11 +313,11 @@ def test_a_followers_disk_ends_the_hold_and_a_lost_coordinator_does_not(disk, ow
     cluster.kill(4)
     topic.assert_held("billing", 10, "its coordinator")
 
-    leave_free(disk, 8 * MIB)
+    disk.leave_free(8 * MIB)
     wait_for(lambda: samples(cluster.scrape(2), "hanzo_retention_hold_at_risk") == [1], SECONDS, "a warning", every=0.2)
     assert topic.start() == 10
     # One and a half segments less than a twentieth of the disk.
-    leave_free(disk, 64 * MIB // 20 - 3 * topic.segment_bytes // 2)
+    disk.leave_free(64 * MIB // 20 - 3 * topic.segment_bytes // 2)
     topic.wait_for_local_start(30)
     topic.wait_for_metric(DELETED, 20)
     wait_for(lambda: any("log directory was nearly full" in line for line in cluster.brokers[1].log_lines()), SECONDS, "the cause")

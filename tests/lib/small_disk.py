@@ -26,6 +26,11 @@ class SmallDisk:
         stat = os.statvfs(self.mountpoint)
         return stat.f_bavail * stat.f_frsize
 
+    def leave_free(self, free_bytes: int) -> None:
+        """Grows the file `ballast` until only so much is free."""
+        with open(self.mountpoint / "ballast", "ab") as ballast:
+            os.posix_fallocate(ballast.fileno(), ballast.tell(), self.free_bytes() - free_bytes)
+
     def remove(self) -> None:
         # Lazily: a broker that is being killed may hold files for a moment more.
         subprocess.run(["umount", "-l", self.mountpoint], check=True, capture_output=True, stdin=subprocess.DEVNULL)

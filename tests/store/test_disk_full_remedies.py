@@ -1,6 +1,5 @@
 """The remedies under "Disk full" in docs/storage.md, as they are written, and the active segment of a purged log."""
 
-import os
 import shlex
 import subprocess
 
@@ -48,8 +47,7 @@ def test_each_remedy_frees_a_full_disk(disk, directory, tmp_path):
         wait_for(lambda: send(node, "probe", Batch([b"probe"])).error_code == code, SECONDS, what, every=0.1)
 
     def fill() -> None:
-        with open(disk.mountpoint / "ballast", "ab") as ballast:
-            os.posix_fallocate(ballast.fileno(), ballast.tell(), disk.free_bytes() - RESERVE + 2 * MIB)
+        disk.leave_free(RESERVE - 2 * MIB)
         wait_for_code(KAFKA_STORAGE_ERROR, "the disk is full")
 
     listing, *remedies = (shlex.split(line)[2:] for line in documented("Disk full", "storage") if line.startswith("$ "))
