@@ -14,6 +14,7 @@ from runner.test_runner import TESTS, run
 # and one that matches $HOOKED runs $HOOK.
 STAND_IN = r"""#!/usr/bin/env bash
 call="${0#"$CHECKOUT/bin/"} $*${STREAM_SIM_SEEDS:+ seeds=$STREAM_SIM_SEEDS}${HANZO_STREAM_BINARY:+ binary=$HANZO_STREAM_BINARY}"
+call+=${STREAM_FALLBACKS:+ fallbacks=$STREAM_FALLBACKS}
 call=${call//"$CHECKOUT"/}
 echo "$call${KAFKA_OPTS:-}${HANZO_STREAM_PROFILE:-}${AWS_REGION:-}" >>"$CHECKOUT/calls"
 [[ $call != cargo* ]] || echo "$1 .${PWD#"$CHECKOUT"}" >>"$CHECKOUT/cargo-directories"

@@ -127,6 +127,13 @@ def test_long_includes_all(start):
     assert done.matching("--test embedded planted::")
 
 
+@pytest.mark.parametrize(("arguments", "count"), [("--long", 1), ("fallbacks darwin", 1), ("--all", 0)])
+def test_long_checks_the_fallbacks_and_the_types_for_macos(start, arguments, count):
+    done = start(*arguments.split())
+    for call in ("setup/darwin", "cargo check .*--target aarch64-apple-darwin", "pytest .* smoke .*fallbacks=yes"):
+        assert len(done.matching(call)) == count, call
+
+
 def test_setup_runs_no_test(start):
     done = start("--setup", "--all")
     assert done.status == 0 and done.matching("cargo build") and not done.matching("pytest|--no-fail-fast|cargo clippy")

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
-use socket2::SockRef;
 use stream_codec::{DecodeError, Decoder, EncodeError, Message, Segment, Str};
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -371,9 +370,7 @@ async fn dial(address: &str, security: &Security, wait: Duration) -> Result<(Rea
     let stream = dialled.map_err(|error| connect(plain(&error), error.kind()))?;
     stream.set_nodelay(true).map_err(|error| connect(plain(&error), error.kind()))?;
     if let Some(wait) = security.unconfirmed_max {
-        SockRef::from(&stream)
-            .set_tcp_user_timeout(Some(wait))
-            .map_err(|error| connect(plain(&error), ErrorKind::Other))?;
+        crate::platform::set_user_timeout(&stream, wait).map_err(|error| connect(plain(&error), ErrorKind::Other))?;
     }
     match &security.tls {
         None => {

@@ -22,6 +22,7 @@ mod negotiation;
 mod new_topics;
 mod partitioner;
 pub mod placeholders;
+mod platform;
 mod producer;
 pub mod properties;
 mod read_batches;

@@ -3,6 +3,7 @@
 
 mod host;
 pub mod linux;
+mod platform;
 
 pub use host::{DirIdentity, Exit, Host, Space, spawn_thread};
 pub use linux::LinuxHost;

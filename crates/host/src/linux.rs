@@ -9,16 +9,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use rustix::fs::{AtFlags, CWD, StatxFlags, major, minor, statx};
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
 
-use crate::{DirIdentity, Exit, Host, Space};
+use crate::{DirIdentity, Exit, Host, Space, platform};
 
 /// The mode of a directory with secrets. The group keeps its permissions, because Kubernetes gives a volume to a group (`fsGroup`).
 pub const USER_AND_GROUP: u32 = 0o770;
-/// Linux 6.8 and later never use such an id twice.
-const STATX_MNT_ID_UNIQUE: u32 = 0x4000;
 
 /// This machine, and a process that runs one node.
 #[derive(Debug)]
@@ -47,11 +44,11 @@ impl Host for LinuxHost {
     }
 
     fn boot_id(&self) -> Option<Vec<u8>> {
-        fs::read("/proc/sys/kernel/random/boot_id").ok().filter(|id| !id.trim_ascii().is_empty())
+        platform::boot_id()
     }
 
     fn dir_identity(&self, log_dir: &Path, lock_file: &Path) -> DirIdentity {
-        DirIdentity { file_id: file_id(lock_file), mount_id: mount_id(log_dir) }
+        DirIdentity { file_id: file_id(lock_file), mount_id: platform::mount_id(log_dir) }
     }
 
     fn cpus(&self) -> usize {
@@ -85,21 +82,4 @@ fn file_id(lock_file: &Path) -> u64 {
     let Ok(metadata) = fs::metadata(lock_file) else { return 0 };
     let created = metadata.created().ok().and_then(|created| created.duration_since(UNIX_EPOCH).ok());
     created.and_then(|created| u64::try_from(created.as_nanos()).ok()).unwrap_or(metadata.ino())
-}
-
-/// Every container has mounts of its own, so the file system's directory in sysfs is preferred: it lives as long as the cache does.
-fn mount_id(log_dir: &Path) -> u64 {
-    let of_mount = || {
-        let wanted = StatxFlags::MNT_ID | StatxFlags::from_bits_retain(STATX_MNT_ID_UNIQUE);
-        statx(CWD, log_dir, AtFlags::empty(), wanted).ok().map(|found| found.stx_mnt_id)
-    };
-    sysfs_inode(log_dir).or_else(of_mount).unwrap_or(0)
-}
-
-fn sysfs_inode(log_dir: &Path) -> Option<u64> {
-    let device = fs::metadata(log_dir).ok()?.dev();
-    let block = fs::read_link(format!("/sys/dev/block/{}:{}", major(device), minor(device))).ok()?;
-    let name = block.file_name()?;
-    let inode = |kind| fs::metadata(Path::new("/sys/fs").join(kind).join(name)).ok().map(|found| found.ino());
-    ["ext4", "xfs", "f2fs"].into_iter().find_map(inode)
 }

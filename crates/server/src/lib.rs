@@ -3,4 +3,5 @@
 pub mod adopt;
 pub mod ephemeral;
 pub mod offline;
+mod platform;
 pub mod process;

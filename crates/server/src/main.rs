@@ -311,6 +311,10 @@ fn moment(text: &str) -> Result<WallMillis, String> {
 }
 
 fn main() -> ExitCode {
+    if std::env::var_os("STREAM_FALLBACKS").is_some_and(|value| value == "yes") {
+        stream_types::platform::force_fallbacks();
+    }
+
     if let Some(status) = stream_cli::run_called_as(std::env::args_os().collect()) {
         return status;
     }

@@ -18,6 +18,7 @@ pub mod limits;
 pub mod mirror;
 pub mod panics;
 pub mod planted;
+pub mod platform;
 pub mod recovery;
 pub mod share;
 

@@ -11,6 +11,7 @@ mod memory;
 mod memory_pool;
 mod output;
 mod pending_connections;
+mod platform;
 mod quick_ack;
 mod request_log;
 mod request_order;

@@ -6,11 +6,10 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use rustix::fd::AsFd;
 use stream_log::disk::DiskFile;
-use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::platform;
 use super::tls::{TlsSession, with_scratch};
 
 const SLICES_PER_WRITE: usize = 64;
@@ -187,18 +186,7 @@ impl Output {
         let Some(OutputSegment::File { file, position, len }) = self.segments.front() else {
             return Ok(0);
         };
-        let mut offset = *position;
-        let wanted = (*len).min(SENDFILE_BYTES_MAX);
-        let sent = match file.as_fd() {
-            Some(fd) => stream.try_io(Interest::WRITABLE, || {
-                Ok(rustix::fs::sendfile(stream.as_fd(), fd, Some(&mut offset), wanted)?)
-            })?,
-            None => {
-                let mut buffer = vec![0; wanted.min(64 * 1024)];
-                let read = file.read_at(&mut buffer, *position)?;
-                stream.try_write(buffer.get(..read).unwrap_or(&[]))?
-            }
-        };
+        let sent = platform::send_file(stream, &**file, *position, (*len).min(SENDFILE_BYTES_MAX))?;
         if sent == 0 {
             return Err(short_segment());
         }

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
+use super::platform::acknowledge;
+
 /// Below this, holding the next requests back costs about as little as the extra packets would.
 const SLOW_PRODUCE: Duration = Duration::from_millis(2);
 
@@ -50,9 +52,4 @@ impl QuickAck {
             acknowledge(socket);
         }
     }
-}
-
-pub(super) fn acknowledge(socket: &TcpStream) {
-    // After a failure the kernel's timer sends it.
-    let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
 }

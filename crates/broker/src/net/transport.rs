@@ -5,12 +5,12 @@ use std::io;
 use std::pin::pin;
 
 use bytes::BytesMut;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::output::Output;
+use super::platform;
 use super::quick_ack::QuickAck;
 use super::tls::TlsSession;
 
@@ -53,8 +53,7 @@ impl Transport {
 
     /// Whether the client has closed the connection, even if bytes before that are unread.
     pub(crate) fn is_closed_by_peer(&self) -> bool {
-        let mut socket = [PollFd::new(self.read.as_ref(), PollFlags::RDHUP)];
-        poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
+        platform::is_closed_by_peer(self.read.as_ref())
     }
 
     /// Writes what the socket takes now; returns the bytes that went.

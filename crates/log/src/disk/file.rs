@@ -1,8 +1,8 @@
-//! The real disk: the only file of this crate that touches files.
+//! The real disk: with `platform`, the only code of this crate that touches files.
 
 use std::cell::Cell;
 use std::fs::{self, File, Metadata, OpenOptions};
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io::{self, IoSlice};
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -12,14 +12,11 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use rustix::fs::{
-    Advice, AtFlags, FallocateFlags, FlockOperation, Mode, OFlags, fadvise, fallocate, fcntl_getfl, fcntl_lock,
-    fcntl_setfl, fstatfs, openat, renameat, syncfs, unlinkat,
-};
-use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
-use rustix::system::uname;
+use rustix::fs::{AtFlags, FlockOperation, Mode, OFlags, fcntl_lock, openat, renameat, unlinkat};
+use rustix::io::{Errno, pwritev};
 use stream_types::{WallMillis, planted};
 
+use super::platform::{self, Advice};
 use super::uncached::UncachedFile;
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
 use crate::open_files::{wait_for_descriptor, with_room};
@@ -88,10 +85,6 @@ impl Drop for OsLock {
     }
 }
 
-/// The file systems whose syncfs(2) is known to be as durable as fsync of every file: ext2 to ext4, XFS, Btrfs, F2FS and tmpfs, by their
-/// magic numbers in statfs(2). With FUSE it does not reach the daemon.
-const SYNCFS_FILE_SYSTEMS: [u32; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x0102_1994];
-
 #[derive(Debug)]
 struct OsVolume {
     dir: File,
@@ -101,32 +94,21 @@ struct OsVolume {
 impl OsVolume {
     fn open(path: &Path) -> io::Result<OsVolume> {
         let dir = File::open(path)?;
-        let is_known = fstatfs(&dir).is_ok_and(|stat| SYNCFS_FILE_SYSTEMS.contains(&(stat.f_type as u32)));
         let is_link = |entry: fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_symlink());
         // A partition behind a link may be on another file system.
         let has_links = with_room(|| fs::read_dir(path))?.flatten().any(is_link);
-        let is_reliable = is_known && !has_links && syncfs_tells_errors(&uname().release().to_string_lossy());
+        let is_reliable = !has_links && platform::has_reliable_syncfs(&dir);
         Ok(OsVolume { dir, is_reliable })
     }
 }
 
 impl DiskVolume for OsVolume {
     fn sync_all(&self) -> io::Result<()> {
-        Ok(uninterrupted(|| syncfs(&self.dir))?)
+        Ok(uninterrupted(|| platform::syncfs(&self.dir))?)
     }
 
     fn is_reliable(&self) -> bool {
         self.is_reliable
-    }
-}
-
-/// Whether syncfs(2) fails when something could not be written: from Linux 5.8 on (syncfs(2), NOTES). A release that cannot be
-/// read is believed to be old.
-fn syncfs_tells_errors(release: &str) -> bool {
-    let mut numbers = release.split(|character: char| !character.is_ascii_digit()).map(str::parse::<u32>);
-    match (numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= (5, 8),
-        _ => false,
     }
 }
 
@@ -176,7 +158,7 @@ fn uninterrupted<T>(mut call: impl FnMut() -> Result<T, Errno>) -> Result<T, Err
 
 /// Opens a file whose readers leave no trace: a time of access would change its inode after each write that somebody reads.
 fn open_quietly(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
-    let quiet = i32::try_from(OFlags::NOATIME.bits()).unwrap_or(0);
+    let quiet = platform::no_access_time_flag();
     match with_room(|| options.clone().custom_flags(quiet).open(path)) {
         // It belongs to another user, or cannot be opened at all.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => with_room(|| options.open(path)),
@@ -201,9 +183,9 @@ impl Disk for FileDisk {
 
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = open_quietly(OpenOptions::new().read(true), path)?;
-        if fcntl_setfl(&file, OFlags::DIRECT | fcntl_getfl(&file)?).is_err() {
+        if platform::bypass_cache(&file).is_err() {
             // No direct I/O on this file system. The kernel may still evict these pages first.
-            let _ = fadvise(&file, 0, None, Advice::NoReuse);
+            platform::advise(&file, 0, None, Advice::NoReuse);
         }
         Ok(Arc::new(UncachedFile::new(OsFile::new(file))))
     }
@@ -301,7 +283,7 @@ impl OsFile {
 
     /// Reads what is in memory; `WouldBlock` where nothing is.
     fn read_now(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        match preadv2(&self.file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT) {
+        match platform::read_cached(&self.file, buffer, position) {
             Ok(count) if count == buffer.len() || position + count as u64 >= self.len()? => Ok(count),
             // File systems that cannot tell.
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
@@ -382,34 +364,37 @@ impl DiskFile for OsFile {
     }
 
     fn allocate(&self, position: u64, len: u64) -> io::Result<()> {
-        match uninterrupted(|| fallocate(&self.file, FallocateFlags::KEEP_SIZE, position, len)) {
+        match uninterrupted(|| platform::allocate(&self.file, position, len)) {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
             Err(errno) => Err(errno.into()),
         }
     }
 
     fn deallocate(&self, position: u64, len: u64) -> io::Result<()> {
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        match uninterrupted(|| fallocate(&self.file, flags, position, len)) {
+        match uninterrupted(|| platform::punch_hole(&self.file, position, len)) {
             Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
             Err(errno) => Err(errno.into()),
         }
     }
 
     fn set_read_ahead(&self, is_on: bool) {
-        let _ = fadvise(&self.file, 0, None, if is_on { Advice::Normal } else { Advice::Random });
+        platform::advise(&self.file, 0, None, if is_on { Advice::Normal } else { Advice::Random });
     }
 
     fn prefetch(&self, range: Range<u64>) {
         for start in range.clone().step_by(PREFETCH_BYTES as usize) {
-            let _ =
-                fadvise(&self.file, start, NonZeroU64::new(PREFETCH_BYTES.min(range.end - start)), Advice::WillNeed);
+            platform::advise(
+                &self.file,
+                start,
+                NonZeroU64::new(PREFETCH_BYTES.min(range.end - start)),
+                Advice::WillNeed,
+            );
         }
     }
 
     fn start_write_back(&self) {
         // Linux begins to write dirty pages that it is asked to drop. Errors are left for the sync.
-        let _ = fadvise(&self.file, 0, None, Advice::DontNeed);
+        platform::advise(&self.file, 0, None, Advice::DontNeed);
     }
 
     fn set_modified(&self, time: WallMillis) {
@@ -426,7 +411,7 @@ impl DiskFile for OsFile {
     }
 
     fn trusted(&self) -> Option<&TrustedRanges> {
-        Some(&self.trusted)
+        platform::reports_cache_misses().then_some(&self.trusted)
     }
 
     fn is_resident(&self, position: u64, len: usize) -> bool {
@@ -436,20 +421,5 @@ impl DiskFile for OsFile {
             !matches!(read, Ok(0)) && !matches!(read, Err(error) if error.kind() == io::ErrorKind::WouldBlock)
         };
         (0..len).step_by(PROBE_EVERY_BYTES).chain(len.checked_sub(1)).all(|offset| is_there(position + offset as u64))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::syncfs_tells_errors;
-
-    #[test]
-    fn old_kernels_keep_write_errors_from_syncfs() {
-        for release in ["5.8.0", "5.10.0-30-amd64", "6.1.0", "10.0", "5.15.167.4-microsoft-standard-WSL2"] {
-            assert!(syncfs_tells_errors(release), "{release}");
-        }
-        for release in ["5.7.19", "4.19.0-27-amd64", "4.18.0-553.el8_10.x86_64", "3.10.0", "5", "", "unknown"] {
-            assert!(!syncfs_tells_errors(release), "{release}");
-        }
     }
 }

@@ -12,6 +12,7 @@
 pub mod conformance;
 pub mod file;
 pub mod memory;
+mod platform;
 pub mod throttle;
 mod trusted;
 mod uncached;

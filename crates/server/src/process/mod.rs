@@ -45,7 +45,7 @@ async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<
     let is_ephemeral = config.is_ephemeral;
     let mut node = Node::start_with(config, host, adopt).await?;
     // Not earlier, so that a refused start prints only its reason.
-    log_unoptimised_build();
+    log_development_build();
     // A single node's registration waits only for the recovery of its logs, which a signal may simply cut short.
     if node.started_alone() {
         node.register().await?;
@@ -99,7 +99,7 @@ pub fn run_capture(
     for warning in config.warnings.iter().map(ToString::to_string).chain(client.security.warnings.iter().cloned()) {
         tracing::warn!(target: "configuration", "{warning}");
     }
-    log_unoptimised_build();
+    log_development_build();
     raise_file_limit();
     leave_no_core();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(NodeError::configuration);
@@ -116,9 +116,12 @@ pub fn run_capture(
 }
 
 /// At INFO, because this is the expected result of the README's first command.
-fn log_unoptimised_build() {
+fn log_development_build() {
     if cfg!(debug_assertions) {
         tracing::info!("this is an unoptimised build; for production and benchmarks, build with --release");
+    }
+    if stream_types::platform::uses_fallbacks() {
+        tracing::info!("using portable fallbacks instead of Linux's system calls; they are for development only");
     }
 }
 

@@ -4,6 +4,8 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::platform::ignores_hang_up;
+
 /// Goes on after SIGQUIT, from now on: a JVM writes its threads' stacks then, and runbooks ask for them so.
 ///
 /// # Errors
@@ -41,14 +43,6 @@ pub fn exit_at_stop_signals() -> io::Result<()> {
     let exit = move || std::process::exit(128 + runtime.block_on(received).as_raw_value());
     std::thread::Builder::new().name("signals".to_owned()).spawn::<_, ()>(exit)?;
     Ok(())
-}
-
-/// Whether whoever started the process has it ignore SIGHUP, as `nohup` does.
-fn ignores_hang_up() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    // One bit for each signal; SIGHUP is the first.
-    ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 != 0)
 }
 
 /// SIGTERM, Ctrl-C and SIGHUP, caught from the moment this exists: whoever sees the broker serve may stop it.

@@ -27,7 +27,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("mirror", &["types", "codec", "log", "partition", "metadata"]),
     ("remote", &["types", "codec", "log"]),
     ("store", &["types", "codec", "log", "remote"]),
-    ("host", &["log"]),
+    ("host", &["types", "log"]),
     (
         "config",
         &[

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::handshake_permits::HandshakePermits;
 use super::session::Socket;
 use super::{ListenerTls, TlsSession, principal};
-use crate::net::{Closer, Service, quick_ack};
+use crate::net::{Closer, Service, platform};
 
 /// How long a client may take from its connection to the end of its handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(limits::TLS_HANDSHAKE_SECONDS);
@@ -153,7 +153,7 @@ async fn finish(
                     return Err(Failure::Refused(error));
                 }
                 if !connection.wants_write() {
-                    quick_ack::acknowledge(stream);
+                    platform::acknowledge(stream);
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use stream_broker::offline::data_dir::{self, RESTORING};
@@ -18,6 +18,7 @@ use stream_store::backup::Spool;
 
 use crate::offline::error::OfflineError;
 use crate::offline::stopped_node::{VOLUME_ENTRIES, lock_all};
+use crate::platform::unnamed_file;
 
 const UNATTENDED: &str = "--if-empty";
 
@@ -82,9 +83,7 @@ impl Target {
 
     /// One on the volume of the first directory, if its file system has files without a name.
     pub(super) fn spool(&self) -> Spool {
-        let mut options = fs::OpenOptions::new();
-        options.read(true).write(true).mode(0o600).custom_flags(rustix::fs::OFlags::TMPFILE.bits().cast_signed());
-        self.volume().and_then(|dir| options.open(dir).ok()).map(Spool::new).unwrap_or_default()
+        self.volume().and_then(unnamed_file).map(Spool::new).unwrap_or_default()
     }
 
     /// The free bytes on that volume.
