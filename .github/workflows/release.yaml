@@ -1,3 +1,4 @@
+# This workflow has never run: see docs/contributors/README.md.
 name: release
 on:
   push:
@@ -13,6 +14,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: sudo apt-get update && sudo apt-get install --yes gcc-aarch64-linux-gnu
       - run: rustup default 1.95
+      # deploy/publish starts each binary before it publishes anything, the one for arm64 under QEMU.
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
       - run: docker login "${IMAGE_REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"

@@ -1,0 +1,24 @@
+# This workflow has never run: see docs/contributors/README.md.
+name: pull request
+on: pull_request
+permissions:
+  contents: read
+concurrency:
+  group: pull-request-${{ github.ref }}
+  cancel-in-progress: true
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup default 1.95
+      - run: tests/run
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup default 1.95
+      - run: cargo build --locked --bin hanzo-stream
+      - run: deploy/try-binary target/debug/hanzo-stream
