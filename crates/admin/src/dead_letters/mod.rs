@@ -3,6 +3,7 @@
 mod count;
 mod duplicates;
 mod letter;
+mod pending;
 mod plan;
 mod progress;
 mod read;
@@ -13,6 +14,7 @@ mod unattended;
 
 pub use count::{Counts, LetterCount, letters};
 pub use letter::Letter;
+pub use pending::{Pending, PendingCounter};
 pub use plan::{Destination, Plan};
 pub use progress::REPLAY_GROUP;
 pub use read::{Range, Reader, Selection, Terminal};

@@ -12,6 +12,7 @@ use stream_client::{Client, ClientError, CommittedOffset, GroupLock};
 use stream_types::ErrorCode;
 
 use super::letter::Letter;
+use super::read::Range;
 use crate::error::{AdminError, Tried};
 
 /// The default group. One is enough: it has offsets for each dead-letter topic.
@@ -60,10 +61,13 @@ pub(super) struct Progress(BTreeMap<i32, Vec<Replay>>);
 
 impl Filter {
     pub(super) fn has(&self, letter: &Letter) -> bool {
+        self.selects(letter) && !self.needs_force(letter)
+    }
+
+    fn selects(&self, letter: &Letter) -> bool {
         (self.topics.is_empty() || self.topics.contains(&letter.topic))
             && self.reason.as_deref().is_none_or(|reason| letter.has_reason(reason))
             && self.since.is_none_or(|since| letter.timestamp >= since)
-            && !self.needs_force(letter)
     }
 
     /// Whether this filter skips a dead letter that a forced one would send.
@@ -91,10 +95,38 @@ impl Progress {
     }
 
     pub(super) fn was_sent(&self, letter: &Letter) -> bool {
+        self.passed_by(letter).any(|replay| replay.choice.has(letter))
+    }
+
+    /// Whether a replay has sent it, or has reported it as skipped.
+    pub(super) fn was_handled(&self, letter: &Letter) -> bool {
+        self.passed_by(letter).any(|replay| replay.choice.selects(letter))
+    }
+
+    /// The replays that went past a dead letter without a rejection.
+    fn passed_by(&self, letter: &Letter) -> impl Iterator<Item = &Replay> {
+        let offset = letter.offset;
         let replays = self.0.get(&letter.partition).into_iter().flatten();
-        replays.into_iter().any(|replay| {
-            letter.offset < replay.to && !replay.refused.contains(&letter.offset) && replay.choice.has(letter)
-        })
+        replays.filter(move |replay| offset < replay.to && !replay.refused.contains(&offset))
+    }
+
+    /// The part of `log` before which every dead letter was handled, and after which none was.
+    pub(super) fn partly_handled(&self, log: &Range) -> Range {
+        let mut range = Range::default();
+        for (&partition, &log_end) in &log.ends {
+            let mut start = log.starts.get(&partition).copied().unwrap_or(log_end);
+            let mut end = start;
+            for replay in self.0.get(&partition).into_iter().flatten() {
+                end = end.max(replay.to);
+                if replay.choice.covers(&Filter::default()) {
+                    start = start.max(replay.refused.iter().copied().fold(replay.to, i64::min));
+                }
+            }
+
+            range.starts.insert(partition, start.min(log_end));
+            range.ends.insert(partition, end.min(log_end));
+        }
+        range
     }
 
     /// Adds a replay that began at `starts` and has sent every match before `done`, except the rejected ones.

@@ -16,6 +16,7 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use stream_admin::dead_letters::PendingCounter;
 use stream_client::Finding;
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 
@@ -104,6 +105,7 @@ pub(crate) struct Broker {
     /// See `health/joining`.
     pub(crate) joining_nodes: parking_lot::Mutex<BTreeSet<NodeId>>,
     pub(crate) history: History,
+    pub(crate) pending_letters: PendingCounter,
     pub(crate) clients: Clients,
     pub(crate) client_metrics: ClientMetrics,
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_admin::dead_letters::{LetterCount, LettersToReplay, Replayed};
-use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Partial, Reason, Refused};
+use stream_admin::dead_letters::{LetterCount, LettersToReplay, REPLAY_GROUP, Replayed};
+use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Missing, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY};
 use stream_security::acl::{Operation, ResourceType};
@@ -12,12 +12,16 @@ use stream_security::acl::{Operation, ResourceType};
 use super::change::admin_refusal;
 use super::remote::block_on;
 use super::{Pages, topics};
+use crate::coordinators::shards::OFFSETS_TOPIC;
 
 /// The newest dead letters of each partition that are counted by reason.
 const COUNTED_MAX: i64 = 10_000;
 /// How long counting or a preview may take, and one request of a replay.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 const REPLAY_WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long the list reads dead letters to count the pending ones, and how long it waits for one topic's count.
+const PENDING_READ_MAX: Duration = Duration::from_secs(2);
+const PENDING_WAIT_MAX: Duration = Duration::from_secs(4);
 
 impl DeadLetters for Pages {
     fn letter_topics(&self) -> Partial<LetterTopic> {
@@ -45,15 +49,21 @@ impl DeadLetters for Pages {
                 groups.entry(topic.trim()).or_default().push(resource.name.to_string());
             }
         }
-        let Partial { rows, missing } = topics::rows(self, |topic| found.contains_key(&*topic.name));
+        let Partial { rows, mut missing } = topics::rows(self, |topic| found.contains_key(&*topic.name));
         let rows = rows.into_iter().map(|row| LetterTopic {
             groups: groups.remove(row.name.as_str()).unwrap_or_default(),
             sources: found.get(&row.name).into_iter().flatten().map(|source| (*source).to_owned()).collect(),
             topic: row.name,
             records: row.records,
             unknown_partitions: row.unknown_partitions,
+            ..LetterTopic::default()
         });
-        Partial { rows: rows.collect(), missing }
+
+        let mut rows: Vec<LetterTopic> = rows.collect();
+        if let Err(why) = add_pending(self, &mut rows) {
+            missing.push(Missing { broker: None, what: format!("Pending dead letters were not counted: {why}") });
+        }
+        Partial { rows, missing }
     }
 
     fn letters(&self, topic: &str) -> Result<Option<Letters>, String> {
@@ -68,6 +78,33 @@ impl DeadLetters for Pages {
         });
         Ok(Some(Letters { topic: topic.to_owned(), records, looked_at, reasons: reasons.collect(), missing }))
     }
+}
+
+/// Stops at the first error, because every topic would wait for the same coordinator.
+fn add_pending(pages: &Pages, rows: &mut [LetterTopic]) -> Result<(), String> {
+    let broker = &pages.broker;
+    if !broker.would_let(&pages.session, Operation::Describe, ResourceType::Group, REPLAY_GROUP) {
+        return Ok(());
+    }
+
+    // Without the offsets topic there was no replay, and looking for the group would create that topic.
+    let has_groups = broker.image().topic(OFFSETS_TOPIC).is_some();
+    let client = pages.client();
+    let deadline = broker.clock.deadline(PENDING_READ_MAX);
+    for row in rows.iter_mut().filter(|row| row.unknown_partitions == 0) {
+        if row.records == 0 || !has_groups {
+            row.pending = Some(row.records);
+            continue;
+        }
+
+        let may_read = broker.would_let(&pages.session, Operation::Read, ResourceType::Topic, &row.topic);
+        let count = broker.pending_letters.count(&client, &row.topic, may_read.then_some(deadline));
+        let pending = block_on(PENDING_WAIT_MAX, count)?;
+        // More may have arrived since the records were counted.
+        row.pending = Some(pending.letters.min(row.records));
+        row.is_pending_upper_bound = pending.is_upper_bound;
+    }
+    Ok(())
 }
 
 /// Replays dead letters, or previews that. A replay that leaves some unsent is an error.

@@ -14,8 +14,9 @@ use crate::monitoring::reports::gather::gather;
 use crate::monitoring::reports::{GroupScope, Query, TopicScope, group_rows};
 
 pub(super) fn list(pages: &Pages, with_internal: bool) -> Partial<TopicRow> {
-    let reports =
-        gather(pages, &Query { topics: Some(TopicScope::All), groups: Some(GroupScope::All), ..Query::default() });
+    let query =
+        Query { topics: Some(TopicScope::All), groups: Some(GroupScope::All), subscriptions: true, ..Query::default() };
+    let reports = gather(pages, &query);
     let Partial { mut rows, mut missing } =
         topics::rows_of(pages, &reports, |topic| with_internal || !topic.is_internal());
     add_retention(pages, &reports.image, &mut rows);
@@ -26,6 +27,11 @@ pub(super) fn list(pages: &Pages, with_internal: bool) -> Partial<TopicRow> {
             if let Some(row) = by_name.get_mut(&*lags[0].topic) {
                 add_reader(row, &topics::reader(lags));
             }
+        }
+    }
+    for (topic, reader) in topics::uncommitted_readers(&reports) {
+        if let Some(row) = by_name.get_mut(topic) {
+            add_reader(row, &reader);
         }
     }
     missing.extend(group_rows::missing_coordinators(&reports));

@@ -50,7 +50,8 @@ pub(super) fn rows_of(pages: &Pages, reports: &Reports, select: impl Fn(&TopicIm
 pub(super) fn one(pages: &Pages, name: &str) -> Option<Topic> {
     pages.broker.image().topic(name)?;
     let (topics, groups) = (TopicScope::One(name.to_owned()), GroupScope::Reading(name.to_owned()));
-    let reports = gather(pages, &Query { topics: Some(topics), groups: Some(groups), ..Query::default() });
+    let reports =
+        gather(pages, &Query { topics: Some(topics), groups: Some(groups), subscriptions: true, ..Query::default() });
     let topic = reports.image.topic(name)?;
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect();
     let partitions = topic.partitions.iter().map(|(index, partition)| {
@@ -226,7 +227,22 @@ fn readers(pages: &Pages, reports: &Reports) -> Vec<Reader> {
     for lags in group_rows::lags(pages, reports) {
         readers.extend(lags.chunk_by(|one, next| one.group == next.group).map(reader));
     }
+    readers.extend(uncommitted_readers(reports).into_iter().map(|(_, reader)| reader));
     readers.sort_by_key(|reader| Reverse(reader.lag));
+    readers
+}
+
+/// The groups that subscribe to a topic and have not committed in it yet, each with that topic. Their lag is unknown.
+pub(super) fn uncommitted_readers(reports: &Reports) -> Vec<(&str, Reader)> {
+    let mut readers = Vec::new();
+    for (id, group) in group_rows::reported(reports) {
+        for name in &group.uncommitted_topics {
+            let Some(topic) = reports.image.topic(name) else { continue };
+            let reader =
+                Reader { group: id.to_owned(), unknown_partitions: topic.partition_count(), ..Reader::default() };
+            readers.push((name.as_str(), reader));
+        }
+    }
     readers
 }
 

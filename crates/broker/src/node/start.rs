@@ -166,6 +166,7 @@ fn assemble(
     let queues = Queues::new(shared(), &share_state, &store, &validation, &memory);
     let transactions = Transactions::start(shared(), Arc::clone(&groups), cores);
     let credentials = Arc::new(Credentials::new(config, data_dir.directory_id, bearer_keys, &tokens));
+    let connection_quotas = ConnectionQuotas::new(clock, config.network.connections.clone(), config.quotas.window);
     let services = MirrorServices {
         groups: Arc::clone(&groups),
         share_state: Arc::clone(&share_state),
@@ -207,11 +208,7 @@ fn assemble(
         tokens,
         authorization: Arc::new(Authorization::new(config.authorizer.clone(), Arc::clone(&audit))),
         audit,
-        connection_quotas: Arc::new(ConnectionQuotas::new(
-            clock,
-            config.network.connections.clone(),
-            config.quotas.window,
-        )),
+        connection_quotas: Arc::new(connection_quotas),
         quotas: ClientQuotas::new(clock, &config.quotas),
         client_metrics: ClientMetrics::new(&context.static_config, &memory),
         memory,
@@ -219,6 +216,7 @@ fn assemble(
         inter_broker_checks: Default::default(),
         joining_nodes: Default::default(),
         history: History::new(clock.wall()),
+        pending_letters: Default::default(),
         clients: Clients::new(clock),
     };
     Ok((Arc::new(broker), to_review))

@@ -1,5 +1,8 @@
 //! `topics delete`.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
 use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::json;
@@ -17,13 +20,16 @@ use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::holds::Holds;
 use crate::loss::LossCounter;
-use crate::output::{print, print_json};
+use crate::output::{escaped, print, print_json};
 use crate::retention::Retention;
 
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream topics delete orders
   hanzo-stream topics delete orders payments --if-exists --yes";
+
+/// How long a preview looks for groups with members.
+const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Arguments of `topics delete`.
 #[derive(Debug, Args)]
@@ -122,6 +128,7 @@ async fn preview(client: &Client, names: &[String]) -> Preview {
     let question = format!("delete topic{plural} {} with every record", names.join(", "));
     let mut preview = Preview { question: Some(question), ..Preview::default() };
     let mut counter = LossCounter::new(client);
+    let (assigned, is_complete) = Box::pin(assigned_groups(client)).await;
     for name in names {
         let counted = match client.topic(name).await {
             Ok(topic) => {
@@ -144,11 +151,35 @@ async fn preview(client: &Client, names: &[String]) -> Preview {
         for caveat in estimate.caveats() {
             preview.warn(format!("topic '{name}': {caveat}"));
         }
+        for group in assigned.get(name).into_iter().flatten().filter(|group| !estimate.groups.contains(*group)) {
+            preview.warn(format!("topic '{name}': group {} consumes it, and may have unread records", escaped(group)));
+        }
+        if !is_complete && !estimate.lacks_groups {
+            preview.warn(format!("topic '{name}': the members of some groups could not be checked"));
+        }
         let (undo, window_ms) = undo::clause(client, name, false).await;
         preview.lines.push(format!("note: topic '{name}': {undo}"));
         preview.impact.add_deletion(name, &estimate.deletion, window_ms);
     }
     preview
+}
+
+/// By topic, the groups whose members are assigned to it, and whether the coordinators responded in time.
+async fn assigned_groups(client: &Client) -> (BTreeMap<String, BTreeSet<String>>, bool) {
+    let mut assigned = BTreeMap::<String, BTreeSet<String>>::new();
+    let collect = async {
+        for listed in client.list_groups().await.ok()?.into_iter().filter(|listed| listed.state != "Empty") {
+            // It may have been deleted since, or the user may not describe it.
+            let Ok(group) = client.describe_any_group(&listed.group_id).await else { continue };
+            for (topic, _) in group.members.into_iter().flat_map(|member| member.assignment) {
+                assigned.entry(topic).or_default().insert(listed.group_id.clone());
+            }
+        }
+        Some(())
+    };
+
+    let is_complete = matches!(tokio::time::timeout(MEMBERS_WAIT_MAX, collect).await, Ok(Some(())));
+    (assigned, is_complete)
 }
 
 /// What scripts are told too.

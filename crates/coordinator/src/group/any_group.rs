@@ -71,6 +71,17 @@ impl<Token> Group<Token> {
         }
     }
 
+    /// The topics that its members are known to subscribe to.
+    pub(super) fn subscribed_topics(&self) -> Vec<Str> {
+        match self {
+            Group::Classic(group) => group.subscribed_topics(),
+            Group::Consumer(group) => group.subscribed_topics(),
+            Group::Streams(group) => group.subscribed_topics(),
+            // `share_topics` has each topic before a member is assigned to it.
+            Group::Share(_) => Vec::new(),
+        }
+    }
+
     /// A number that every rebalance increases.
     pub(super) fn generation(&self) -> i32 {
         match self {

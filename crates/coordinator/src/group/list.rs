@@ -61,6 +61,12 @@ impl<Token> Groups<Token> {
         self.groups.iter().map(|(group_id, group)| (group_id, group.member_count()))
     }
 
+    /// Each group that has members, with the topics that they subscribe to; for the console.
+    pub fn subscriptions(&self) -> impl Iterator<Item = (Str, Vec<Str>)> {
+        let active = self.groups.iter().filter(|(_, group)| group.member_count() > 0);
+        active.map(|(group_id, group)| (group_id.clone(), group.subscribed_topics()))
+    }
+
     /// Members that wait for the answer to their JoinGroup, and to their SyncGroup; for metrics.
     pub fn waiting_members(&self) -> (usize, usize) {
         let members = || self.groups.values().filter_map(Group::as_classic).flat_map(|group| group.members.values());

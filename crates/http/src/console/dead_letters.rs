@@ -36,6 +36,10 @@ pub struct LetterTopic {
     pub records: u64,
     /// Partitions that are missing from `records`, because no leader responded.
     pub unknown_partitions: usize,
+    /// How many of its records no replay has handled yet; none if that is unknown, or the user may not describe the group of replays.
+    pub pending: Option<u64>,
+    /// Whether `pending` may include replayed records, because not all have been read yet or the user may not read them.
+    pub is_pending_upper_bound: bool,
     /// The share groups that send their dead letters to it.
     pub groups: Vec<String>,
     /// The topics that send their invalid records to it.
@@ -88,6 +92,13 @@ const TOPICS: &[Column<LetterTopic>] = &[
         cell: |row| html! { @if row.unknown_partitions > 0 { "at least " } (count(row.records)) },
     },
     Column {
+        key: "pending",
+        title: "Pending",
+        is_number: true,
+        order: |a, b| a.pending.cmp(&b.pending),
+        cell: pending,
+    },
+    Column {
         key: "sources",
         title: "Sources",
         is_number: false,
@@ -98,6 +109,11 @@ const TOPICS: &[Column<LetterTopic>] = &[
 
 /// Topics that are named in one cell.
 const NAMED_MAX: usize = 5;
+
+fn pending(row: &LetterTopic) -> Markup {
+    let Some(pending) = row.pending else { return html! { "unknown" } };
+    html! { @if row.is_pending_upper_bound { "at most " } (count(pending)) }
+}
 
 fn sources(sources: &[String]) -> Markup {
     html! {

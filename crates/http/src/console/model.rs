@@ -154,7 +154,7 @@ pub struct TopicRow {
     pub remote_bytes: u64,
     /// Records produced (per second, over the last minute).
     pub messages_in: f64,
-    /// Groups with committed offsets in it, as far as the user may describe them.
+    /// Groups that subscribe to it or have committed offsets in it, as far as the user may describe them.
     pub groups: usize,
     /// The largest lag of one of them in this topic.
     pub lag: u64,
@@ -193,7 +193,7 @@ pub struct Topic {
     pub retention_holds: Vec<stream_admin::holds::GroupHold>,
     /// None for an ordinary topic.
     pub mirror: Option<super::TopicMirror>,
-    /// Groups that have committed offsets in it.
+    /// Groups that subscribe to it or have committed offsets in it.
     pub readers: Vec<Reader>,
     /// Records that failed schema validation since the brokers started.
     #[serde(rename = "misfits")]
@@ -297,7 +297,7 @@ pub struct Reader {
     pub partitions: usize,
     /// Its lag.
     pub lag: u64,
-    /// Partitions that are missing from `lag`, because no leader responded.
+    /// Partitions that are missing from `lag`, because no leader responded or the group has not committed in the topic yet.
     pub unknown_partitions: usize,
 }
 

@@ -218,7 +218,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
         h2 { "Consumer groups" }
         @if topic.readers.is_empty() {
             div.empty {
-                p { "No group with committed offsets was found. To consume in a group:" }
+                p { "No group with a subscription or committed offsets was found. To consume in a group:" }
                 (shown(&format!("{} --group my-service", command(&clients, "consume", Some(name)))))
             }
         } @else { (paged(address, ("Consumer groups", "groups_page"), READERS, &topic.readers)) }

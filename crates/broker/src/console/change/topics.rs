@@ -18,8 +18,8 @@ use stream_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use super::{
     CHANGE_WAIT_MAX, Pages, TIMEOUT_MS, admin_refusal, authorize, call, check, no_topic, run, settings, shown, try_run,
 };
-use crate::monitoring::reports::gather::gather;
-use crate::monitoring::reports::{HoldScope, Query};
+use crate::monitoring::reports::gather::{Reports, gather};
+use crate::monitoring::reports::{GroupScope, HoldScope, Query, group_rows};
 
 /// A topic with a record that is newer than this still has producers (ms).
 const RECENT_MS: i64 = 5 * 60_000;
@@ -194,7 +194,15 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
     let image = pages.broker.image();
     let holds = HoldScope::Topic(name.to_owned()).select(&pages.broker, &pages.session, &image);
     warnings.extend(topic_deletion_warning(holds.into_iter().map(|(_, group)| group)).map(|warning| warning + "."));
-    warnings.extend(set_aside_warning(pages, name));
+    let query = Query {
+        set_aside_of: Some(name.to_owned()),
+        groups: Some(GroupScope::Reading(name.to_owned())),
+        subscriptions: true,
+        ..Query::default()
+    };
+    let reports = gather(pages, &query);
+    warnings.extend(subscribers_warning(&reports, &estimate));
+    warnings.extend(set_aside_warning(reports, name));
     let mut says = vec![format!("Partitions: {}", topic.partitions.len())];
     if has_recent_records(pages, &client, &topic, &estimate)? {
         let warning = "Records were produced in the last five minutes. Those that follow are deleted too, and a producer may re-create the topic.";
@@ -210,8 +218,15 @@ fn preview_delete(pages: &Pages, name: &str) -> Result<Effect, Refused> {
     Ok(Effect { says, warnings, impact, missing: missing(name, &estimate), ..Effect::default() })
 }
 
-fn set_aside_warning(pages: &Pages, name: &str) -> Option<String> {
-    let gathered = gather(pages, &Query { set_aside_of: Some(name.to_owned()), ..Query::default() });
+/// Names the readers that the estimate lacks, because it goes by committed offsets.
+fn subscribers_warning(reports: &Reports, estimate: &LossEstimate) -> Option<String> {
+    let mut groups: Vec<&str> = group_rows::reported(reports).into_keys().collect();
+    groups.retain(|group| !estimate.groups.contains(*group));
+    (!groups.is_empty())
+        .then(|| format!("These groups consume it, and may have unread records: {}.", groups.join(", ")))
+}
+
+fn set_aside_warning(gathered: Reports, name: &str) -> Option<String> {
     let silent: Vec<i32> = gathered.unreachable().map(|(node, _)| node.get()).collect();
     let mut copies = Vec::new();
     for (node, report) in gathered.reports {

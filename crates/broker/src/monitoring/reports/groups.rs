@@ -1,6 +1,6 @@
 //! The groups that this broker coordinates, with their committed offsets. The console gets their lag from the partition leaders.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
@@ -31,6 +31,9 @@ pub(crate) struct GroupReport {
     /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
     #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
     pub(crate) committed: Vec<(Box<str>, Offsets)>,
+    /// Topics that its members subscribe to, and in which it has no committed offset.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) uncommitted_topics: Vec<String>,
     /// Records per second by which its lag grows.
     pub(crate) growth: Option<f64>,
     /// In the last five minutes, if it rebalances too often.
@@ -38,7 +41,7 @@ pub(crate) struct GroupReport {
 }
 
 impl Reporter<'_> {
-    pub(super) fn add_groups(self, scope: &GroupScope, report: &mut Report) {
+    pub(super) fn add_groups(self, scope: &GroupScope, with_subscriptions: bool, report: &mut Report) {
         match scope {
             GroupScope::One(id) => self.describe(id, report),
             _ => self.list(report),
@@ -63,8 +66,11 @@ impl Reporter<'_> {
             let is_whole = group.committed.len() == topics && !matches!(scope, GroupScope::Reading(_));
             group.growth = trends.remove(id.as_str()).filter(|_| is_whole);
         }
+        if with_subscriptions {
+            self.add_subscriptions(scope, report);
+        }
         if matches!(scope, GroupScope::Reading(_)) {
-            report.groups.retain(|_, group| !group.committed.is_empty());
+            report.groups.retain(|_, group| !group.committed.is_empty() || !group.uncommitted_topics.is_empty());
         }
         for (id, count) in self.broker.history.restless_groups() {
             report.groups.entry(id.into()).and_modify(|group| group.rebalances = Some(count));
@@ -74,6 +80,25 @@ impl Reporter<'_> {
     /// Whether the user may describe every topic in which the group has committed.
     pub(super) fn sees_topics_of(self, group: &str) -> bool {
         self.broker.groups.offsets_of(group).iter().all(|offset| self.sees(ResourceType::Topic, &offset.topic))
+    }
+
+    /// Unlike assignments, subscriptions outlast a rebalance.
+    fn add_subscriptions(self, scope: &GroupScope, report: &mut Report) {
+        let subscriptions = self
+            .broker
+            .groups
+            .inspect(|shards| shards.machines().flat_map(|machine| machine.subscriptions()).collect::<Vec<_>>());
+
+        for (id, topics) in subscriptions.into_iter().flatten() {
+            let Some(group) = report.groups.get_mut(id.as_str()) else { continue };
+            let committed: BTreeSet<&str> = group.committed.iter().map(|(topic, _)| &**topic).collect();
+            for topic in topics {
+                let is_other = matches!(scope, GroupScope::Reading(wanted) if topic != *wanted);
+                if !is_other && !committed.contains(topic.as_str()) && self.sees(ResourceType::Topic, &topic) {
+                    group.uncommitted_topics.push(topic.into());
+                }
+            }
+        }
     }
 
     fn list(self, report: &mut Report) {

@@ -61,6 +61,9 @@ pub(crate) struct Viewer {
 pub(crate) struct Query {
     pub(crate) topics: Option<TopicScope>,
     pub(crate) groups: Option<GroupScope>,
+    /// With `groups`: also the subscriptions without committed offsets. 0.6.0 ignores it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) subscriptions: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) holds: Option<HoldScope>,
     /// Log directories, certificates and rejected clients.
@@ -178,7 +181,7 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
         reporter.add_topics(scope, &mut report);
     }
     if let Some(scope) = &query.groups {
-        reporter.add_groups(scope, &mut report);
+        reporter.add_groups(scope, query.subscriptions, &mut report);
     }
     if let Some(GroupScope::One(id)) = &query.groups
         && broker.would_let(session, Operation::Describe, ResourceType::Group, id)

@@ -188,6 +188,10 @@ impl<Token> ClassicGroup<Token> {
         }
     }
 
+    pub(in crate::group) fn subscribed_topics(&self) -> Vec<Str> {
+        self.subscribed_topics.iter().flatten().cloned().collect()
+    }
+
     pub(in crate::group) fn read_subscriptions(&mut self) {
         self.subscribed_topics = self.subscriptions();
     }

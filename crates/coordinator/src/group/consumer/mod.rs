@@ -196,6 +196,10 @@ impl ConsumerGroup {
         !self.durable.members.is_empty()
     }
 
+    pub(super) fn subscribed_topics(&self) -> Vec<Str> {
+        self.durable.index.topics.keys().cloned().collect()
+    }
+
     pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         self.durable.index.topics.contains_key(topic)
     }

@@ -140,6 +140,10 @@ impl StreamsGroup {
         !self.durable.members.is_empty()
     }
 
+    pub(super) fn subscribed_topics(&self) -> Vec<Str> {
+        self.soft.layout.readers.keys().cloned().collect()
+    }
+
     pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         self.has_members() && self.soft.layout.readers.contains_key(topic)
     }

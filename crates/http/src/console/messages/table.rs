@@ -48,7 +48,7 @@ pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, m
 
 /// Rows that do not expand, but link to their records.
 pub(super) fn short(found: &Messages) -> Markup {
-    let cell = |payload: &Option<Payload>, chars_max| html! { td { @if let Some(it) = payload { (preview(it, chars_max)) } @else { span.note { "null" } } } };
+    let cell = |payload: &Option<Payload>, chars_max| html! { @if let Some(it) = payload { (preview(it, chars_max)) } @else { span.note { "null" } } };
     html! {
         div.scroll.newest tabindex="0" role="region" aria-label="Newest records" {
             table {
@@ -56,8 +56,8 @@ pub(super) fn short(found: &Messages) -> Markup {
                 tbody { @for Message { partition, offset, timestamp, key, value, .. } in &found.records { tr {
                     td.time { (time(*timestamp)) }
                     td { a href={ (path(&["topics", &found.topic, "messages"])) "?partition=" (partition) "&from=" (offset) "&limit=1" } { (partition) ":" (offset) } }
-                    (cell(key, KEY_CHARS_MAX))
-                    (cell(value, 2 * KEY_CHARS_MAX))
+                    td { (cell(key, KEY_CHARS_MAX)) }
+                    td.value { (cell(value, PREVIEW_CHARS_MAX)) }
                 } } }
             }
         }
