@@ -42,6 +42,17 @@ pub async fn offsets(
     Ok(offsets)
 }
 
+/// Whether a record has the header `name`, or `name=value`.
+pub fn has_header(record: &RecordView, wanted: &str) -> bool {
+    record.headers.iter().any(|header| {
+        let is_pair = || {
+            let (name, value) = wanted.split_once('=')?;
+            Some(header.key == name.as_bytes() && header.value.as_deref() == Some(value.as_bytes()))
+        };
+        header.key == wanted.as_bytes() || is_pair() == Some(true)
+    })
+}
+
 /// A record as an object; what is not UTF-8 is in a field of its own, in base64.
 pub fn as_json(topic: &str, partition: i32, offset: i64, timestamp: i64, record: &RecordView) -> Value {
     let mut object = Map::new();

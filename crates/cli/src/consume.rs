@@ -1,17 +1,18 @@
 //! `consume`: prints the records of a topic.
 
 mod decoder;
+mod end;
 mod filter;
 pub(crate) mod record_format;
 mod start;
 mod tail;
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use clap_complete::ArgValueCandidates;
-use stream_admin::record::{offsets, records};
+use stream_admin::record::records;
 use stream_client::{
     Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, OffsetSpec, StartAt,
     Topic,
@@ -22,8 +23,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
+use crate::output::{WRITE_BYTES, write_records};
 use crate::progress;
 use crate::topics::names::{self, Named};
+use end::Ends;
 use filter::Filter;
 use record_format::{Style, write_record};
 use start::{Partition, Start, parse_start, starts};
@@ -36,6 +39,7 @@ Examples:
   hanzo-stream consume orders --group billing -n 100
   hanzo-stream consume orders --partition 3 --offset 1500 -n 1
   hanzo-stream consume orders --at 15m
+  hanzo-stream consume orders --at 2h --until 1h --header source=import
   hanzo-stream consume orders --tail 5
       the last 5 records, then new ones
   hanzo-stream consume 'orders*' payments --show topic
@@ -74,6 +78,9 @@ pub struct ConsumeArguments {
     /// Print only records with this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
+    /// Print only records with this header, or with this value in it; may be repeated
+    #[arg(long = "header", value_name = "NAME[=VALUE]", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    headers: Vec<String>,
     /// Print only records whose value (JSON, Avro or Protobuf) has this path, or this value at the path (also !=, <, <=, >, >=); may be repeated
     #[arg(long = "where", value_name = "JSONPATH[=VALUE]")]
     wheres: Vec<Where>,
@@ -83,12 +90,21 @@ pub struct ConsumeArguments {
     /// Stop at the end offsets that the partitions had at the start
     #[arg(short = 'e', long)]
     exit_at_end: bool,
+    /// Stop after the last record at or before a time; implies --exit-at-end
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["group", "tail"])]
+    until: Option<String>,
+    /// Stop each partition after this offset; implies --exit-at-end
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..), allow_negative_numbers = true, conflicts_with_all = ["group", "tail"])]
+    until_offset: Option<i64>,
     /// What is printed: the value of each record, or the whole record as JSON
     #[arg(long, value_enum, default_value_t = RecordFormat::Text)]
     format: RecordFormat,
     /// Print Avro, Protobuf and JSON Schema keys and values as JSON, decoded with the schema registry
     #[arg(long)]
     decode: bool,
+    /// Print Avro decimals as exact numbers instead of base64; implies --decode
+    #[arg(long)]
+    decimals: bool,
     /// Indent values that are JSON
     #[arg(long)]
     pretty: bool,
@@ -139,8 +155,9 @@ pub(crate) enum Shown {
 struct Printer<'a> {
     arguments: &'a ConsumeArguments,
     filter: Filter<'a>,
-    out: io::StdoutLock<'static>,
-    line: Vec<u8>,
+    ends: Ends,
+    /// Not written yet.
+    lines: Vec<u8>,
     printed: u64,
     bar: indicatif::ProgressBar,
     /// The first record of the last batch that was not wanted any more, if there is one.
@@ -152,42 +169,65 @@ impl Printer<'_> {
         self.arguments.max_records.is_some_and(|max| self.printed >= max)
     }
 
-    async fn print(&mut self, fetched: &FetchedBatch) -> Result<(), CliError> {
+    /// Formats a batch, and those that are fetched already. The caller writes the output, also after an error.
+    async fn add_ready(
+        &mut self,
+        first: &FetchedBatch,
+        mut next_ready: impl FnMut() -> Option<FetchedBatch>,
+    ) -> Result<(), CliError> {
+        self.add(first).await?;
+        while !self.is_done()
+            && self.lines.len() < WRITE_BYTES
+            && let Some(fetched) = next_ready()
+        {
+            self.add(&fetched).await?;
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, fetched: &FetchedBatch) -> Result<(), CliError> {
+        let partition = (fetched.topic.clone(), fetched.partition);
+        let mut end = self.ends.of(&partition);
         for record in records(fetched)? {
             let record = record?;
             let offset = fetched.batch.offset_of(&record).0;
             if offset < fetched.from_offset {
                 continue;
             }
-            if self.is_done() {
-                self.stopped_at = Some(((fetched.topic.clone(), fetched.partition), offset));
+            if self.arguments.max_records == Some(self.printed) {
+                self.stopped_at = Some((partition, offset));
                 break;
             }
-            let record = match self.filter.apply(fetched, record).await {
-                Ok(Some(record)) => record,
-                Ok(None) => continue,
-                Err(error) => return self.write().and(Err(error)),
-            };
-            write_record(&mut self.line, fetched, &record, &self.arguments.style());
-            self.printed += 1;
+            if let Some(end) = &mut end
+                && !end.admit(offset, fetched.batch.timestamp_of(&record))
+            {
+                continue;
+            }
+
+            if let Some(record) = self.filter.apply(fetched, record).await? {
+                write_record(&mut self.lines, fetched, &record, &self.arguments.style());
+                self.printed += 1;
+            }
         }
-        self.write()
+        Ok(())
     }
 
-    /// Prints a record that is a line already.
-    fn print_line(&mut self, line: &[u8]) -> Result<(), CliError> {
+    /// Adds a record that is a line already.
+    async fn add_line(&mut self, line: &[u8]) -> Result<(), CliError> {
         if !self.is_done() {
-            self.line.extend_from_slice(line);
+            self.lines.extend_from_slice(line);
             self.printed += 1;
         }
-        self.write()
+        if self.lines.len() >= WRITE_BYTES {
+            self.write().await?;
+        }
+        Ok(())
     }
 
-    fn write(&mut self) -> Result<(), CliError> {
+    /// Waits as long as the reader of standard output takes.
+    async fn write(&mut self) -> Result<(), CliError> {
         self.bar.set_position(self.printed);
-        let written = self.out.write_all(&self.line).and_then(|()| self.out.flush());
-        self.line.clear();
-        written.tried(|| "writing to standard output".to_owned())
+        write_records(std::mem::take(&mut self.lines)).await.tried(|| "writing to standard output".to_owned())
     }
 }
 
@@ -199,6 +239,10 @@ impl ConsumeArguments {
             pretty: self.pretty,
             show: &self.show,
         }
+    }
+
+    fn has_end(&self) -> bool {
+        self.exit_at_end || self.until.is_some() || self.until_offset.is_some()
     }
 
     fn end(&self) -> OffsetSpec {
@@ -219,7 +263,7 @@ impl Silence {
     fn new(topics: &[Topic], arguments: &ConsumeArguments) -> Silence {
         let is_new_only = arguments.group.is_none() && arguments.offset.is_none() && !arguments.from_beginning;
         let advice = if is_new_only { "--from-beginning also prints older ones, " } else { "" };
-        Silence { is_over: !io::stderr().is_terminal(), topics: what(topics), advice }
+        Silence { is_over: arguments.has_end() || !io::stderr().is_terminal(), topics: what(topics), advice }
     }
 
     fn explain(&mut self, printed: u64) {
@@ -247,8 +291,8 @@ pub(crate) async fn run(arguments: ConsumeArguments) -> Result<(), CliError> {
     let mut printer = Printer {
         arguments: &arguments,
         filter: Filter::new(&client, &arguments),
-        out: io::stdout().lock(),
-        line: Vec::new(),
+        ends: Ends::default(),
+        lines: Vec::new(),
         printed: 0,
         bar: bar.clone(),
         stopped_at: None,
@@ -297,10 +341,7 @@ async fn alone(
     let arguments = printer.arguments;
     let tried = || format!("consuming {}", what(topics));
     let partitions = partitions(topics, &arguments.partition)?;
-    let ends = match arguments.exit_at_end {
-        true => Some(offsets(client, &partitions, arguments.end()).await?),
-        false => None,
-    };
+    printer.ends = Ends::find(client, arguments, &partitions).await?;
     let options = ConsumerOptions { read_committed: arguments.read_committed, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
     let starts = match arguments.tail {
@@ -312,19 +353,19 @@ async fn alone(
     let mut silence = Silence::new(topics, arguments);
     let silent_until = tokio::time::Instant::now() + Silence::PATIENCE;
     loop {
-        let is_at_end = ends.as_ref().is_some_and(|ends| {
-            let positions = consumer.positions();
-            positions.iter().all(|(partition, at)| ends.get(partition).is_none_or(|end| at >= end))
-        });
+        let is_at_end = arguments.has_end() && printer.ends.unassign_finished(&mut consumer);
         if printer.is_done() || is_at_end {
             return Ok(());
         }
         // Batches may end in records that nobody sees: the end is looked for again after a while.
         let pause = tokio::time::sleep(Duration::from_millis(100));
         tokio::select! {
-            batch = consumer.next() => printer.print(&batch.tried(tried)?).await?,
+            batch = consumer.next() => {
+                let added = printer.add_ready(&batch.tried(tried)?, || consumer.next_ready()).await;
+                printer.write().await.and(added)?;
+            }
             () = &mut stop => return Ok(()),
-            () = pause, if ends.is_some() => {}
+            () = pause, if arguments.has_end() => {}
             () = tokio::time::sleep_until(silent_until), if !silence.is_over => silence.explain(printer.printed),
         }
     }
@@ -349,7 +390,11 @@ async fn as_member(
         while !printer.is_done() {
             tokio::select! {
                 event = member.next() => match event.tried(tried)? {
-                    GroupEvent::Batch(batch) => printer.print(&batch).await?,
+                    GroupEvent::Batch(batch) => {
+                        // The output is written before the next call of `next`, which may commit these records.
+                        let added = printer.add_ready(&batch, || member.next_ready()).await;
+                        member.heartbeat_during(printer.write()).await.and(added)?;
+                    }
                     GroupEvent::Assigned(_) => {}
                 },
                 () = &mut stop => break,

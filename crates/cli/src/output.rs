@@ -13,6 +13,9 @@ pub(crate) use stream_admin::text::{bytes, escaped, escaped_lines, list, printab
 
 use crate::error::{CliError, Tried};
 
+/// Batches that are fetched already share one [`write_records`] up to this size (bytes).
+pub(crate) const WRITE_BYTES: usize = 64 * 1024;
+
 /// How results are printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub(crate) enum Format {
@@ -118,6 +121,20 @@ pub(crate) fn print(text: &str) -> Result<(), CliError> {
 pub(crate) fn print_raw(text: &str) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).tried(|| "writing to standard output".to_owned())
+}
+
+/// Writes to standard output on another thread. A slow reader would otherwise stall the client's only thread, and its requests would
+/// time out.
+pub(crate) async fn write_records(lines: Vec<u8>) -> io::Result<()> {
+    if lines.is_empty() {
+        return Ok(());
+    }
+
+    let write = move || {
+        let mut out = io::stdout().lock();
+        out.write_all(&lines).and_then(|()| out.flush())
+    };
+    tokio::task::spawn_blocking(write).await.map_err(io::Error::other)?
 }
 
 /// A cell for what may be missing.

@@ -1,10 +1,13 @@
-//! `produce`: the lines of standard input become records.
+//! `produce`: the lines of standard input become records, or a file becomes one.
 
+mod builder;
 mod encoder;
+mod input;
 mod json_line;
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Read};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +17,6 @@ use clap_complete::ArgValueCandidates;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use stream_client::{Acks, Client, Delivery, Producer, ProducerOptions, ProducerRecord};
-use stream_codec::batch::RecordHeader;
 use stream_codec::compression::Compression;
 use stream_types::ErrorCode;
 use tokio::sync::mpsc;
@@ -27,11 +29,15 @@ use crate::error::{CliError, Tried};
 use crate::output::print_json;
 use crate::progress;
 use crate::units::key_and_value;
+use builder::{Partitioner, RecordBuilder};
 use encoder::{Encoder, SchemaArguments};
+use input::{read_value, warn_of_carriage_returns, without_byte_order_mark};
 
 const EXAMPLES: &str = "\
 Examples:
   hanzo-stream produce orders < orders.jsonl
+  hanzo-stream produce orders --key batch-7 --value-file orders.jsonl
+      the whole file as one record
   hanzo-stream produce llm_usage --schema < usage.jsonl
       JSON lines, encoded with the topic's Avro, Protobuf or JSON schema
   hanzo-stream consume orders --exit-at-end --read-committed \\
@@ -44,9 +50,6 @@ Examples:
 const READ_BYTES: usize = 64 * 1024;
 /// Pieces of standard input that wait for the producer.
 const PIECES_MAX: usize = 16;
-
-/// March 1973 in milliseconds, and the year 5138 in seconds.
-const LIKELY_SECONDS_MAX: i64 = 100_000_000_000;
 
 /// How long the quorum may take to show whether it has a leader.
 const QUORUM_MAX: Duration = Duration::from_secs(3);
@@ -61,9 +64,15 @@ pub struct ProduceArguments {
     /// Input format: one value per line, or objects as 'consume --format json' prints them
     #[arg(long, value_enum, default_value_t = RecordFormat::Text)]
     format: RecordFormat,
-    /// The text between key and value in each line; without this option records have no key
+    /// The text between key and value in each line; without this option or --key, records have no key
     #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key_separator: Option<String>,
+    /// The key of every record
+    #[arg(long, value_name = "KEY", conflicts_with = "key_separator")]
+    key: Option<String>,
+    /// Send a whole file as one record, with every byte; '-' is standard input
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "key_separator")]
+    value_file: Option<PathBuf>,
     /// A header to add to every record; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     header: Vec<(String, String)>,
@@ -73,6 +82,9 @@ pub struct ProduceArguments {
     /// With --format json, send each record to the partition that its line names
     #[arg(long, conflicts_with = "partition")]
     keep_partition: bool,
+    /// How a key selects its partition; choose that of the topic's other producers
+    #[arg(long, value_enum, default_value_t = Partitioner::Java, conflicts_with_all = ["partition", "keep_partition"])]
+    partitioner: Partitioner,
     /// Send at most this many records a second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
@@ -217,22 +229,17 @@ impl Stored {
 }
 
 pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
-    if arguments.format == RecordFormat::Json && arguments.key_separator.is_some() {
-        return Err(CliError::usage("--key-separator is for lines of text: with --format json the key is a field"));
-    }
-    if arguments.format == RecordFormat::Text && arguments.key_separator.is_none() && arguments.schemas.encodes_keys() {
-        return Err(CliError::usage("--key-schema needs keys: give --key-separator or --format json"));
-    }
-    if arguments.keep_partition && arguments.format != RecordFormat::Json {
-        return Err(CliError::usage("--keep-partition needs --format json: a line of text names no partition"));
-    }
+    check_flags(&arguments)?;
+    let value = arguments.value_file.as_deref().map(read_value).transpose()?;
+
     let client = arguments.connection.client()?;
     let topic = &arguments.topic;
     let tried = || format!("producing to topic '{topic}'");
     // A missing topic is told before anything is typed.
     let partition_count = client.topic(topic).await.tried(tried)?.partitions.len();
     let encoder = Box::pin(Encoder::load(&client, topic, &arguments.schemas, &arguments.connection)).await?;
-    if std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
+    let mut builder = RecordBuilder::new(&arguments, encoder, partition_count);
+    if value.is_none() && std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
         eprintln!("each line that you type becomes a record of topic '{topic}'; Ctrl-D ends");
     }
     let stored = Arc::new(Mutex::new(Stored::default()));
@@ -245,16 +252,23 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
     let options = arguments.tuning.options();
     let mut producer = start(&client, options, on_delivery, &tried).await?;
     let mut input = InputPosition::default();
-    let sent = send_lines(&arguments, partition_count, &encoder, &mut producer, &mut input).await;
+    let sent = match &value {
+        Some(value) => send_value(topic, value, &mut builder, &mut producer).await,
+        None => send_lines(&arguments, &mut builder, &mut producer, &mut input).await,
+    };
     let flushed = producer.flush().await.tried(tried);
     bar.finish_and_clear();
+
+    builder.report_omitted_warnings();
     let stored = stored.lock().clone();
     if arguments.connection.is_json() {
         print_json(&stored.as_json(topic))?;
     } else if std::io::stderr().is_terminal() {
         eprintln!("{} records, {} bytes to {topic}", stored.records, stored.bytes);
     }
-    if let Some(refusal) = stored.refusal(&input, sent.is_err()) {
+    if value.is_none()
+        && let Some(refusal) = stored.refusal(&input, sent.is_err())
+    {
         eprintln!("hanzo-stream: {refusal}");
     }
     match (sent, flushed) {
@@ -264,6 +278,26 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
         }
         (sent, flushed) => sent.and(flushed),
     }
+}
+
+fn check_flags(arguments: &ProduceArguments) -> Result<(), CliError> {
+    if arguments.format == RecordFormat::Json && arguments.key_separator.is_some() {
+        return Err(CliError::usage("--key-separator is for lines of text: with --format json the key is a field"));
+    }
+    let has_keys =
+        arguments.format == RecordFormat::Json || arguments.key_separator.is_some() || arguments.key.is_some();
+    if !has_keys && arguments.schemas.encodes_keys() {
+        return Err(CliError::usage("--key-schema needs keys: give --key, --key-separator or --format json"));
+    }
+    if arguments.keep_partition && arguments.format != RecordFormat::Json {
+        return Err(CliError::usage("--keep-partition needs --format json: a line of text names no partition"));
+    }
+    if arguments.format == RecordFormat::Json && (arguments.key.is_some() || arguments.value_file.is_some()) {
+        return Err(CliError::usage(
+            "--key and --value-file cannot be used with --format json, whose lines have the key and the value",
+        ));
+    }
+    Ok(())
 }
 
 /// Starts a producer. If it gets no id because nobody leads the cluster, the error says so.
@@ -296,31 +330,27 @@ async fn has_no_controller(client: &Client) -> bool {
     }
 }
 
+async fn send_value(
+    topic: &str,
+    value: &Bytes,
+    builder: &mut RecordBuilder<'_>,
+    producer: &mut Producer,
+) -> Result<(), CliError> {
+    let record = builder.build(value, format_args!("--value-file")).map_err(CliError::usage)?;
+    producer.send(topic, record).await.tried(|| format!("producing to topic '{topic}'"))
+}
+
 /// Sends standard input, and counts the lines that the producer took.
 async fn send_lines(
     arguments: &ProduceArguments,
-    partition_count: usize,
-    encoder: &Encoder<'_>,
+    builder: &mut RecordBuilder<'_>,
     producer: &mut Producer,
     input: &mut InputPosition,
 ) -> Result<(), CliError> {
-    let headers: Vec<RecordHeader> = arguments
-        .header
-        .iter()
-        .map(|(key, value)| RecordHeader {
-            key: Bytes::copy_from_slice(key.as_bytes()),
-            value: Some(Bytes::copy_from_slice(value.as_bytes())),
-        })
-        .collect();
     let mut pieces = read_standard_input();
     let mut lines = Lines::default();
     let start = Instant::now();
-    // In plain text, an empty line is a record with an empty value.
-    let is_empty = |line: &[u8]| match arguments.format {
-        RecordFormat::Text if !encoder.encodes_values() => line.is_empty() && arguments.key_separator.is_some(),
-        _ => line.trim_ascii().is_empty(),
-    };
-    let (mut ended, mut has_warned) = (false, false);
+    let mut ended = false;
     while !ended {
         match pieces.recv().await {
             Some(Ok(piece)) => lines.push(&piece),
@@ -330,26 +360,27 @@ async fn send_lines(
                 ended = true;
             }
         }
-        while let Some(line) = lines.next() {
-            if is_empty(&line) {
+        while let Some(mut line) = lines.next() {
+            let number = input.line_of(input.records + 1);
+            if number == 1 {
+                let text = without_byte_order_mark(&line, arguments.key_separator.is_some())?;
+                if ended {
+                    // An empty file may consist of the mark alone.
+                    if text.is_empty() && !line.is_empty() {
+                        break;
+                    }
+                    warn_of_carriage_returns(&text);
+                }
+                line = text;
+            }
+            if builder.is_blank(&line) {
                 input.skipped.push(input.records);
                 continue;
             }
-            let number = input.line_of(input.records + 1);
-            let record = record_of(&line, arguments, partition_count).and_then(|record| encoder.encode(record));
-            let mut record = record.map_err(|problem| {
+
+            let record = builder.build(&line, format_args!("line {number}")).map_err(|problem| {
                 CliError::usage(format!("stopped before line {number} of standard input: {problem}"))
             })?;
-            if let Some(time) = record.timestamp.filter(|time| !has_warned && (1..LIKELY_SECONDS_MAX).contains(time)) {
-                has_warned = true;
-                eprintln!(
-                    "hanzo-stream: warning: line {number}: timestamp {time} is {}, so retention may delete the record \
-                     at once; timestamps are in milliseconds, not seconds",
-                    crate::time::format_second(time)
-                );
-            }
-            record.partition = record.partition.or(arguments.partition);
-            record.headers.extend_from_slice(&headers);
             let tried = || format!("producing to topic '{}'", arguments.topic);
             producer.send(&arguments.topic, record).await.tried(tried)?;
             input.records += 1;

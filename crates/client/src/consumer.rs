@@ -186,6 +186,17 @@ impl Consumer {
         self.positions.values().map(|position| (position.high_watermark - position.offset).max(0)).sum()
     }
 
+    /// Stops reading a partition.
+    pub fn unassign(&mut self, partition: &(String, i32)) {
+        self.positions.remove(partition);
+        self.ready.retain(|batch| batch.topic != partition.0 || batch.partition != partition.1);
+    }
+
+    /// The next batch, if it has been fetched already.
+    pub fn next_ready(&mut self) -> Option<FetchedBatch> {
+        self.ready.pop_front()
+    }
+
     /// The next batch; waits for it. May be dropped and called again.
     ///
     /// # Errors
@@ -300,7 +311,7 @@ impl Consumer {
             };
             for data in topic.partitions {
                 let partition = (name.clone(), data.partition_index);
-                if !fetched.asked.contains(&partition) {
+                if !fetched.asked.contains(&partition) || !self.positions.contains_key(&partition) {
                     continue;
                 }
                 if data.error_code == ErrorCode::OffsetOutOfRange.code()

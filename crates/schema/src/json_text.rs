@@ -17,9 +17,15 @@ pub(crate) struct JsonText {
     text: String,
     /// Whether the next value or key comes after another one.
     has_before: bool,
+    /// Whether Avro decimals are numbers instead of base64.
+    pub(crate) shows_decimals: bool,
 }
 
 impl JsonText {
+    pub(crate) fn with_decimals() -> JsonText {
+        JsonText { shows_decimals: true, ..JsonText::default() }
+    }
+
     pub(crate) fn finish(self) -> String {
         self.text
     }

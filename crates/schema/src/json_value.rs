@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::text::shortened;
 
 /// How much of a wrong value an error quotes (bytes).
-const QUOTED_BYTES_MAX: usize = 60;
+pub(crate) const QUOTED_BYTES_MAX: usize = 60;
 
 /// A number, or the name of one that JSON lacks: `NaN`, `inf`, `-Infinity`.
 pub(crate) fn number(value: &Value) -> Option<f64> {

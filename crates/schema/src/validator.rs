@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use stream_types::limits::{VIOLATION_TEXT_BYTES_MAX, VIOLATIONS_MAX};
 
 use crate::avro::AvroSchema;
+use crate::exact_json::ExactJson;
 use crate::frame::{Named, split_header};
 use crate::json::{JsonValidator, KeyCheck, KeyField};
 use crate::outline::Outline;
@@ -35,6 +36,15 @@ pub struct Violation {
     pub rule: String,
     /// One sentence, without a final dot.
     pub message: String,
+}
+
+/// JSON that was encoded with a schema.
+#[derive(Debug)]
+pub struct Encoded {
+    /// Without the schema's id.
+    pub payload: Vec<u8>,
+    /// The first values that are valid, but probably not what the user meant.
+    pub warnings: Vec<Violation>,
 }
 
 /// Which message type of a Protobuf schema a payload is encoded as. Other schemas have only one type.
@@ -132,15 +142,39 @@ impl Validator {
     ///
     /// # Errors
     /// The first place where the text does not match the schema.
-    pub fn encode(&self, json: &str, message_type: MessageType<'_>) -> Result<Vec<u8>, Violation> {
-        let parsed =
-            || serde_json::from_str(json).map_err(|error| Violation::new("", "JSON", format!("invalid JSON: {error}")));
-        let payload = match &self.compiled {
-            Compiled::Avro(schema) => schema.encode(&parsed()?)?,
-            Compiled::Json(_) => json.as_bytes().to_vec(),
-            Compiled::Protobuf(schema) => schema.encode(&parsed()?, message_type)?,
+    pub fn encode(&self, json: &str, message_type: MessageType<'_>) -> Result<Encoded, Violation> {
+        let invalid = |error: serde_json::Error| Violation::new("", "JSON", format!("invalid JSON: {error}"));
+        let parsed = || serde_json::from_str::<serde_json::Value>(json).map_err(invalid);
+        let without_warnings = |payload: Vec<u8>| Encoded { payload, warnings: Vec::new() };
+        let encoded = match &self.compiled {
+            Compiled::Avro(schema) if schema.has_decimals() => {
+                schema.encode(&ExactJson::parse(json).map_err(invalid)?)?
+            }
+            Compiled::Avro(schema) => schema.encode(&ExactJson::rounded(parsed()?))?,
+            Compiled::Json(_) => without_warnings(json.as_bytes().to_vec()),
+            Compiled::Protobuf(schema) => without_warnings(schema.encode(&parsed()?, message_type)?),
         };
-        self.check(&payload).err().into_iter().flatten().next().map_or(Ok(payload), Err)
+        self.check(&encoded.payload).err().into_iter().flatten().next().map_or(Ok(encoded), Err)
+    }
+
+    /// Encodes text that was typed without its quotes as a JSON string; none if the schema does not take that.
+    pub fn encode_bare_string(&self, text: &str, message_type: MessageType<'_>) -> Option<Encoded> {
+        let encoded = self.encode(&serde_json::Value::from(text).to_string(), message_type).ok()?;
+        // A number that a decimal cannot hold must not get in as base64.
+        encoded.warnings.is_empty().then_some(encoded)
+    }
+
+    /// As [`Validator::json`], with Avro decimals as exact numbers. None if the schema has no decimal, or the payload is invalid.
+    pub fn json_with_decimals(&self, payload: &[u8]) -> Option<String> {
+        match &self.compiled {
+            Compiled::Avro(schema) if schema.has_decimals() => schema.json_with_decimals(payload),
+            _ => None,
+        }
+    }
+
+    /// Whether a decimal that is given as a number may be encoded as another type of its union.
+    pub fn has_ambiguous_decimals(&self) -> bool {
+        matches!(&self.compiled, Compiled::Avro(schema) if schema.has_ambiguous_decimals())
     }
 
     /// An Avro datum or a Protobuf message as JSON text, with the names that the schema has. Bytes are in base64. What is

@@ -50,7 +50,24 @@ pub(super) struct Decoded {
     pub(super) schema_id: Option<u32>,
     /// Its stored format.
     pub(super) format: &'static str,
+    /// With Avro decimals in base64.
     pub(super) json: String,
+    /// With them as numbers, if the schema has any.
+    pub(super) with_decimals: Option<String>,
+}
+
+impl Decoded {
+    pub(super) fn into_text(self, shows_decimals: bool) -> String {
+        match self.with_decimals {
+            Some(text) if shows_decimals => text,
+            _ => self.json,
+        }
+    }
+
+    /// A search looks at both forms, so that a download has the same records as its page.
+    pub(super) fn has_form(&self, is_match: impl Fn(&str) -> bool) -> bool {
+        is_match(&self.json) || self.with_decimals.as_deref().is_some_and(is_match)
+    }
 }
 
 /// The schema of the previous payload: most records of a topic share one.
@@ -99,6 +116,14 @@ impl Decoder<'_> {
         record.key.as_ref().map_or(Ok(None), |key| self.decode(Part::Key, key, &record.headers))
     }
 
+    /// JSON to edit and resend. Decimals stay base64 if a number could be encoded as another type, such as a double.
+    pub(super) fn editable(&mut self, part: Part, bytes: &[u8], headers: &[RecordHeader]) -> Option<String> {
+        let decoded = self.decode(part, bytes, headers).ok()??;
+        let (.., validator) = self.last[part as usize].as_ref()?.schema.as_ref().ok()?;
+        let is_ambiguous = validator.as_ref().is_some_and(|validator| validator.has_ambiguous_decimals());
+        Some(decoded.into_text(!is_ambiguous))
+    }
+
     fn decode(&mut self, part: Part, value: &[u8], headers: &[RecordHeader]) -> Result<Option<Decoded>, String> {
         let header = part.header(headers);
         let (named, payload) = unframe(value, header);
@@ -119,11 +144,21 @@ impl Decoder<'_> {
         let Some(validator) = validator else {
             let json = std::str::from_utf8(payload)
                 .map_err(|_| format!("it does not match schema {id}: this text is not UTF-8"))?;
-            return Ok(Some(Decoded { schema_id: u32::try_from(*id).ok(), format, json: json.to_owned() }));
+            return Ok(Some(Decoded {
+                schema_id: u32::try_from(*id).ok(),
+                format,
+                json: json.to_owned(),
+                with_decimals: None,
+            }));
         };
         let json = validator.json(&validator.with_message_indexes(payload, header));
         let json = json.map_err(|fault| format!("it does not match schema {id}: {} {}", fault.path, fault.message))?;
-        Ok(Some(Decoded { schema_id: u32::try_from(*id).ok(), format, json }))
+        Ok(Some(Decoded {
+            schema_id: u32::try_from(*id).ok(),
+            format,
+            json,
+            with_decimals: validator.json_with_decimals(payload),
+        }))
     }
 
     fn find(&self, part: Part, named: Named) -> Result<(i32, SchemaType, Option<Arc<Validator>>), String> {

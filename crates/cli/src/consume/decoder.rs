@@ -21,10 +21,29 @@ const SCHEMAS_MAX: usize = 1000;
 pub(super) enum Decoded {
     /// It names no schema.
     Unframed,
-    /// The text, and its value if that had to be parsed.
-    Json(Bytes, Option<Value>),
+    Json(Json),
     /// Why it cannot be decoded.
     Failed(String),
+}
+
+/// A key or value as JSON.
+#[derive(Default)]
+pub(super) struct Json {
+    /// With Avro decimals in base64.
+    pub(super) text: Bytes,
+    /// With them as numbers, if the schema has any.
+    pub(super) with_decimals: Option<String>,
+    /// If `text` had to be parsed.
+    pub(super) value: Option<Value>,
+}
+
+impl Json {
+    pub(super) fn into_text(self, shows_decimals: bool) -> Bytes {
+        match self.with_decimals {
+            Some(text) if shows_decimals => text.into(),
+            _ => self.text,
+        }
+    }
 }
 
 pub(super) struct Decoder<'a> {
@@ -52,7 +71,7 @@ impl<'a> Decoder<'a> {
         if payload.starts_with(b"{")
             && let Some(value) = parse_json(payload)
         {
-            return Ok(Decoded::Json(bytes.slice_ref(payload), Some(value)));
+            return Ok(Decoded::Json(Json { text: bytes.slice_ref(payload), with_decimals: None, value: Some(value) }));
         }
         if !self.schemas.contains_key(&id) {
             let validator = Box::pin(self.load(id)).await?;
@@ -63,7 +82,11 @@ impl<'a> Decoder<'a> {
         }
         Ok(match &self.schemas[&id] {
             Ok(validator) => match validator.json(&validator.with_message_indexes(payload, header)) {
-                Ok(json) => Decoded::Json(json.into(), None),
+                Ok(json) => Decoded::Json(Json {
+                    text: json.into(),
+                    with_decimals: validator.json_with_decimals(payload),
+                    value: None,
+                }),
                 Err(violation) => Decoded::Failed(format!("it does not match schema {id}: {}", violation.message)),
             },
             Err(reason) => Decoded::Failed(reason.clone()),

@@ -1,12 +1,12 @@
-//! Selects the records that are printed, by key and by filters on the value, and decodes them for `--decode`.
+//! Selects the records that are printed, by key, by headers and by filters on the value, and decodes them for `--decode`.
 
-use serde_json::Value;
+use stream_admin::record::has_header;
 use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::RecordView;
-use stream_schema::{KEY_SCHEMA_HEADER, MissHint, VALUE_SCHEMA_HEADER, parse_json};
+use stream_schema::{KEY_SCHEMA_HEADER, MissHint, RecordJson, VALUE_SCHEMA_HEADER, parse_json};
 
 use super::ConsumeArguments;
-use super::decoder::{Decoded, Decoder};
+use super::decoder::{Decoded, Decoder, Json};
 use crate::error::CliError;
 use crate::output::escaped;
 
@@ -33,33 +33,41 @@ impl<'a> Filter<'a> {
         fetched: &FetchedBatch,
         mut record: RecordView,
     ) -> Result<Option<RecordView>, CliError> {
-        let ConsumeArguments { key, wheres, decode, .. } = self.arguments;
-        let is_key = |record: &RecordView| key.as_ref().is_none_or(|key| record.key.as_deref() == Some(key.as_bytes()));
-        let is_raw_key = is_key(&record);
-        if let Some(raw) = record.key.as_ref().filter(|_| *decode)
-            && let Decoded::Json(json, _) = self.decoder.decode(raw, header(&record, KEY_SCHEMA_HEADER)).await?
-        {
-            record.key = Some(json);
-        }
-        if !is_raw_key && !is_key(&record) {
+        let ConsumeArguments { key, headers, wheres, decimals, .. } = self.arguments;
+        let decodes = self.arguments.decode || *decimals;
+        if !headers.iter().all(|wanted| has_header(&record, wanted)) {
             return Ok(None);
         }
-        let Some(raw) = record.value.as_ref().filter(|_| *decode || !wheres.is_empty()) else {
+
+        let wanted_key = key.as_deref().map(str::as_bytes);
+        let mut has_key = key.is_none() || record.key.as_deref() == wanted_key;
+        if decodes
+            && let Some(raw) = &record.key
+            && let Decoded::Json(json) = self.decoder.decode(raw, header(&record, KEY_SCHEMA_HEADER)).await?
+        {
+            has_key |= Some(&json.text[..]) == wanted_key || json.with_decimals == *key;
+            record.key = Some(json.into_text(*decimals));
+        }
+        if !has_key {
+            return Ok(None);
+        }
+
+        let Some(raw) = record.value.as_ref().filter(|_| decodes || !wheres.is_empty()) else {
             return Ok(wheres.is_empty().then_some(record));
         };
-        let (text, value) = match self.decoder.decode(raw, header(&record, VALUE_SCHEMA_HEADER)).await? {
-            Decoded::Unframed => (raw.clone(), None),
-            Decoded::Json(json, value) => (json, value),
+        let mut json = match self.decoder.decode(raw, header(&record, VALUE_SCHEMA_HEADER)).await? {
+            Decoded::Unframed => Json { text: raw.clone(), ..Json::default() },
+            Decoded::Json(json) => json,
             Decoded::Failed(reason) => {
                 self.warn_undecodable(fetched, &record, &reason);
                 return Ok(wheres.is_empty().then_some(record));
             }
         };
-        if !wheres.is_empty() && !self.matches(value.or_else(|| parse_json(&text))) {
+        if !wheres.is_empty() && !self.matches(&mut json) {
             return Ok(None);
         }
-        if *decode {
-            record.value = Some(text);
+        if decodes {
+            record.value = Some(json.into_text(*decimals));
         }
         Ok(Some(record))
     }
@@ -93,11 +101,13 @@ impl<'a> Filter<'a> {
         }
     }
 
-    fn matches(&mut self, value: Option<Value>) -> bool {
-        let Some(value) = value else {
+    fn matches(&mut self, json: &mut Json) -> bool {
+        let Some(value) = json.value.take().or_else(|| parse_json(&json.text)) else {
             self.not_json += 1;
             return false;
         };
+
+        let value = RecordJson::new(value, json.with_decimals.as_deref());
         let is_match = self.arguments.wheres.iter().all(|filter| filter.finds(&value));
         if !is_match {
             self.hint.observe(&self.arguments.wheres, &value);

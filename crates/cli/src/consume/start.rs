@@ -48,7 +48,7 @@ pub(super) async fn starts(
         _ if arguments.from_beginning => everywhere(StartAt::Earliest),
         Some(Start::Earliest) => everywhere(StartAt::Earliest),
         Some(Start::Offset(offset)) => everywhere(StartAt::Offset(offset)),
-        Some(Start::Latest) | None => match arguments.exit_at_end {
+        Some(Start::Latest) | None => match arguments.has_end() {
             // The end of now is behind whoever starts there.
             true if arguments.offset.is_none() => everywhere(StartAt::Earliest),
             _ => everywhere(StartAt::Latest),

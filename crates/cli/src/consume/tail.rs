@@ -41,8 +41,9 @@ pub(super) async fn print(
         back = back.saturating_mul(4);
     };
     for line in lines.into_values() {
-        printer.print_line(&line)?;
+        printer.add_line(&line).await?;
     }
+    printer.write().await?;
     Ok(ends.into_iter().map(|((topic, index), end)| (topic, index, StartAt::Offset(end))).collect())
 }
 

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 use clap::Args;
-use serde_json::Value;
 use stream_client::{Client, ConfigResource, ProducerRecord, Registry, SchemaType, VersionChoice};
-use stream_schema::{KEY_SCHEMA_HEADER, MessageType, VALUE_SCHEMA_HEADER, Validator};
+use stream_schema::{Encoded, KEY_SCHEMA_HEADER, MessageType, VALUE_SCHEMA_HEADER, Validator, Violation};
 use stream_types::ErrorCode;
 
 use crate::catalog::{find_registry, parse_version};
@@ -80,16 +79,22 @@ impl<'a> Encoder<'a> {
     }
 
     /// Null keys and values stay null. Schema headers of a copied record are dropped, because readers prefer them to the new id.
-    pub(super) fn encode(&self, mut record: ProducerRecord) -> Result<ProducerRecord, String> {
+    /// Returns warnings.
+    pub(super) fn encode(&self, record: &mut ProducerRecord) -> Result<Vec<String>, String> {
+        let mut warnings = Vec::new();
         if let (Some(schema), Some(key)) = (&self.key, &mut record.key) {
-            *key = schema.encode_key(key).map_err(|problem| format!("the key {problem}"))?;
+            let encoded = schema.encode_key(key).map_err(|problem| format!("the key {problem}"))?;
+            *key = schema.frame(&encoded.payload);
+            warnings.extend(encoded.warnings.iter().map(|found| warning("key", found)));
             record.headers.retain(|header| header.key != KEY_SCHEMA_HEADER);
         }
         if let (Some(schema), Some(value)) = (&self.value, &mut record.value) {
-            *value = schema.encode(value).map_err(|problem| format!("the value {problem}"))?;
+            let encoded = schema.encode(value).map_err(|problem| format!("the value {problem}"))?;
+            *value = schema.frame(&encoded.payload);
+            warnings.extend(encoded.warnings.iter().map(|found| warning("value", found)));
             record.headers.retain(|header| header.key != VALUE_SCHEMA_HEADER);
         }
-        Ok(record)
+        Ok(warnings)
     }
 }
 
@@ -128,24 +133,32 @@ impl<'a> WriterSchema<'a> {
         })
     }
 
-    fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
+    fn encode(&self, json: &[u8]) -> Result<Encoded, String> {
         let json = std::str::from_utf8(json).map_err(|_| "is not UTF-8")?.trim_start_matches('\u{feff}');
-        let payload = self.validator.encode(json, self.message).map_err(|violation| {
+        self.validator.encode(json, self.message).map_err(|violation| {
             let at = if violation.path.is_empty() { "" } else { " at " };
             // The parser's line number would contradict that of standard input.
             let message = violation.message.replace(" at line 1 column ", " at column ");
             format!("does not match {}{at}{}: {message}", self.name, violation.path)
-        })?;
-        Ok([&[0][..], &self.id.to_be_bytes(), &payload].concat().into())
+        })
     }
 
     /// A key that is a string needs no quotes. One that is framed already, as in a copy without `--decode`, is not such a string.
-    fn encode_key(&self, key: &[u8]) -> Result<Bytes, String> {
+    fn encode_key(&self, key: &[u8]) -> Result<Encoded, String> {
         self.encode(key).or_else(|problem| {
             let bare = std::str::from_utf8(key).ok().filter(|text| !text.starts_with(['{', '[', '"', '\0']));
-            bare.and_then(|text| self.encode(Value::from(text).to_string().as_bytes()).ok()).ok_or(problem)
+            bare.and_then(|text| self.validator.encode_bare_string(text, self.message)).ok_or(problem)
         })
     }
+
+    fn frame(&self, payload: &[u8]) -> Bytes {
+        [&[0][..], &self.id.to_be_bytes(), payload].concat().into()
+    }
+}
+
+fn warning(part: &str, Violation { path, message, .. }: &Violation) -> String {
+    let at = if path.is_empty() { "" } else { " at " };
+    format!("in the {part}{at}{path}, {message}")
 }
 
 /// The subject that the brokers validate the topic with. A producer often may not read the configuration, and gets the default.

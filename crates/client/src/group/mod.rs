@@ -1,7 +1,7 @@
 //! A member of a classic group: joins, reads what it is given, heartbeats between batches, commits, rejoins.
 //!
 //! Everything happens inside [`GroupConsumer::next`]: whoever stops calling it for longer than the session timeout
-//! leaves the group.
+//! leaves the group, except during [`GroupConsumer::heartbeat_during`].
 
 mod assignor;
 mod join;
@@ -124,6 +124,29 @@ impl GroupConsumer {
                 batch = self.consumer.next() => return Ok(GroupEvent::Batch(Box::new(batch?))),
             }
             self.keep_up().await?;
+        }
+    }
+
+    /// The next batch, if it has been fetched already. Unlike [`GroupConsumer::next`], this commits nothing.
+    pub fn next_ready(&mut self) -> Option<FetchedBatch> {
+        if self.is_joined { self.consumer.next_ready() } else { None }
+    }
+
+    /// Stays in the group while `work` processes the last batches, and commits nothing meanwhile.
+    pub async fn heartbeat_during<T>(&self, work: impl Future<Output = T>) -> T {
+        tokio::pin!(work);
+        let mut due = self.next_heartbeat;
+        loop {
+            let heartbeat = Box::pin(async move {
+                sleep_until(due).await;
+                self.heartbeat().await
+            });
+            tokio::select! {
+                biased;
+                result = &mut work => return result,
+                // `next_heartbeat` stays overdue, so `next` sends its own at once and handles any error.
+                _ = heartbeat => due = Instant::now() + self.options.heartbeat_interval,
+            }
         }
     }
 

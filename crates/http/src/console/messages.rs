@@ -57,6 +57,7 @@ pub(super) const PARAMETERS: &[(&str, &str, &str)] = &[
         "string",
         "`json` indents values, `text` and `hex` show their bytes. By default they are decoded by schema.",
     ),
+    ("decimals", "boolean", "Return Avro decimals as exact numbers instead of base64."),
     ("file", "string", "`jsonl` or `csv`: download all matching records."),
     ("partial", "boolean", "Download even if partitions are unavailable, or the filter cannot read some values."),
 ];

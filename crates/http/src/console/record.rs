@@ -82,6 +82,8 @@ pub struct Rendering {
     pub view: View,
     /// Whether JSON is indented.
     pub is_indented: bool,
+    /// Whether Avro decimals are numbers instead of base64.
+    pub shows_decimals: bool,
 }
 
 /// The format in which bytes are shown.
@@ -283,7 +285,7 @@ mod tests {
     use super::*;
 
     fn rendering(bytes_max: usize, view: View) -> Rendering {
-        Rendering { bytes_max, view, is_indented: false }
+        Rendering { bytes_max, view, ..Rendering::default() }
     }
 
     fn text(bytes: &[u8], max: usize) -> (Option<u32>, Option<String>, bool) {

@@ -19,11 +19,25 @@ impl AvroSchema {
         self.walk(payload, Some(JsonText::default())).map(|json| json.map(JsonText::finish).unwrap_or_default())
     }
 
+    /// The same with decimals as numbers.
+    pub(crate) fn json_with_decimals(&self, payload: &[u8]) -> Option<String> {
+        self.walk(payload, Some(JsonText::with_decimals())).ok()?.map(JsonText::finish)
+    }
+
+    fn write_bytes(&self, json: &mut JsonText, type_id: TypeId, bytes: &[u8]) -> Result<(), String> {
+        if json.shows_decimals
+            && let Some(number) = self.decimals.get(&type_id).and_then(|decimal| decimal.decode(bytes))
+        {
+            return json.plain(number);
+        }
+        json.bytes(bytes)
+    }
+
     fn walk(&self, payload: &[u8], mut json: Option<JsonText>) -> Result<Option<JsonText>, Violation> {
         if matches!(self.get(self.root), Type::Bytes) {
             // Clients write bytes as they are when the whole record is of this type, without their length.
             if let Some(json) = &mut json {
-                json.bytes(payload).map_err(|problem| Violation::new("", "Avro", problem))?;
+                self.write_bytes(json, self.root, payload).map_err(|problem| Violation::new("", "Avro", problem))?;
             }
             return Ok(json);
         }
@@ -106,7 +120,7 @@ impl<'a> Datum<'a> {
             }
             Type::Bytes => {
                 let bytes = self.sized()?;
-                self.write(|json| json.bytes(bytes))?;
+                self.write(|json| schema.write_bytes(json, type_id, bytes))?;
             }
             Type::String => {
                 let text = std::str::from_utf8(self.sized()?).map_err(|_| "this text is not UTF-8")?;
@@ -114,7 +128,7 @@ impl<'a> Datum<'a> {
             }
             Type::Fixed { size, .. } => {
                 let bytes = self.take(*size)?;
-                self.write(|json| json.bytes(bytes))?;
+                self.write(|json| schema.write_bytes(json, type_id, bytes))?;
             }
             Type::Enum { symbols, .. } => {
                 let index = self.index(symbols.len(), "symbols")?;

@@ -1,15 +1,19 @@
 //! Writes JSON as an Avro datum: the inverse of `datum.rs`.
 //!
 //! - A union's value stands without its type, or as `{"TYPE": value}` like in Avro's own JSON encoding.
-//! - Bytes and fixed are base64. Logical types are given as their underlying type.
+//! - Bytes and fixed are base64. Logical types are given as their underlying type, and a decimal may also be a number.
 //! - A missing field takes its default, or null if its type allows that. An unknown field is an error.
 
 use serde_json::{Map, Value};
-use stream_types::limits::PAYLOAD_DEPTH_MAX;
+use stream_types::limits::{PAYLOAD_DEPTH_MAX, VIOLATIONS_MAX};
 
+use super::decimal::DecimalType;
 use super::{AvroSchema, Field, Type, TypeId};
-use crate::json_value::{base64_bytes, float, mismatch, number};
-use crate::validator::Violation;
+use crate::exact_json::ExactJson;
+use crate::exact_number::ExactNumber;
+use crate::json_value::{QUOTED_BYTES_MAX, base64_bytes, float, mismatch, number};
+use crate::text::shortened;
+use crate::validator::{Encoded, Violation};
 use crate::varint::put_zigzag;
 
 /// Trying the branches of nested unions, and nested defaults, can take exponential time.
@@ -18,25 +22,35 @@ const STEPS_MAX: usize = 5_000_000;
 const DATUM_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 impl AvroSchema {
-    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, Violation> {
-        if matches!(self.get(self.root), Type::Bytes) {
+    pub(crate) fn encode(&self, json: &ExactJson) -> Result<Encoded, Violation> {
+        let mut encoder = Encoder {
+            schema: self,
+            json,
+            out: Vec::new(),
+            warnings: Vec::new(),
+            path: Vec::new(),
+            steps: 0,
+            in_default: false,
+        };
+        let written = if matches!(self.get(self.root), Type::Bytes) {
             // Serializers write top-level bytes without their length.
-            return base64_bytes(value).map_err(|problem| Violation::new("", "Avro", problem));
-        }
-        let mut encoder = Encoder { schema: self, out: Vec::new(), path: Vec::new(), steps: 0, in_default: false };
-        match encoder.value(self.root, value) {
-            Ok(()) => Ok(encoder.out),
-            Err(problem) => {
-                let path: String = encoder.path.iter().map(|step| format!("/{step}")).collect();
-                Err(Violation::new(path, "Avro", problem))
-            }
+            encoder.bytes(self.root, json.root()).map(|bytes| encoder.out = bytes)
+        } else {
+            encoder.value(self.root, json.root())
+        };
+
+        match written {
+            Ok(()) => Ok(Encoded { payload: encoder.out, warnings: encoder.warnings }),
+            Err(problem) => Err(encoder.violation(problem)),
         }
     }
 }
 
 struct Encoder<'a> {
     schema: &'a AvroSchema,
+    json: &'a ExactJson,
     out: Vec<u8>,
+    warnings: Vec<Violation>,
     /// Fields and items on the way; after an error, the way to it.
     path: Vec<String>,
     steps: usize,
@@ -60,9 +74,16 @@ impl Encoder<'_> {
             (Type::Float, _) => self.out.extend(float(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::Double, _) => self.out.extend(number(value).ok_or_else(wrong)?.to_le_bytes()),
             (Type::String, Value::String(text)) => self.sized(text.as_bytes()),
-            (Type::Bytes, _) => self.sized(&self.bytes(value)?),
+            (Type::Bytes, _) => {
+                let bytes = self.bytes(type_id, value)?;
+                self.sized(&bytes);
+            }
             (Type::Fixed { size, .. }, _) => {
-                self.out.extend(Some(self.bytes(value)?).filter(|bytes| bytes.len() == *size).ok_or_else(wrong)?);
+                let bytes = self.bytes(type_id, value)?;
+                if bytes.len() != *size {
+                    return Err(wrong());
+                }
+                self.out.extend(bytes);
             }
             (Type::Enum { symbols, .. }, Value::String(symbol)) => {
                 let index = symbols.iter().position(|known| known == symbol);
@@ -88,6 +109,11 @@ impl Encoder<'_> {
             _ => return Err(wrong()),
         }
         Ok(())
+    }
+
+    fn violation(&self, message: String) -> Violation {
+        let path: String = self.path.iter().map(|step| format!("/{step}")).collect();
+        Violation::new(path, "Avro", message)
     }
 
     fn is_exhausted(&self) -> bool {
@@ -128,12 +154,16 @@ impl Encoder<'_> {
         let mut candidates: Vec<(usize, TypeId, &Value)> =
             branches.iter().enumerate().map(|(index, branch)| (index, *branch, value)).collect();
         candidates.retain(|(_, branch, _)| value.is_null() == matches!(schema.get(*branch), Type::Null));
-        candidates.sort_by_key(|(_, branch, _)| schema.get(*branch).looseness());
+        // A number is a decimal only if no other branch takes it, so that a decoded double is encoded as a double again.
+        let is_decimal_number = |branch: &TypeId| value.is_number() && schema.decimals.contains_key(branch);
+        candidates.sort_by_key(|(_, branch, _)| (is_decimal_number(branch), schema.get(*branch).looseness()));
         if let Some((name, inner)) = value.as_object().filter(|one| one.len() == 1).and_then(|one| one.iter().next()) {
             let named = branches.iter().enumerate().filter(|(_, branch)| schema.get(**branch).is_called(name));
             candidates.extend(named.map(|(index, branch)| (index, *branch, inner)));
         }
         let (length, depth) = (self.out.len(), self.path.len());
+        let warnings = self.warnings.len();
+        let mut decimal_error = None;
         for (index, branch, value) in &candidates {
             self.count(*index);
             let written = self.value(*branch, value);
@@ -141,19 +171,50 @@ impl Encoder<'_> {
             if written.is_ok() || candidates.len() == 1 || self.is_exhausted() {
                 return written;
             }
+            if value.is_number() && schema.decimals.contains_key(branch) {
+                decimal_error = written.err();
+            }
+            self.warnings.truncate(warnings);
             self.out.truncate(length);
             self.path.truncate(depth);
         }
         let types: Vec<String> = branches.iter().map(|branch| schema.get(*branch).describe()).collect();
-        Err(mismatch(&types.join(" or "), value))
+        Err(decimal_error.unwrap_or_else(|| mismatch(&types.join(" or "), value)))
     }
 
-    fn bytes(&self, value: &Value) -> Result<Vec<u8>, String> {
+    fn bytes(&mut self, type_id: TypeId, value: &Value) -> Result<Vec<u8>, String> {
         if !self.in_default {
-            return base64_bytes(value);
+            return match self.schema.decimals.get(&type_id).copied() {
+                Some(decimal) => self.decimal(decimal, value),
+                None => base64_bytes(value),
+            };
         }
         let bytes = value.as_str().and_then(|text| text.chars().map(|char| u8::try_from(char).ok()).collect());
         bytes.ok_or_else(|| mismatch("bytes", value))
+    }
+
+    fn decimal(&mut self, decimal: DecimalType, value: &Value) -> Result<Vec<u8>, String> {
+        let quote = |text: &str| shortened(text.to_owned(), QUOTED_BYTES_MAX);
+        if let Some(literal) = self.json.literal(value) {
+            return decimal.encode(literal).map_err(|problem| format!("{} {problem}", quote(literal)));
+        }
+
+        let Some(bytes) = base64_bytes(value).ok().filter(|bytes| decimal.size.is_none_or(|size| bytes.len() == size))
+        else {
+            return Err(mismatch("a decimal as a number without quotes, or its bytes in base64", value));
+        };
+
+        // Exports contain such strings too, so they cannot be refused.
+        if let Some(text) = value.as_str().filter(|text| ExactNumber::parse(text).is_some())
+            && self.warnings.len() < VIOLATIONS_MAX
+            && let Some(stored) = decimal.decode(&bytes)
+        {
+            let text = quote(text);
+            let message =
+                format!("\"{text}\" is read as base64 and stands for {stored}; write a number without quotes");
+            self.warnings.push(self.violation(message));
+        }
+        Ok(bytes)
     }
 
     /// All items go into one block; without items there is only the empty block that ends them.
@@ -216,7 +277,7 @@ mod tests {
     fn round_trip(schema: &str, json: &str) -> String {
         let validator = Schema::parse(SchemaType::Avro, schema, &[]).unwrap().validator().unwrap();
         match validator.encode(json, MessageType::First) {
-            Ok(datum) => validator.json(&datum).unwrap(),
+            Ok(datum) => validator.json(&datum.payload).unwrap(),
             Err(violation) => format!("{}: {}", violation.path, violation.message),
         }
     }

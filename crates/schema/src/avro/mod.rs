@@ -3,21 +3,26 @@
 mod comments;
 mod compatibility;
 mod datum;
+mod decimal;
 mod defaults;
 mod encode;
 mod names;
 mod outline;
 mod parse;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::document::Document;
+use decimal::DecimalType;
 
 /// A schema and the types that it refers to.
 #[derive(Clone, Debug)]
 pub(crate) struct AvroSchema {
     types: Arc<Vec<Type>>,
     root: TypeId,
+    /// The bytes and fixed types that are decimals.
+    decimals: Arc<BTreeMap<TypeId, DecimalType>>,
     /// In the order in which Java's library writes.
     document: Arc<Document>,
 }
@@ -96,6 +101,22 @@ impl AvroSchema {
 
     pub(crate) fn normalized(&self) -> String {
         parse::normalized(&self.document).print()
+    }
+
+    pub(crate) fn has_decimals(&self) -> bool {
+        !self.decimals.is_empty()
+    }
+
+    /// Whether a union has a decimal and another type that takes numbers.
+    pub(crate) fn has_ambiguous_decimals(&self) -> bool {
+        let is_decimal = |branch: &TypeId| self.decimals.contains_key(branch);
+        let is_number = |branch: &&TypeId| {
+            is_decimal(branch) || matches!(self.get(**branch), Type::Int | Type::Long | Type::Float | Type::Double)
+        };
+        self.types.iter().any(|of| match of {
+            Type::Union(branches) => branches.iter().any(is_decimal) && branches.iter().filter(is_number).count() > 1,
+            _ => false,
+        })
     }
 
     fn get(&self, type_id: TypeId) -> &Type {

@@ -1,11 +1,13 @@
 //! Reads Avro schemas and writes them again: what is known first and in a fixed order, then everything else that was
 //! written. The order is that of Java's library, so that both come to the same text.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_types::limits::SCHEMA_NODES_MAX;
 
 use super::comments::parse_with_comments;
+use super::decimal::DecimalType;
 use super::names::{Names, PRIMITIVES, defined, is_name, not_a_name, qualified};
 use super::{AvroSchema, Field, Named, Type, TypeId, defaults};
 use crate::document::Document;
@@ -35,6 +37,7 @@ impl AvroSchema {
     pub(crate) fn parse(text: &str, dependencies: &[Dependency], is_new: bool) -> Result<AvroSchema, SchemaError> {
         let mut parser = Parser {
             types: Vec::new(),
+            decimals: BTreeMap::new(),
             names: Names::default(),
             references: Vec::new(),
             defaults: Vec::new(),
@@ -55,7 +58,12 @@ impl AvroSchema {
         };
         let (root, document) = parser.parse(&document, "", "")?;
         let defaults = std::mem::take(&mut parser.defaults);
-        let schema = AvroSchema { types: Arc::new(parser.types), root, document: Arc::new(document) };
+        let schema = AvroSchema {
+            types: Arc::new(parser.types),
+            root,
+            decimals: Arc::new(parser.decimals),
+            document: Arc::new(document),
+        };
         for (path, type_id, value) in defaults.iter().filter(|_| is_new) {
             defaults::check(&schema, *type_id, value).map_err(|problem| SchemaError::part(path, problem))?;
         }
@@ -65,6 +73,7 @@ impl AvroSchema {
 
 struct Parser {
     types: Vec<Type>,
+    decimals: BTreeMap<TypeId, DecimalType>,
     names: Names,
     /// Names of the dependencies.
     references: Vec<String>,
@@ -157,6 +166,11 @@ impl Parser {
             }
             name => {
                 let (type_id, written) = self.named(name, namespace, path)?;
+                if name == "bytes"
+                    && let Some(decimal) = DecimalType::of(document, None)
+                {
+                    self.decimals.insert(type_id, decimal);
+                }
                 let written = if has_only_type(document) {
                     written
                 } else {
@@ -269,6 +283,9 @@ impl Parser {
         entries.push(("size".to_owned(), Document::Number(size.to_string())));
         let full = name.full.clone();
         let type_id = self.add(Type::Fixed { name, size: size as usize })?;
+        if let Some(decimal) = DecimalType::of(document, Some(size as usize)) {
+            self.decimals.insert(type_id, decimal);
+        }
         self.names.define(&full, type_id, path)?;
         Ok((type_id, rest(document, entries, "namespace")))
     }

@@ -6,7 +6,8 @@ use std::fmt;
 use serde_json::{Number, Value};
 
 use super::path::FieldPath;
-use super::syntax;
+use super::{RecordJson, syntax};
+use crate::exact_number::ExactNumber;
 
 const USAGE: &str = "write a path such as data.model, or compare it with =, !=, <, <=, > or >=: data.model=zen-7b";
 
@@ -83,10 +84,19 @@ impl Comparison {
         matches!(&self.test, Some((Operator::Equal, operand)) if operand.text == text)
     }
 
-    pub(super) fn holds(&self, value: &Value) -> bool {
-        let fields = self.path.select(value);
+    pub(super) fn holds(&self, value: &RecordJson) -> bool {
+        let is_numeric = matches!(&self.test, Some((_, Operand { json: Some(Value::Number(_)), .. })));
+        let json = value.form(is_numeric || self.path.compares_numbers);
+        let fields = self.path.select(json.root());
         let Some((operator, operand)) = &self.test else { return !fields.is_empty() };
-        fields.iter().any(|field| operator.accepts(operand.compare(*operator, field)))
+
+        fields.iter().any(|field| {
+            let order = match json.literal(field) {
+                Some(literal) if is_numeric => compare_exactly(literal, &operand.text),
+                _ => operand.compare(*operator, field),
+            };
+            operator.accepts(order)
+        })
     }
 }
 
@@ -163,6 +173,10 @@ impl Operand {
 
 fn number(text: &str) -> Option<Number> {
     text.parse().ok()
+}
+
+fn compare_exactly(left: &str, right: &str) -> Option<Ordering> {
+    Some(ExactNumber::parse(left)?.compare(&ExactNumber::parse(right)?))
 }
 
 fn compare_numbers(left: &Number, right: &Number) -> Option<Ordering> {

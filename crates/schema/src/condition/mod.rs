@@ -9,16 +9,16 @@
 
 mod comparison;
 mod path;
+mod record_json;
 mod syntax;
 #[cfg(test)]
 mod tests;
 
 use std::str::FromStr;
 
-use serde_json::Value;
-
 use comparison::Comparison;
 pub use path::FieldPath;
+pub use record_json::RecordJson;
 
 /// Longest filter or path (bytes).
 const FILTER_BYTES_MAX: usize = 4096;
@@ -68,8 +68,9 @@ fn combination(text: &str) -> Option<Vec<Vec<Comparison>>> {
 impl Where {
     /// Whether a value matches.
     #[must_use]
-    pub fn finds(&self, value: &Value) -> bool {
-        let is_verbatim = |(path, text): &(FieldPath, String)| path.select(value).iter().any(|field| *field == text);
+    pub fn finds(&self, value: &RecordJson) -> bool {
+        let plain = value.form(false).root();
+        let is_verbatim = |(path, text): &(FieldPath, String)| path.select(plain).iter().any(|field| *field == text);
         self.alternatives.iter().any(|all| all.iter().all(|comparison| comparison.holds(value)))
             || self.verbatim.as_ref().is_some_and(is_verbatim)
     }
@@ -99,7 +100,7 @@ impl MissHint {
     const EXAMPLE_BYTES_MAX: usize = 80;
 
     /// Examines a value that did not match.
-    pub fn observe(&mut self, filters: &[Where], value: &Value) {
+    pub fn observe(&mut self, filters: &[Where], value: &RecordJson) {
         if self.values == Self::VALUES_MAX {
             return;
         }
@@ -108,7 +109,8 @@ impl MissHint {
         for (comparison, (held, example)) in filters.iter().flat_map(Where::comparisons).zip(&mut self.seen) {
             *held = *held || comparison.holds(value);
             if example.is_none() {
-                let field = comparison.path.select(value).first().map(ToString::to_string);
+                let json = value.form(true);
+                let field = comparison.path.select(json.root()).first().map(|field| json.print(field));
                 *example = field.map(|field| crate::text::shortened(field, Self::EXAMPLE_BYTES_MAX));
             }
         }

@@ -16,6 +16,8 @@ pub struct FieldPath {
     text: String,
     /// How often the path may walk through the whole value for each part of it.
     inner_walks: u32,
+    /// Whether it has a selector such as `[?@.price > 3]`.
+    pub(super) compares_numbers: bool,
 }
 
 impl FromStr for FieldPath {
@@ -35,7 +37,14 @@ impl FromStr for FieldPath {
         // The first `..` is one walk, and so is the first `$`.
         let bare: String = syntax::unquoted(&standard).map(|(_, c, _)| c).collect();
         let walks = bare.matches("..").count().saturating_sub(1) + bare.matches('$').count().saturating_sub(1);
-        Ok(FieldPath { path, text: text.to_owned(), inner_walks: u32::try_from(walks).unwrap_or(u32::MAX) })
+        let compares_numbers =
+            bare.split_once('?').is_some_and(|(_, test)| test.contains(|c: char| matches!(c, '0'..='9' | '<' | '>')));
+        Ok(FieldPath {
+            path,
+            text: text.to_owned(),
+            inner_walks: u32::try_from(walks).unwrap_or(u32::MAX),
+            compares_numbers,
+        })
     }
 }
 

@@ -7,8 +7,8 @@ const VALUE: &str = r#"{
     "formula": "=SUM", "quote": "'a'", "tag": "<b>", "dir": "~/logs", "padded": " a ", "empty": ""
 }"#;
 
-fn value() -> Value {
-    serde_json::from_str(VALUE).expect("JSON")
+fn value() -> RecordJson {
+    RecordJson::new(serde_json::from_str(VALUE).expect("JSON"), None)
 }
 
 fn check(expected: bool, filters: &[&str]) {

@@ -168,16 +168,16 @@ mod tests {
     #[test]
     fn what_is_decoded_can_be_encoded() {
         let json = r#"{"order_id":18446744073709551615,"items":{"7":{"count":-1}},"states":["PAID",9],"raw":"/w==","card":""}"#;
-        let payload = validator().encode(json, MessageType::First).unwrap();
+        let payload = validator().encode(json, MessageType::First).unwrap().payload;
         assert_eq!(validator().json(&payload).unwrap(), json);
-        assert_eq!(validator().encode(r#"{"orderId": "1"}"#, MessageType::First).unwrap(), [0, 8, 1]);
+        assert_eq!(validator().encode(r#"{"orderId": "1"}"#, MessageType::First).unwrap().payload, [0, 8, 1]);
     }
 
     #[test]
     fn another_message_type_is_chosen_by_name_or_by_example() {
-        let item = validator().encode(r#"{"count": 1}"#, MessageType::Named("Order.Item")).unwrap();
+        let item = validator().encode(r#"{"count": 1}"#, MessageType::Named("Order.Item")).unwrap().payload;
         assert_eq!(item, [4, 0, 0, 8, 2]);
-        assert_eq!(validator().encode(r#"{"count": 2}"#, MessageType::Of(&item)).unwrap(), [4, 0, 0, 8, 4]);
+        assert_eq!(validator().encode(r#"{"count": 2}"#, MessageType::Of(&item)).unwrap().payload, [4, 0, 0, 8, 4]);
         assert!(validator().encode("{}", MessageType::Named("Item")).is_err());
     }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
 use stream_client::ProducerRecord;
 use stream_http::console::{Content, Refused};
 use stream_schema::registry::{Registry, Subject};
@@ -27,6 +26,13 @@ pub(super) struct Serialized {
     pub(super) bytes: Vec<u8>,
     /// `Avro, schema 7`; none for bytes that were given.
     pub(super) format: Option<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Serialized {
+    pub(super) fn as_given(bytes: &[u8]) -> Serialized {
+        Serialized { bytes: bytes.to_vec(), format: None, warnings: Vec::new() }
+    }
 }
 
 impl Serializer<'_> {
@@ -37,10 +43,8 @@ impl Serializer<'_> {
 
     pub(super) fn serialize(&self, content: &Content, message: Option<&str>) -> Result<Serialized, Refused> {
         match content {
-            Content::Bytes(bytes) => Ok(Serialized { bytes: bytes.clone(), format: None }),
-            Content::Auto(text) if self.latest_type().is_none() => {
-                Ok(Serialized { bytes: text.clone().into_bytes(), format: None })
-            }
+            Content::Bytes(bytes) => Ok(Serialized::as_given(bytes)),
+            Content::Auto(text) if self.latest_type().is_none() => Ok(Serialized::as_given(text.as_bytes())),
             Content::Auto(json) | Content::Schema(json) => self.with_latest(json, message),
             Content::Edited { json, original } => self.like(json, original),
         }
@@ -59,14 +63,14 @@ impl Serializer<'_> {
         let id = self.registry.payload_schema(&self.subject, Named::No).ok_or_else(no_schema)?;
         let (schema_type, validator) = self.validator(id)?;
         let message = message.map_or(MessageType::First, MessageType::Named);
-        let payload = validator.encode(json, message).or_else(|violation| match schema_type {
+        let encoded = validator.encode(json, message).or_else(|violation| match schema_type {
             // Keys are often of Avro's type string, and nobody types the quotes.
-            SchemaType::Avro => validator.encode(&Value::from(json).to_string(), message).map_err(|_| violation),
+            SchemaType::Avro => validator.encode_bare_string(json, message).ok_or(violation),
             _ => Err(violation),
         });
-        let payload = payload.map_err(|violation| self.mismatch(id, &violation))?;
-        let bytes = [&[0], id.to_be_bytes().as_slice(), &payload].concat();
-        Ok(Serialized { bytes, format: Some(format_name(schema_type, id)) })
+        let encoded = encoded.map_err(|violation| self.mismatch(id, &violation))?;
+        let bytes = [&[0], id.to_be_bytes().as_slice(), &encoded.payload].concat();
+        Ok(Serialized { bytes, format: Some(format_name(schema_type, id)), warnings: self.warnings(&encoded.warnings) })
     }
 
     /// With the schema, the message type and the framing of `original`.
@@ -80,8 +84,8 @@ impl Serializer<'_> {
         let encoded = encoded.map_err(|violation| self.mismatch(id, &violation))?;
         // Message indexes that stand in the header are not repeated in the payload.
         let (prefix, indexes) = (original.len() - payload.len(), example.len() - payload.len());
-        let bytes = [&original[..prefix], &encoded[indexes..]].concat();
-        Ok(Serialized { bytes, format: Some(format_name(schema_type, id)) })
+        let bytes = [&original[..prefix], &encoded.payload[indexes..]].concat();
+        Ok(Serialized { bytes, format: Some(format_name(schema_type, id)), warnings: self.warnings(&encoded.warnings) })
     }
 
     /// Validates as the leader will, which would acknowledge a record that it turns into a dead letter.
@@ -109,6 +113,14 @@ impl Serializer<'_> {
     fn validator(&self, id: i32) -> Result<(SchemaType, Arc<Validator>), Refused> {
         let found = self.schemas.validator(&self.registry, &self.subject, id);
         found.map_err(|error| format!("Schema {id} of {} cannot be used: {error}.", self.subject).into())
+    }
+
+    fn warnings(&self, warnings: &[Violation]) -> Vec<String> {
+        let sentence = |Violation { path, message, .. }: &Violation| {
+            let at = if path.is_empty() { "" } else { " at " };
+            format!("In the {}{at}{path}, {message}.", self.part.name())
+        };
+        warnings.iter().map(sentence).collect()
     }
 
     fn mismatch(&self, id: i32, Violation { path, message, .. }: &Violation) -> Refused {

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 
 use super::encode::{Serialized, Serializer};
 use super::{Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
-use crate::console::decoder::{Decoded, Decoder, Part};
+use crate::console::decoder::{Decoder, Part};
 use crate::features::registry::Freshness;
 use crate::storage::partitions::TopicSettings;
 
@@ -46,11 +46,12 @@ pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool
     let key = new.key.as_ref().map(|key| keys.serialize(key, None)).transpose()?;
     let value = match &new.value {
         Some(Content::Auto(json)) if values.latest_type() == Some(SchemaType::Json) && is_unframed(pages, &topic) => {
-            Some(Serialized { bytes: json.clone().into_bytes(), format: None })
+            Some(Serialized::as_given(json.as_bytes()))
         }
         value => value.as_ref().map(|value| values.serialize(value, new.message.as_deref())).transpose()?,
     };
     let details = [describe("Key", key.as_ref(), "null"), describe("Value", value.as_ref(), "null (tombstone)")];
+    let warnings = key.iter().chain(&value).flat_map(|part| part.warnings.clone()).collect();
     let (key, value) = (key.map(|key| Bytes::from(key.bytes)), value.map(|value| Bytes::from(value.bytes)));
     let index = new.partition.unwrap_or_else(|| default_partition(&topic, key.as_deref()));
     let Some(partition) = topic.partition(index) else {
@@ -71,7 +72,7 @@ pub(super) fn produce(pages: &Pages, name: &str, new: &NewRecord, executes: bool
         false => format!("One record for partition {name}-{index}."),
     };
     let says = [first].into_iter().chain(details).chain([format!("Headers: {}", headers.len())]).collect();
-    Ok(Effect { says, ..Effect::default() })
+    Ok(Effect { says, warnings, ..Effect::default() })
 }
 
 /// A repeat is acknowledged like any record. Only reading its offset tells them apart.
@@ -141,7 +142,7 @@ fn default_partition(topic: &Topic, key: Option<&[u8]>) -> i32 {
 }
 
 fn describe(label: &str, part: Option<&Serialized>, if_null: &str) -> String {
-    let Some(Serialized { bytes, format }) = part else { return format!("{label}: {if_null}") };
+    let Some(Serialized { bytes, format, .. }) = part else { return format!("{label}: {if_null}") };
     let unit = if bytes.len() == 1 { "byte" } else { "bytes" };
     format!("{label}: {} {unit}, {}", bytes.len(), format.as_deref().unwrap_or("as given"))
 }
@@ -193,8 +194,8 @@ pub(in crate::console) fn stored_record(
     let record = record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
     try_run(pages.broker.schemas.catch_up(false))?;
     let mut decoder = Decoder::new(&pages.broker.schemas, &pages.broker.image(), name);
-    let payload = |decoded: Result<Option<Decoded>, String>, bytes: &Bytes, is_indented: bool| {
-        let json = decoded.ok().flatten().map(|Decoded { json, .. }| {
+    let mut payload = |part: Part, bytes: &Bytes, is_indented: bool| {
+        let json = decoder.editable(part, bytes, &record.headers).map(|json| {
             let lines = indented(json.as_bytes(), INDENTED_BYTES_MAX).filter(|_| is_indented);
             lines.and_then(|lines| String::from_utf8(lines).ok()).unwrap_or(json)
         });
@@ -204,8 +205,8 @@ pub(in crate::console) fn stored_record(
     let header = |header: &RecordHeader| (header.key.to_vec(), header.value.as_deref().map(<[u8]>::to_vec));
     Ok(StoredRecord {
         partition: (!is_default).then_some(partition),
-        key: record.key.as_ref().map(|key| payload(decoder.key(&record), key, false)),
-        value: record.value.as_ref().map(|value| payload(decoder.value(&record), value, true)),
+        key: record.key.as_ref().map(|key| payload(Part::Key, key, false)),
+        value: record.value.as_ref().map(|value| payload(Part::Value, value, true)),
         headers: record.headers.iter().map(header).collect(),
     })
 }

@@ -5,11 +5,12 @@ use std::str::FromStr;
 
 use memchr::memmem::Finder;
 use serde_json::Value;
+use stream_admin::record::has_header;
 use stream_admin::time::parse_moment;
 use stream_codec::batch::{Batch, RecordView};
 use stream_codec::compression::Compression;
 use stream_http::console::{Fault, MessageQuery};
-use stream_schema::{FieldPath, MissHint, Where, parse_json};
+use stream_schema::{FieldPath, MissHint, RecordJson, Where, parse_json};
 
 use super::select::Location;
 use crate::console::decoder::Decoder;
@@ -48,6 +49,8 @@ pub(super) struct Filter {
     text: Option<Finder<'static>>,
     wheres: Vec<Where>,
     columns: Vec<FieldPath>,
+    /// Whether columns have Avro decimals as numbers.
+    shows_decimals: bool,
     /// Every uncompressed batch with a match contains these.
     needles: Vec<Finder<'static>>,
     /// Whether key and text are also compared with decoded payloads.
@@ -103,6 +106,7 @@ impl Filter {
             text: given(&search.text).as_deref().map(finder),
             wheres,
             columns,
+            shows_decimals: query.rendering.shows_decimals,
             needles: needles.into_iter().filter(|text| !text.is_empty()).map(finder).collect(),
             decodes,
             ..Filter::default()
@@ -144,8 +148,8 @@ impl Filter {
         let steps = |bytes| self.columns.iter().map(|path| path.steps(bytes)).max();
         let value = json_of(record, decoder, steps).ok().flatten();
         let cell = |path: &FieldPath| {
-            let fields = path.select(value.as_ref()?);
-            let texts = fields.iter().map(|field| field.as_str().map_or_else(|| field.to_string(), str::to_owned));
+            let mut texts = value.as_ref()?.texts(path, self.shows_decimals).peekable();
+            let has_fields = texts.peek().is_some();
             let mut cell = String::new();
             for (index, text) in texts.enumerate() {
                 cell.extend([if index > 0 { ", " } else { "" }, &text]);
@@ -153,7 +157,7 @@ impl Filter {
                     return Some(format!("{}…", &cell[..cut]));
                 }
             }
-            (!fields.is_empty()).then_some(cell)
+            has_fields.then_some(cell)
         };
         self.columns.iter().map(cell).collect()
     }
@@ -162,7 +166,7 @@ impl Filter {
         let Some(wanted) = &self.key else { return true };
         let Some(key) = &record.key else { return false };
         let is_wanted = |json: &str| json == wanted || parse_json(json.as_bytes()).is_some_and(|key| key == *wanted);
-        key == wanted || (self.decodes && decoder.key(record).ok().flatten().is_some_and(|key| is_wanted(&key.json)))
+        key == wanted || (self.decodes && decoder.key(record).ok().flatten().is_some_and(|key| key.has_form(is_wanted)))
     }
 
     fn has_text(&self, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {
@@ -170,7 +174,11 @@ impl Filter {
         let contains = |bytes: &[u8]| text.find(bytes).is_some();
         record.value.as_deref().is_some_and(contains)
             || (self.decodes
-                && decoder.value(record).ok().flatten().is_some_and(|value| contains(value.json.as_bytes())))
+                && decoder
+                    .value(record)
+                    .ok()
+                    .flatten()
+                    .is_some_and(|value| value.has_form(|json| contains(json.as_bytes()))))
     }
 
     fn matches_json(&mut self, location: Location, record: &RecordView, decoder: &mut Decoder<'_>) -> bool {
@@ -200,27 +208,20 @@ fn json_of(
     record: &RecordView,
     decoder: &mut Decoder<'_>,
     steps: impl Fn(usize) -> Option<usize>,
-) -> Result<Option<Value>, String> {
+) -> Result<Option<RecordJson>, String> {
     let Some(stored) = &record.value else { return Ok(None) };
     let parse = |text: &[u8]| match text.len() > JSON_BYTES_MAX || steps(text.len()) > Some(STEPS_MAX) {
         true => Err("the value is too large for this JSON path".to_owned()),
         false => Ok(parse_json(text)),
     };
-    match decoder.value(record) {
-        Ok(Some(decoded)) => parse(decoded.json.as_bytes()),
-        Ok(None) => parse(stored),
-        // Framed JSON needs no schema.
-        Err(reason) => parse(stream_schema::unframe(stored, None).1)?.filter(Value::is_object).map(Some).ok_or(reason),
-    }
-}
-
-/// `name`, or `name=value`.
-fn has_header(record: &RecordView, wanted: &str) -> bool {
-    record.headers.iter().any(|header| {
-        let is_pair = || {
-            let (name, value) = wanted.split_once('=')?;
-            Some(header.key == name.as_bytes() && header.value.as_deref() == Some(value.as_bytes()))
-        };
-        header.key == wanted.as_bytes() || is_pair() == Some(true)
-    })
+    let (value, with_decimals) = match decoder.value(record) {
+        Ok(Some(decoded)) => (parse(decoded.json.as_bytes())?, decoded.with_decimals),
+        Ok(None) => (parse(stored)?, None),
+        Err(reason) => {
+            // Framed JSON needs no schema.
+            let object = parse(stream_schema::unframe(stored, None).1)?.filter(Value::is_object);
+            (Some(object.ok_or(reason)?), None)
+        }
+    };
+    Ok(value.map(|value| RecordJson::new(value, with_decimals.as_deref())))
 }

@@ -50,7 +50,7 @@ impl Selector<'_> {
         if let Some(format) = self.query.file {
             let decoded =
                 if self.query.rendering.view == View::Decoded { self.decoder.value(record) } else { Ok(None) };
-            let json = decoded.ok().flatten().map(|decoded| decoded.json);
+            let json = decoded.ok().flatten().map(|decoded| decoded.into_text(self.query.rendering.shows_decimals));
             let line =
                 line(format, self.topic, location, record, json, &self.filter.cells(record, &mut self.decoder, false));
             let bytes = line.len();
@@ -98,8 +98,9 @@ impl Selector<'_> {
 /// The stored bytes if they name no schema, or cannot be decoded with it.
 fn payload(bytes: &Bytes, decoded: Result<Option<Decoded>, String>, rendering: Rendering) -> Payload {
     match decoded {
-        Ok(Some(Decoded { schema_id, format, json })) => {
-            Payload::of_json(&json, bytes.len(), schema_id, format, rendering)
+        Ok(Some(decoded)) => {
+            let Decoded { schema_id, format, .. } = decoded;
+            Payload::of_json(&decoded.into_text(rendering.shows_decimals), bytes.len(), schema_id, format, rendering)
         }
         Ok(None) => Payload::of(bytes, rendering),
         Err(problem) => {

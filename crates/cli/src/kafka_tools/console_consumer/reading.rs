@@ -1,7 +1,6 @@
 //! Reading: as a member of a group, or all partitions by oneself.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::time::Duration;
 
 use regex::Regex;
@@ -14,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::ToolError;
 use super::formatter::Formatter;
+use crate::output::{WRITE_BYTES, write_records};
 
 /// How often new topics and partitions are looked for; sooner while there are none.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -138,7 +138,9 @@ impl Reading {
                     look_at = Instant::now() + if known.is_empty() { LOOK_SOON } else { LOOK_EVERY };
                 }
                 batch = consumer.next(), if !known.is_empty() => {
-                    self.show(&batch?)?;
+                    let (shown, result) = self.format_ready(&batch?, || consumer.next_ready());
+                    self.write(shown).await;
+                    result?;
                     deadline = self.deadline();
                 }
             }
@@ -195,7 +197,9 @@ impl Reading {
                 }
                 event = member.next() => match event? {
                     GroupEvent::Batch(batch) => {
-                        result = self.show(&batch);
+                        let (shown, formatted) = self.format_ready(&batch, || member.next_ready());
+                        member.heartbeat_during(self.write(shown)).await;
+                        result = formatted;
                         deadline = self.deadline();
                     }
                     GroupEvent::Assigned(_) => {}
@@ -217,13 +221,38 @@ impl Reading {
         Instant::now() + self.timeout.map_or(NEVER, |millis| Duration::from_millis(millis).min(NEVER))
     }
 
-    /// Shows what is wanted of a batch, and notes where that ends inside of it.
-    fn show(&mut self, fetched: &FetchedBatch) -> Result<(), ToolError> {
+    async fn write(&mut self, shown: Vec<u8>) {
+        if write_records(shown).await.is_err() {
+            eprintln!("Unable to write to standard out, closing consumer.");
+            // Whoever read has had enough: that is the end, and no failure.
+            self.max_messages = Some(self.count);
+        }
+    }
+
+    /// The output for a batch and for those that are fetched already, up to the first error.
+    fn format_ready(
+        &mut self,
+        first: &FetchedBatch,
+        mut next_ready: impl FnMut() -> Option<FetchedBatch>,
+    ) -> (Vec<u8>, Result<(), ToolError>) {
+        let mut shown = Vec::new();
+        let mut result = self.format(first, &mut shown);
+        while result.is_ok()
+            && !self.is_done()
+            && shown.len() < WRITE_BYTES
+            && let Some(fetched) = next_ready()
+        {
+            result = self.format(&fetched, &mut shown);
+        }
+        (shown, result)
+    }
+
+    /// Formats what is wanted of a batch, and notes where that ends inside of it.
+    fn format(&mut self, fetched: &FetchedBatch, shown: &mut Vec<u8>) -> Result<(), ToolError> {
         let stopped_at = |offset| Some(((fetched.topic.clone(), fetched.partition), offset));
         let unreadable = |error: stream_codec::batch::BatchError| {
             ToolError::failed(format!("partition {}-{}: {error}", fetched.topic, fetched.partition))
         };
-        let mut shown = Vec::new();
         let mut result = Ok(());
         for record in fetched.batch.records(DECOMPRESSED_BATCH_BYTES_MAX).map_err(unreadable)? {
             let record = record.map_err(unreadable)?;
@@ -236,7 +265,7 @@ impl Reading {
                 break;
             }
             self.count += 1;
-            match self.formatter.write(fetched, &record, &mut shown) {
+            match self.formatter.write(fetched, &record, shown) {
                 Err(error) if !self.skips_errors => {
                     self.stopped_at = stopped_at(offset);
                     result = Err(error);
@@ -245,12 +274,6 @@ impl Reading {
                 Err(error) => eprintln!("ERROR Error processing message, skipping this message: {error}"),
                 Ok(()) => {}
             }
-        }
-        let mut out = std::io::stdout().lock();
-        if out.write_all(&shown).and_then(|()| out.flush()).is_err() {
-            eprintln!("Unable to write to standard out, closing consumer.");
-            // Whoever read has had enough: that is the end, and no failure.
-            self.max_messages = Some(self.count);
         }
         result
     }

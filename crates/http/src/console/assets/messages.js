@@ -100,7 +100,7 @@
     const shown = record.querySelector("summary > .preview");
     if (!shown || ("whole" in shown.dataset && !shown.querySelector(".hidden"))) return shown?.textContent ?? "";
     const link = record.querySelector(".permalink");
-    const answer = await (await fetch(apiUrl(link))).json();
+    const answer = await (await fetch(`${apiUrl(link)}&decimals=true`)).json();
     const { text, hex } = answer.records[0].value;
     return text ?? hex;
   }

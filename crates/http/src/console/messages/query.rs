@@ -51,6 +51,8 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
         view,
         // A page indents while it highlights.
         is_indented: address.text("as") == Some("json") && !is_page,
+        shows_decimals: parsed(address, "decimals", "write true or false", &mut faults)
+            .unwrap_or(is_page && file.is_none()),
     };
     let search = SearchFilter {
         since: text("since"),
