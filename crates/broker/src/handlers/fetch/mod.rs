@@ -9,6 +9,7 @@
 //!   record that was acknowledged before its sync is waited for.
 //! - v11: with `replica.selector.class`, a consumer that names its rack is sent to an in-sync replica there, and followers serve consumers
 //!   (KIP-392).
+//! - v11: any replica serves replica id -2, which `kafka-replica-verification` sends. In all else, that client is a consumer.
 //! - v7: sessions (KIP-227); v9: leader epoch checks; v13: topics by id.
 //! - A follower reads to the end of the log, and its fetch offset is its log end. v12: if its log diverges, the response has the diverging
 //!   epoch (KIP-595). The same applies to a consumer that sends its last fetched epoch.
@@ -50,6 +51,7 @@ use self::readable::Readable;
 use self::remote::RemoteWait;
 use self::verify::{is_trusted, with_placeholders};
 use super::leaders::{LeaderEndpoint, Leaders};
+use super::list_offsets::DEBUGGING_REPLICA_ID;
 use super::request::{FileRange, Request, Responder};
 use crate::broker::Broker;
 use crate::clock;
@@ -224,7 +226,7 @@ fn plan(broker: &Broker, request: &Request, body: FetchRequest) -> Result<FetchP
     let is_spread = broker.config.cluster.reads_closest && (follower.is_some() || request.version() >= CLOSEST_VERSION);
     let rack = body.rack_id.clone();
     // The leader that has sent the consumer here may have a selector that this broker lacks, as during a rolling restart.
-    let allows_follower = follower.is_none() && (is_spread || !rack.is_empty());
+    let allows_follower = follower.is_none() && (is_spread || !rack.is_empty() || is_debugging(request, &body));
     let now = broker.clock.monotonic();
     let replica = follower.filter(|node| readable.may_replicate() && image.broker(*node).is_some());
     following::record_contact(broker, replica, now.plus(wait));
@@ -294,8 +296,17 @@ fn throttle_time(broker: &Broker, now: Monotonic, fetches: &[PartitionFetch]) ->
 
 /// The broker that fetches, if it is one.
 pub(super) fn follower(version: i16, body: &FetchRequest) -> Option<NodeId> {
-    let replica = if version >= 15 { body.replica_state.replica_id } else { body.replica_id };
+    let replica = replica_id(version, body);
     (replica >= 0).then_some(NodeId(replica))
+}
+
+/// Whether the client compares replicas. Kafka's followers serve no client before KIP-392's version.
+fn is_debugging(request: &Request, body: &FetchRequest) -> bool {
+    request.version() >= CLOSEST_VERSION && replica_id(request.version(), body) == DEBUGGING_REPLICA_ID
+}
+
+fn replica_id(version: i16, body: &FetchRequest) -> i32 {
+    if version >= 15 { body.replica_state.replica_id } else { body.replica_id }
 }
 
 impl FetchPlan {

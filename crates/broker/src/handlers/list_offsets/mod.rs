@@ -38,7 +38,7 @@ use crate::clock::Clock;
 use crate::net::{Pending, ResponseAction, Session};
 use crate::storage::partitions::{Partition, error_map};
 
-const DEBUGGING_REPLICA_ID: i32 = -2;
+pub(super) const DEBUGGING_REPLICA_ID: i32 = -2;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
