@@ -8,7 +8,7 @@ import pytest
 
 from lib import released
 from lib.broker import wait_for
-from lib.quorum import describe, wait_for_voters
+from lib.quorum import describe, use_up_producer_ids, wait_for_voters
 from lib.wire import Connection
 from lib.workload import SETTINGS, Workload
 
@@ -57,6 +57,7 @@ def test_a_request_to_a_frozen_controller_goes_to_its_successor(own_cluster):
     leader = wait_for_voters(cluster, 1, [1, 2, 3])
     # Both followers know that they vote.
     cluster.wait_until_in_sync(cluster.create_topic("any", 1))
+    use_up_producer_ids(cluster.brokers[leader % 3 + 1])
     with Connection(cluster.brokers[leader % 3 + 1].bootstrap, timeout=60) as connection, cluster.frozen(leader):
         response = connection.ask("InitProducerId", 1, transactional_id=None, transaction_timeout_ms=1000)
     assert response.error_code == 0, "waiting for the frozen controller ends in an error"

@@ -103,6 +103,9 @@ def test_a_failure_is_reported_when_the_controller_is_back(own_cluster, tmp_path
         create(cluster, [1, 2, 3], topic)
         write(cluster, range(10), topic)
     cluster.kill(CONTROLLER)
+    # A new producer may request its id from any broker, and at least one has not issued any yet.
+    for number in (1, 2, 3):
+        assert ask(cluster, number, "InitProducerId", 1, transactional_id=None, transaction_timeout_ms=1000).error_code == 0
 
     segment = broker.log_dirs[1] / "led-b-0" / f"{0:020}.log"
     with strace.Injected(broker.pid, tmp_path, "pwritev,pwrite64:error=EIO", path=segment), cluster.connect(1) as connection:

@@ -9,6 +9,7 @@ from confluent_kafka import Producer
 from lib.batch import Batch
 from lib.broker import wait_for
 from lib.produce import produce
+from lib.quorum import use_up_producer_ids
 from lib.wire import Connection
 
 REQUEST_TIMED_OUT = 7
@@ -55,6 +56,7 @@ def test_the_command_line_says_what_is_wrong(own_cluster, topic_name):
     topic = cluster.create_topic(topic_name(), 3)
     left = cluster.controller()
     gone, hanging = sorted(set(cluster.brokers) - {left})
+    use_up_producer_ids(cluster.brokers[left])
     cluster.kill(gone)
     with cluster.frozen(hanging):
 
@@ -74,7 +76,7 @@ def test_the_command_line_says_what_is_wrong(own_cluster, topic_name):
         assert away == {str(gone), str(hanging)}, problems
         assert needed in problems["no-quorum-leader", ""]
 
-        # The broker has not needed a producer id before.
+        # The broker has no producer id left.
         refusal = cluster.refusal("produce", topic, "--timeout", "4s", broker=left)
         assert "the cluster has no active controller, which is needed to allocate producer ids" in refusal
     cluster.start(gone)

@@ -27,6 +27,17 @@ def wait_for_voters(cluster: Cluster, broker: int, voters: list[int]) -> int:
     return wait_for(leader, 60, lambda: f"the voters are {voters}: {describe(cluster, broker)}", every=0.3)
 
 
+def use_up_producer_ids(broker: Broker) -> None:
+    """Takes the whole first block of a broker that has issued no id yet. Its next id needs the controller."""
+    with Connection(broker.bootstrap, timeout=60) as connection:
+
+        def take() -> bool:
+            return connection.ask("InitProducerId", 1, transactional_id=None, transaction_timeout_ms=1000).error_code == 0
+
+        for _ in range(1000):
+            wait_for(take, 60, "a producer id")
+
+
 def new_producer_id(broker: Broker) -> int:
     def granted() -> list[int]:
         with Connection(broker.bootstrap, timeout=60) as connection:

@@ -7,7 +7,7 @@ use stream_http::Sockets;
 use tokio::sync::mpsc;
 
 use super::{Node, NodeError, NodeFuture, cluster, expired_tokens, redundant_credentials, register};
-use crate::broker::Broker;
+use crate::broker::{Broker, ProducerIds};
 use crate::features::share::HandoverFile;
 use crate::http::{capture, registry, rest};
 use crate::maintenance::Maintenance;
@@ -66,6 +66,7 @@ impl Node {
         start_writing(&broker).await?;
         broker.credentials.start(&broker.stopping);
         cluster::join(&broker, &self.data_dir, self.registration.take(), to_review).await;
+        ProducerIds::prefetch(&broker);
         if self.data_dir.is_new && broker.config.roles.broker {
             joining::watch(&broker);
         }
