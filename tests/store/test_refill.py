@@ -136,10 +136,11 @@ def test_a_volume_keeps_its_own_entries_and_foreign_ones_are_named(node, bucket)
         path.touch()
 
     def assert_foreign_file_is_named() -> None:
-        foreign = broker.log_dirs[1] / "notes.txt"
-        foreign.touch()
-        assert "it has notes.txt" in run(broker, "restore", "--if-empty", status=2)
-        foreign.unlink()
+        for name in ("notes.txt", "hanzo-metadata.tar"):
+            foreign = broker.log_dirs[1] / name
+            foreign.touch()
+            assert f"it has {name}" in run(broker, "restore", "--if-empty", status=2)
+            foreign.unlink()
 
     assert_foreign_file_is_named()
     # The seal fails, and so does the last step.

@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 use stream_log::disk::Disk;
 use stream_types::WallMillis;
 
-const FILE_NAME: &str = "hanzo-restored";
-
 /// The restore that has filled this node's directories.
 #[derive(Clone, Copy, Debug)]
 pub struct LastRestore {
@@ -18,17 +16,20 @@ pub struct LastRestore {
 }
 
 impl LastRestore {
+    /// The file's name in a log directory.
+    pub const FILE: &str = "hanzo-restored";
+
     /// Durable when it returns.
     ///
     /// # Errors
     /// When the disk refuses.
     pub fn write(self, disk: &dyn Disk, log_dir: &Path) -> io::Result<()> {
-        disk.replace(&log_dir.join(FILE_NAME), format!("{} {}\n", self.time.0, self.backup_time.0).as_bytes())
+        disk.replace(&log_dir.join(Self::FILE), format!("{} {}\n", self.time.0, self.backup_time.0).as_bytes())
     }
 
     /// A damaged file is ignored: only a note depends on it.
     pub(super) fn read(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Option<LastRestore> {
-        let content = log_dirs.iter().find_map(|dir| disk.read(&dir.join(FILE_NAME), 64).ok())?;
+        let content = log_dirs.iter().find_map(|dir| disk.read(&dir.join(Self::FILE), 64).ok())?;
         let (time, backup_time) = str::from_utf8(&content).ok()?.trim().split_once(' ')?;
         Some(LastRestore { time: WallMillis(time.parse().ok()?), backup_time: WallMillis(backup_time.parse().ok()?) })
     }

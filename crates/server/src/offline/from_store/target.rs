@@ -9,11 +9,14 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use stream_broker::offline::data_dir::{self, RESTORING};
+use stream_broker::offline::LastRestore;
+use stream_broker::offline::data_dir::{self, METADATA_DIR, RESTORING};
 use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
 use stream_log::disk::{DirEntry, Disk, DiskLock};
 use stream_log::log_dir::{CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, parse_partition_dir};
+use stream_partition::dirs::known::KNOWN_DIRS;
+use stream_partition::dirs::{EXTENTS, TOPIC_IDS};
 use stream_store::backup::Spool;
 
 use crate::offline::error::OfflineError;
@@ -181,7 +184,7 @@ fn entries(dir: &Path) -> Result<Vec<DirEntry>, OfflineError> {
 
 fn is_written_by_restore(entry: &DirEntry) -> bool {
     let name = entry.name.strip_suffix(".tmp").unwrap_or(&entry.name);
-    name.starts_with("hanzo-")
+    [METADATA_DIR, KNOWN_DIRS, TOPIC_IDS, EXTENTS, LastRestore::FILE].contains(&name)
         || name.ends_with("-offset-checkpoint")
         || [META_PROPERTIES, CLEAN_SHUTDOWN].contains(&name)
         || (entry.is_dir && parse_partition_dir(name).is_some())
