@@ -45,5 +45,5 @@ pub(crate) async fn all_followers(context: &Context, partition: &Partition) -> b
 
 pub(crate) fn serve(context: &Context, request: &HasRoomRequest) -> bool {
     let partition = context.partitions.get(request.topic_id, request.partition);
-    partition.is_some_and(|partition| !context.disk_space.refuses_producers(&partition))
+    partition.is_some_and(|partition| partition.reader().is_some() && !context.disk_space.refuses_producers(&partition))
 }
