@@ -1,5 +1,10 @@
-//! Making the log durable: what to sync is taken from the log on its own thread, and synced on
-//! another.
+//! Makes a log durable without blocking its appends.
+//!
+//! 1. The log's writer calls [`Log::take_sync`], which moves everything that is unsynced into a [`SyncWork`].
+//! 2. Another thread passes that to [`Journal::commit`], or syncs the files themselves with [`SyncWork::run`].
+//! 3. [`Log::synced`] advances the synced offset, and allows the next sync.
+//!
+//! A log has at most one sync in flight. So everything before the bytes of a sync is already durable.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,13 +27,13 @@ use crate::segment::Segment;
 /// Files of one log that may be open because they are not synced.
 pub(crate) const UNSYNCED_FILES_MAX: usize = 128;
 
-/// From this many logs on, the whole volume is synced instead of each file, where that tells of write errors.
+/// From this many logs on, the whole volume is synced instead of each file, if that reports write errors.
 pub const LOGS_WORTH_A_VOLUME_SYNC: usize = 64;
 
 /// What has been written and not been synced.
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
-    /// Files that nobody writes to any more: closed segments, indexes, snapshots.
+    /// Files that are complete: closed segments, indexes, snapshots.
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     /// The active segment's file.
     pub(crate) active: bool,
@@ -38,11 +43,14 @@ pub(crate) struct Dirty {
     metadata: bool,
     /// The epoch checkpoint is to be written with the next sync.
     pub(crate) epochs: bool,
-    /// There are epochs that the checkpoint does not have. Batches have them too, so that this can wait until
-    /// recovery would no longer look at those: until the segment is closed.
+    /// The epoch checkpoint lacks some leader epochs. Recovery reads them from the active segment's batches, so
+    /// writing it can wait until that segment is closed.
     pub(crate) epochs_changed: bool,
+    /// The partition's directory.
     pub(crate) dir: bool,
+    /// The log directory.
     pub(crate) parent_dir: bool,
+    /// A [`SyncWork`] was taken, and its result has not been reported.
     pub(crate) in_flight: bool,
     /// The names of all segments are durable.
     pub(crate) is_dir_synced: bool,
@@ -51,7 +59,7 @@ pub(crate) struct Dirty {
 }
 
 impl Dirty {
-    /// A new directory, and the files in it.
+    /// Marks a new directory and its files as unsynced.
     pub(crate) fn creation(&mut self) {
         self.metadata = true;
         self.active = true;
@@ -59,7 +67,7 @@ impl Dirty {
         self.parent_dir = true;
     }
 
-    /// Everything is durable. What is still being synced has not been reported.
+    /// The state of a log that is completely durable. A sync that is `in_flight` still has to be reported.
     pub(crate) fn synced(in_flight: bool) -> Dirty {
         Dirty { in_flight, is_dir_synced: true, ..Dirty::default() }
     }
@@ -84,6 +92,17 @@ impl Dirty {
         if self.is_rest_clean() && !self.in_flight { synced } else { synced.plus(-1) }
     }
 
+    /// Starts afresh once a [`SyncWork`] has taken everything over. Later changes belong to the next sync.
+    fn start_sync(&mut self) {
+        *self = Dirty {
+            in_flight: true,
+            is_dir_synced: self.is_dir_synced,
+            epochs_changed: self.epochs_changed,
+            epochs_waiting: Arc::clone(&self.epochs_waiting),
+            ..Dirty::default()
+        };
+    }
+
     fn is_clean(&self) -> bool {
         !self.active && self.is_rest_clean()
     }
@@ -97,19 +116,21 @@ impl Dirty {
 /// An open `partition.metadata`.
 type MetadataFile = Arc<dyn DiskFile>;
 
-/// Files and directories to sync. Once it has run, [`Log::synced`] has to be told; if it fails,
-/// [`Log::set_offline`]. It must not run again after a failure.
+/// Files and directories to sync. Report success to [`Log::synced`], and failure to [`Log::set_offline`].
+///
+/// Never retry it: after a failed fsync the kernel has dropped the data, and a second one would succeed.
 #[derive(Debug)]
 pub struct SyncWork {
     /// The log is durable up to here once the work is done.
     pub up_to: Offset,
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,
-    /// Open where names in it or its epoch checkpoint are to be made durable.
+    /// The partition's directory, if names in it or its epoch checkpoint have changed.
     held_dir: Option<HeldDir>,
     files: Vec<Arc<dyn DiskFile>>,
-    /// Not its file: many logs may wait for their turn, and need no descriptor meanwhile.
+    /// The segment instead of its file, so that a queued sync holds no file descriptor.
     active: Option<Arc<Segment>>,
+    /// The new content of the epoch checkpoint.
     epochs: Option<String>,
     epochs_waiting: Arc<AtomicBool>,
     sync_parent: bool,
@@ -125,17 +146,17 @@ impl SyncWork {
         self.journal.as_ref().map(|work| &work.journal)
     }
 
-    /// That of the log directory.
+    /// The throttle of the log directory.
     pub fn throttle(&self) -> Option<&Arc<DiskThrottle>> {
         self.disk.throttle(&self.dir)
     }
 
     /// The size of the appends, if they are too large for a journal.
     pub fn large_bytes(&self) -> Option<u64> {
-        Some(self.unsynced_bytes).filter(|bytes| *bytes > ENTRY_BYTES_MAX as u64)
+        if self.unsynced_bytes > ENTRY_BYTES_MAX as u64 { Some(self.unsynced_bytes) } else { None }
     }
 
-    /// Syncs. May take as long as the disk wants; does not hold up the log.
+    /// Syncs the log's own files. This blocks the caller, but not the log.
     pub fn run(&self) -> io::Result<()> {
         self.try_run().map_err(io::Error::from)
     }
@@ -155,8 +176,8 @@ impl SyncWork {
         self
     }
 
-    /// Does the work of many logs of one file system at once. With thousands of files that is far quicker than
-    /// one after another, and with few slower. To be reported to each log as if it had run alone.
+    /// Syncs many logs by syncing their file system. That is far faster for thousands of files, and slower for a few.
+    /// Report the result to each log.
     pub fn run_together<'a>(works: impl IntoIterator<Item = &'a SyncWork>, volume: &dyn DiskVolume) -> io::Result<()> {
         let mut epochs = Vec::new();
         for work in works {
@@ -164,20 +185,24 @@ impl SyncWork {
                 epochs.push((work, path));
             }
         }
+
         volume.sync_all()?;
         if epochs.is_empty() {
             return Ok(());
         }
+
+        // The new epoch checkpoints are durable now, so a crash during the renames leaves an old or a new one intact.
         for (work, path) in epochs {
             work.disk.rename(&path, &work.dir.join(name::EPOCH_CHECKPOINT))?;
         }
         volume.sync_all()
     }
 
-    /// Writes the epoch checkpoint beside its place; where, if there was one to write, and space.
+    /// Writes the epoch checkpoint to a temporary file. Returns `None` if it is unchanged, or if the disk is full.
     fn write_epochs(&self) -> io::Result<Option<PathBuf>> {
         let Some(epochs) = &self.epochs else { return Ok(None) };
         let path = self.dir.join(format!("{}.tmp", name::EPOCH_CHECKPOINT));
+
         match self.disk.create(&path).and_then(|file| file.write_at(epochs.as_bytes(), 0)) {
             Ok(()) => Ok(Some(path)),
             Err(error) if is_no_space(&error) => {
@@ -190,14 +215,17 @@ impl SyncWork {
 
     fn try_run(&self) -> Result<(), DiskError> {
         assert!(!self.needs_volume, "what has no files is synced with its volume");
+
         for file in &self.files {
             file.sync_data().context("sync a file in", &self.dir)?;
         }
         if let Some(segment) = &self.active {
             segment.sync().context("sync", &segment.log_path())?;
         }
+
+        // A new file survives a crash only if its name does, and the name of its directory.
         if let Some(dir) = &self.held_dir {
-            self.sync_held(dir)?;
+            self.sync_partition_dir(dir)?;
         }
         if self.sync_parent
             && let Some(parent) = self.dir.parent()
@@ -207,10 +235,12 @@ impl SyncWork {
         Ok(())
     }
 
-    fn sync_held(&self, dir: &HeldDir) -> Result<(), DiskError> {
+    fn sync_partition_dir(&self, dir: &HeldDir) -> Result<(), DiskError> {
         if let Some(epochs) = &self.epochs {
             match dir.replace(name::EPOCH_CHECKPOINT, epochs.as_bytes()) {
+                // A full disk must not fail the sync of the records. The next sync retries.
                 Err(error) if error.is_no_space() => self.epochs_waiting.store(true, Ordering::Relaxed),
+                // Replacing a file syncs its directory too.
                 result => return result,
             }
         }
@@ -224,12 +254,15 @@ impl Log {
         !self.dirty.in_flight && !self.dirty.is_clean()
     }
 
-    /// What has to be synced for everything appended so far to be durable. `None` if nothing has, if
-    /// earlier work has not been reported as done, or if the log is offline.
+    /// Takes the work that makes all appends so far durable.
+    ///
+    /// Returns `None` if nothing is unsynced, if a sync is in flight, or if the log is offline.
     pub fn take_sync(&mut self) -> Option<SyncWork> {
         if !self.needs_sync() || self.check_online().is_err() {
             return None;
         }
+
+        // The only step that can fail comes first, so that a failure leaves everything marked as unsynced.
         let (metadata, held_dir) = match self.open_unsynced() {
             Ok(open) => open,
             // Too many open files: the next call may find fewer.
@@ -240,23 +273,25 @@ impl Log {
             }
         };
         self.dirty.files.extend(metadata);
-        let epochs_waiting = Arc::clone(&self.dirty.epochs_waiting);
-        self.dirty.epochs |= epochs_waiting.swap(false, Ordering::Relaxed);
+        self.dirty.epochs |= self.dirty.epochs_waiting.swap(false, Ordering::Relaxed);
+
         let view = self.reader.view.read();
-        let work = SyncWork {
-            journal: self.journal_work(),
-            files: std::mem::take(&mut self.dirty.files),
-            active: self.dirty.active.then(|| Arc::clone(&self.active.segment)),
-            unsynced_bytes: self
-                .dirty
-                .first_unsynced
-                .map_or(0, |first| view.end.position.saturating_sub(first.position)),
-            epochs: self.dirty.epochs.then(|| view.epochs.to_text()),
-            ..self.sync_of_names(view.end.offset, held_dir)
-        };
+        let mut work = self.directory_work(view.end.offset, held_dir);
+        // Decide this before the files are taken. Without them, the appends would seem to be all that is unsynced.
+        work.journal = self.journal_work();
+        work.files = std::mem::take(&mut self.dirty.files);
+        if self.dirty.active {
+            work.active = Some(Arc::clone(&self.active.segment));
+        }
+        if let Some(first) = self.dirty.first_unsynced {
+            work.unsynced_bytes = view.end.position.saturating_sub(first.position);
+        }
+        if self.dirty.epochs {
+            work.epochs = Some(view.epochs.to_text());
+        }
         drop(view);
-        let Dirty { is_dir_synced, epochs_changed, .. } = self.dirty;
-        self.dirty = Dirty { in_flight: true, is_dir_synced, epochs_changed, epochs_waiting, ..Dirty::default() };
+
+        self.dirty.start_sync();
         Some(work)
     }
 
@@ -265,26 +300,43 @@ impl Log {
         self.journal = Some((journal, partition));
     }
 
+    /// The journal entry that can replace this log's next fsync, if there is one.
     fn journal_work(&self) -> Option<JournalWork> {
-        let (journal, partition) = self.journal.as_ref().filter(|(journal, _)| journal.is_enabled())?;
-        let first = self.dirty.first_unsynced.filter(|_| self.dirty.active && self.dirty.is_rest_clean())?;
-        let segment = Arc::clone(&self.active.segment);
-        let length =
-            usize::try_from(segment.size() - first.position).ok().filter(|length| *length <= ENTRY_BYTES_MAX)?;
+        let (journal, partition) = self.journal.as_ref()?;
+        let first = self.dirty.first_unsynced?;
+        // Replay only writes bytes into existing segments. Any other change needs a sync of the log's own files.
+        if !journal.is_enabled() || !self.dirty.active || !self.dirty.is_rest_clean() {
+            return None;
+        }
+
+        let segment = &self.active.segment;
+        let length = usize::try_from(segment.size() - first.position).ok()?;
+        if length > ENTRY_BYTES_MAX {
+            return None;
+        }
+
         let id = SegmentId { topic_id: self.reader.topic_id, partition: *partition, base_offset: segment.base_offset };
-        Some(JournalWork { journal: Arc::clone(journal), segment, entry: Entry { segment: id, first, length } })
+        let entry = Entry { segment: id, first, length };
+        Some(JournalWork { journal: Arc::clone(journal), segment: Arc::clone(segment), entry })
     }
 
     /// Adds what was appended since `work` was taken, if the journal can take both. `work` must not have started.
     pub fn extend_sync(&mut self, work: &mut SyncWork) {
-        let (Some(taken), Some(more)) = (&mut work.journal, self.journal_work()) else { return };
-        let is_next = Arc::ptr_eq(&taken.segment, &more.segment)
-            && taken.entry.first.position + taken.entry.length as u64 == more.entry.first.position;
-        if is_next && taken.entry.length + more.entry.length <= ENTRY_BYTES_MAX {
-            taken.entry.length += more.entry.length;
-            work.up_to = self.log_end();
-            (self.dirty.active, self.dirty.first_unsynced) = (false, None);
+        let Some(taken) = &mut work.journal else { return };
+        let Some(newer) = self.journal_work() else { return };
+
+        // An entry is one range of one segment.
+        let taken_end = taken.entry.first.position + taken.entry.length as u64;
+        let is_contiguous = Arc::ptr_eq(&taken.segment, &newer.segment) && taken_end == newer.entry.first.position;
+        if !is_contiguous || taken.entry.length + newer.entry.length > ENTRY_BYTES_MAX {
+            return;
         }
+
+        // This is safe even if the journal declines the work, because its own fsync covers the same segment.
+        taken.entry.length += newer.entry.length;
+        work.up_to = self.log_end();
+        self.dirty.active = false;
+        self.dirty.first_unsynced = None;
     }
 
     /// Makes sure that the journal never replays into the segments up to this base offset, which are about to get other content.
@@ -293,8 +345,8 @@ impl Log {
         journal.release_segments(self.reader.topic_id, *partition, Offset::ZERO..=last)
     }
 
-    /// Whether the next segment is near and the names of those that there are may not survive a crash: beginning one would wait for the
-    /// disk. Where everything is synced soon anyway this is never so.
+    /// Whether the directory should be synced ahead of the next roll, which would otherwise wait for that. Only a log
+    /// whose appends are never synced needs this.
     pub fn needs_names(&self) -> bool {
         let is_near = self.active.segment.size() >= self.config.segment_bytes_max / 8;
         is_near && !self.dirty.is_dir_synced && !self.dirty.in_flight
@@ -303,15 +355,19 @@ impl Log {
     /// Work that makes the names of the segments durable, and nothing that is in them.
     pub fn take_names(&mut self) -> Option<SyncWork> {
         self.check_online().ok()?;
-        // What cannot be opened now is opened where the next segment begins.
+
+        // If this fails, the next roll syncs the directory itself.
         let held_dir = HeldDir::open(&**self.disk(), self.dir()).ok()?;
-        let work = self.sync_of_names(self.reader.synced_offset(), Some(held_dir));
-        (self.dirty.in_flight, self.dirty.dir, self.dirty.parent_dir) = (true, false, false);
+        let work = self.directory_work(self.reader.synced_offset(), Some(held_dir));
+
+        self.dirty.in_flight = true;
+        self.dirty.dir = false;
+        self.dirty.parent_dir = false;
         Some(work)
     }
 
-    /// Syncs directories and no file in them.
-    fn sync_of_names(&self, up_to: Offset, held_dir: Option<HeldDir>) -> SyncWork {
+    /// Work that syncs directories, and no file in them.
+    fn directory_work(&self, up_to: Offset, held_dir: Option<HeldDir>) -> SyncWork {
         SyncWork {
             up_to,
             disk: Arc::clone(&self.reader.disk),
@@ -330,36 +386,39 @@ impl Log {
 
     /// `partition.metadata` and the log's directory, as far as they have to be synced.
     fn open_unsynced(&self) -> Result<(Option<MetadataFile>, Option<HeldDir>), DiskError> {
-        let metadata = self.dirty.metadata.then(|| partition_metadata::open(&**self.disk(), self.dir())).transpose()?;
+        let disk = &**self.disk();
         let needs_dir = self.dirty.dir || self.dirty.epochs || self.dirty.epochs_waiting.load(Ordering::Relaxed);
-        let held_dir = needs_dir.then(|| HeldDir::open(&**self.disk(), self.dir())).transpose()?;
+
+        let metadata = if self.dirty.metadata { Some(partition_metadata::open(disk, self.dir())?) } else { None };
+        let held_dir = if needs_dir { Some(HeldDir::open(disk, self.dir())?) } else { None };
         Ok((metadata, held_dir))
     }
 
-    /// Whether earlier work has not been reported as done.
+    /// Whether a sync is in flight.
     pub fn is_syncing(&self) -> bool {
         self.dirty.in_flight
     }
 
-    /// Counts no more than what is below `offset` as durable: what comes after it is about to be cut off.
+    /// Lowers the synced offset before the log is truncated to `offset`.
     pub fn forget_synced(&mut self, offset: Offset) {
         let mut view = self.reader.view.write();
         view.synced = view.synced.min(offset);
     }
 
-    /// Whether so many files wait to be synced that those who sync nothing should.
+    /// Whether so many unsynced files are open that the log needs a sync, whatever its flush policy.
     pub fn holds_many_files(&self) -> bool {
         self.dirty.files.len() >= UNSYNCED_FILES_MAX
     }
 
-    /// Whether files are open for nothing but to be synced.
+    /// Whether any file is open only because it is unsynced.
     pub fn holds_files(&self) -> bool {
         !self.dirty.files.is_empty()
     }
 
-    /// Says that the work whose `up_to` this is has succeeded.
+    /// Records that the sync in flight has succeeded. `up_to` is [`SyncWork::up_to`].
     pub fn synced(&mut self, up_to: Offset) {
         self.dirty.in_flight = false;
+        // A segment that was created during the sync is not covered by it.
         self.dirty.is_dir_synced = !self.dirty.dir;
         self.reader.note_synced(up_to);
     }

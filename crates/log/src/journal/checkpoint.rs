@@ -1,4 +1,6 @@
-//! A checkpoint: syncs the segments that the journal has entries of, and frees those entries.
+//! A journal checkpoint: syncs the segments that have entries in the journal, and then frees those entries.
+//!
+//! In that order, an acknowledged record is always durable in the journal, in its segment, or in both.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -19,19 +21,29 @@ impl Journal {
     /// # Errors
     /// As [`Journal::maintain`].
     pub fn checkpoint(&self) -> Result<(), LogError> {
+        // Locked to the end, so that one checkpoint runs at a time.
         let volume = self.volume.lock();
-        let head = self.ring.lock().as_ref().filter(|ring| ring.head > ring.header.tail).map(|ring| ring.head);
-        assert!(head.is_none() || volume.is_some(), "the volume is open before the journal has entries");
-        let (Some(volume), Some(tail)) = (&*volume, head) else { return Ok(()) };
+
+        // Read the head before listing the segments. Every round below it has registered its segments by then.
+        let new_tail = match &*self.ring.lock() {
+            Some(ring) if ring.head > ring.header.tail => ring.head,
+            _ => return Ok(()),
+        };
         let paths: Vec<PathBuf> = self.segments.lock().values_mut().map(Journaled::start_sync).collect();
+
+        // After a failed fsync, another may succeed although the data is lost. The entries are then the only copy.
         self.check_online()?;
+        let volume = volume.as_ref().expect("the volume is open before the journal has entries");
         if !planted::is("journal-reused-before-segment-sync") {
             sync_segments(&*self.disk, &**volume, &self.dir, &paths).map_err(|error| self.sync_failed(&error))?;
         }
+
         if let Some(ring) = &mut *self.ring.lock() {
-            self.move_tail(ring, tail).inspect_err(|error| self.fail_unless_full(error))?;
+            self.move_tail(ring, new_tail).inspect_err(|error| self.fail_unless_full(error))?;
         }
-        self.segments.lock().retain(|_, segment| segment.last_round >= tail);
+
+        // This comes last, because `release` takes a segment that is not listed for one that replay cannot touch.
+        self.segments.lock().retain(|_, segment| segment.last_round >= new_tail);
         Ok(())
     }
 
@@ -42,13 +54,17 @@ impl Journal {
         assert!(tail <= ring.head, "the tail never passes the head");
         // Replay would take both headers for damaged.
         assert!(tail.is_multiple_of(BLOCK_BYTES), "the tail is at the start of a block");
+
         self.check_online()?;
         let header = Header { tail, ..ring.header };
         for position in HEADER_POSITIONS {
             ring.file.write_at(&header.to_block(), position).context("write", &self.path)?;
             self.sync(&*ring.file)?;
         }
+
+        // Rounds may overwrite the freed space only now that no header sends replay there.
         ring.header = header;
+        // An idle journal keeps no buffer.
         ring.frame = Vec::new();
         Ok(())
     }
@@ -61,22 +77,25 @@ impl Journal {
         self.release_segments(topic_id, partition, Offset::ZERO..=Offset(i64::MAX))
     }
 
+    /// Forces a checkpoint if any of these segments has entries.
     pub(crate) fn release_segments(
         &self,
         topic_id: Uuid,
         partition: PartitionIndex,
         base_offsets: RangeInclusive<Offset>,
     ) -> Result<(), LogError> {
-        let id = |base_offset: &Offset| SegmentId { topic_id, partition, base_offset: *base_offset };
-        let has_entries =
-            self.segments.lock().range(id(base_offsets.start())..=id(base_offsets.end())).next().is_some();
+        let first = SegmentId { topic_id, partition, base_offset: *base_offsets.start() };
+        let last = SegmentId { topic_id, partition, base_offset: *base_offsets.end() };
+
+        let has_entries = self.segments.lock().range(first..=last).next().is_some();
         if has_entries { self.checkpoint() } else { Ok(()) }
     }
 }
 
 impl Ring {
+    /// A checkpoint starts when the ring is half full, so that rounds can use the other half meanwhile.
     pub(super) fn needs_checkpoint(&self) -> bool {
-        self.head - self.header.tail >= self.header.capacity / 2 || self.gap_end > self.header.tail
+        self.head - self.header.tail >= self.header.capacity / 2 || self.has_gap()
     }
 }
 
@@ -90,7 +109,7 @@ pub(super) fn sync_segments(
     if paths.len() >= LOGS_WORTH_A_VOLUME_SYNC && volume.is_reliable() {
         return volume.sync_all().context("sync", log_dir);
     }
-    let is_gone = |result: &io::Result<()>| result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+
     for path in paths {
         let opened = match disk.open(path) {
             // The caller may hold a log's lock, and the volume is open already.
@@ -100,13 +119,20 @@ pub(super) fn sync_segments(
             Err(error) if is_out_of_descriptors(&error) => wait_for_descriptor(|| disk.open(path)),
             opened => opened,
         };
+
         let mut synced = opened.and_then(|file| file.sync_data());
-        if is_gone(&synced) {
+        if is_not_found(&synced) {
             synced = disk.sync_dir(path.parent().unwrap_or(log_dir));
         }
-        if !is_gone(&synced) {
+        if !is_not_found(&synced) {
             synced.context("sync", path)?;
         }
     }
+
+    // This covers the partitions whose whole directory is gone.
     disk.sync_dir(log_dir).context("sync", log_dir)
+}
+
+fn is_not_found(result: &io::Result<()>) -> bool {
+    result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }

@@ -1,7 +1,9 @@
 //! A round: copies what logs have appended into the journal, and syncs it once.
 //!
-//! The bytes are read back from the segments, which finds them in the page cache. So an append holds no memory until its round.
+//! A round has one entry for each log, and packs its entries into one or more frames. The bytes are read back from the
+//! segments, which finds them in the page cache. So an append holds no memory while it waits for its round.
 
+use std::io;
 use std::sync::Arc;
 
 use stream_types::planted;
@@ -25,100 +27,151 @@ pub(crate) struct JournalWork {
 }
 
 impl Journal {
-    /// Makes the work of many logs durable with one fsync. Returns for each whether it is done; the others need [`SyncWork::run`].
+    /// Makes the appends to many logs durable with one fsync.
+    ///
+    /// Returns for each work whether it is committed. The journal has declined the others, which need [`SyncWork::run`].
     ///
     /// # Errors
     /// When the directory is offline, or has gone offline now. All the work has failed then.
     pub fn commit<'a>(&self, works: impl ExactSizeIterator<Item = &'a SyncWork>) -> Result<Vec<bool>, LogError> {
-        let count = works.len();
+        let mut committed = vec![false; works.len()];
+
+        // Locked until the fsync has returned. Replay relies on it: a round is durable before the next one is written.
         let mut ring = self.ring.lock();
         self.check_online()?;
-        let Some(ring) = ring.as_mut().filter(|ring| ring.gap_end <= ring.header.tail) else {
-            return Ok(vec![false; count]);
-        };
-        match self.write_round(ring, works) {
-            Ok(taken) if !taken.contains(&true) || planted::is("acknowledged-before-journal-sync") => Ok(taken),
-            Ok(taken) => self.sync(&*ring.file).map(|()| taken),
-            // A copy-on-write file system needs space to overwrite.
-            Err(error) if error.is_no_space() => {
-                ring.gap_end = ring.head;
-                Ok(vec![false; count])
-            }
-            Err(error) => {
-                self.health.fail(&error.to_string());
-                Err(error)
-            }
+        let Some(ring) = ring.as_mut() else { return Ok(committed) };
+        if ring.has_gap() {
+            return Ok(committed);
         }
+
+        if let Err(error) = self.write_round(ring, works, &mut committed) {
+            if !error.is_no_space() {
+                self.health.fail(&error.to_string());
+                return Err(error);
+            }
+            // A copy-on-write file system needs space to overwrite. Nothing of this round is synced, so decline it all.
+            ring.gap_end = ring.head;
+            committed.fill(false);
+        }
+
+        if committed.contains(&true) && !planted::is("acknowledged-before-journal-sync") {
+            self.sync(&*ring.file)?;
+        }
+        Ok(committed)
     }
 
+    /// Writes the frames of a round, and marks in `written` which works are in them.
     fn write_round<'a>(
         &self,
         ring: &mut Ring,
         works: impl Iterator<Item = &'a SyncWork>,
-    ) -> Result<Vec<bool>, LogError> {
+        written: &mut [bool],
+    ) -> Result<(), LogError> {
+        // A round is identified by the sequence number of its first frame.
         let round = ring.head;
-        let mut taken = Vec::new();
         ring.frame.resize(FRAME_HEADER_BYTES, 0);
-        for work in works {
-            let Some(work) = work.journal.as_ref().filter(|work| std::ptr::eq(&*work.journal, self)) else {
-                taken.push(false);
+
+        for (work, is_written) in works.zip(written) {
+            let Some(work) = &work.journal else { continue };
+            // Replay finds only the segments of its own log directory.
+            if !std::ptr::eq(&*work.journal, self) {
                 continue;
-            };
-            let bytes = ENTRY_HEADER_BYTES + work.entry.length;
-            if ring.frame.len() + bytes > FRAME_BYTES_MAX {
+            }
+
+            if ring.frame.len() + work.entry_bytes() > FRAME_BYTES_MAX {
                 self.write_frame(ring, round)?;
             }
-            let before = ring.frame.len();
-            let is_taken = ring.has_room(before + bytes) && copy(work, &mut ring.frame) && self.register(work, round);
-            if !is_taken {
-                ring.frame.truncate(before);
-            }
-            taken.push(is_taken);
+            *is_written = self.add_entry(ring, work, round);
         }
-        self.write_frame(ring, round)?;
-        Ok(taken)
+
+        self.write_frame(ring, round)
     }
 
-    fn write_frame(&self, ring: &mut Ring, round: u64) -> Result<(), LogError> {
-        if ring.frame.len() > FRAME_HEADER_BYTES {
-            // Replay would stop at the gap, or at the oversized frame, and lose acknowledged records.
-            assert!(ring.gap_end <= ring.header.tail, "no frame follows a gap until a checkpoint has passed it");
-            assert!(ring.frame.len() <= FRAME_BYTES_MAX, "a frame is no larger than replay accepts");
-            let sequence = ring.head;
-            ring.head += padded(ring.frame.len());
-            assert!(ring.head <= ring.header.tail + ring.header.capacity, "a frame overwrites only freed entries");
-            ring.header.write_frame(&*ring.file, &mut ring.frame, sequence, round).context("write", &self.path)?;
-            ring.frame.truncate(FRAME_HEADER_BYTES);
+    /// Adds an entry to the current frame. Returns `false`, and leaves the frame as it was, to decline the work.
+    fn add_entry(&self, ring: &mut Ring, work: &JournalWork, round: u64) -> bool {
+        let frame_bytes = ring.frame.len();
+        if !ring.has_room(frame_bytes + work.entry_bytes()) {
+            return false;
         }
-        Ok(())
+
+        // A read error need not fail the round: the log's own fsync does without the bytes.
+        if work.copy_to(&mut ring.frame).is_err() || !self.register_segment(work, round) {
+            ring.frame.truncate(frame_bytes);
+            return false;
+        }
+        true
     }
 
-    /// Declines a segment that was deleted or moved while its work waited: another log may have its name by now.
-    fn register(&self, work: &JournalWork, round: u64) -> bool {
+    /// Records that a checkpoint has to sync the segment before it frees this round. Returns `false` to decline the work.
+    fn register_segment(&self, work: &JournalWork, round: u64) -> bool {
+        // The segment may have been deleted or moved while its work waited, and another log may get its name. That log
+        // first calls `release`, which takes this lock: either it finds the entry, or we find the segment retired.
         let mut segments = self.segments.lock();
         if work.segment.is_retired() {
             return false;
         }
-        let new = || Journaled { path: work.segment.log_path(), last_round: round, unsynced_bytes: 0 };
-        let journaled = segments.entry(work.entry.segment).or_insert_with(new);
+
+        let journaled = segments.entry(work.entry.segment).or_insert_with(|| Journaled {
+            path: work.segment.log_path(),
+            last_round: round,
+            unsynced_bytes: 0,
+        });
         journaled.last_round = round;
         journaled.unsynced_bytes += work.entry.length as u64;
         true
     }
+
+    /// Writes the current frame, if it has entries, and starts the next.
+    fn write_frame(&self, ring: &mut Ring, round: u64) -> Result<(), LogError> {
+        if ring.frame.len() == FRAME_HEADER_BYTES {
+            return Ok(());
+        }
+
+        // Replay would stop at the gap, or at the oversized frame, and lose acknowledged records.
+        assert!(!ring.has_gap(), "no frame follows a gap until a checkpoint has passed it");
+        assert!(ring.frame.len() <= FRAME_BYTES_MAX, "a frame is no larger than replay accepts");
+
+        // The head moves first. A failed write may leave a part of the frame behind, so its sequence number is spent.
+        let sequence = ring.head;
+        ring.head += padded(ring.frame.len());
+        assert!(ring.head <= ring.header.tail + ring.header.capacity, "a frame overwrites only freed entries");
+
+        ring.header.write_frame(&*ring.file, &mut ring.frame, sequence, round).context("write", &self.path)?;
+        ring.frame.truncate(FRAME_HEADER_BYTES);
+        Ok(())
+    }
 }
 
-/// Adds the entry to a frame; whether its segment could be read.
-fn copy(work: &JournalWork, frame: &mut Vec<u8>) -> bool {
-    work.entry.put(frame);
-    let start = frame.len();
-    frame.resize(start + work.entry.length, 0);
-    work.segment.file().and_then(|file| read_exact(&*file, &mut frame[start..], work.entry.first.position)).is_ok()
+impl JournalWork {
+    /// The size of the entry in a frame.
+    fn entry_bytes(&self) -> usize {
+        ENTRY_HEADER_BYTES + self.entry.length
+    }
+
+    /// Adds the entry's header and its batches to a frame.
+    fn copy_to(&self, frame: &mut Vec<u8>) -> io::Result<()> {
+        let file = self.segment.file()?;
+        self.entry.put(frame);
+
+        let start = frame.len();
+        frame.resize(start + self.entry.length, 0);
+        read_exact(&*file, &mut frame[start..], self.entry.first.position)
+    }
 }
 
 impl Ring {
+    /// Whether replay would come to a frame that could not be written.
+    pub(super) fn has_gap(&self) -> bool {
+        self.gap_end > self.header.tail
+    }
+
     fn has_room(&self, frame_bytes: usize) -> bool {
-        let is_growing = self.header.prepared < self.header.capacity;
-        self.head + padded(frame_bytes)
-            <= if is_growing { self.header.prepared } else { self.header.tail + self.header.capacity }
+        let frame_end = self.head + padded(frame_bytes);
+        if self.header.prepared < self.header.capacity {
+            // The file is still growing, and another thread may be writing zeros beyond this point.
+            frame_end <= self.header.prepared
+        } else {
+            frame_end <= self.header.tail + self.header.capacity
+        }
     }
 }

@@ -1,14 +1,15 @@
-//! Group commit: a log has at most one sync under way, and what is appended meanwhile gathers for the next.
+//! Group commit: a log has at most one sync in flight, and what is appended meanwhile waits for the next.
 //!
-//! Small appends go to the journal of their log directory, which has a thread of its own. Other work syncs its own files, side by side
-//! on a few threads, because a device takes sixteen syncs at once in hardly more time than one. Threads start when first needed.
+//! Small appends go to the journal of their log directory, which has its own thread. Other work syncs its own files on
+//! a pool of threads, because a device completes several syncs at once in hardly more time than one. Threads start
+//! when they are first needed.
 
 use std::collections::VecDeque;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
+use std::{io, mem};
 
 use parking_lot::{Condvar, Mutex};
 use stream_host::{Host, spawn_thread};
@@ -24,9 +25,10 @@ use crate::telemetry::metrics::Latency;
 
 const SYNC_THREADS_MAX: usize = 8;
 
-pub(super) type Dirty = (Arc<Partition>, SyncWork);
+/// A partition, and what has to be synced of its log.
+pub(super) type PendingSync = (Arc<Partition>, SyncWork);
 
-/// Work for any of the syncing threads.
+/// Work for any thread of the pool.
 #[derive(Debug)]
 pub(super) enum Job {
     Sync(Arc<Partition>, Box<SyncWork>),
@@ -36,7 +38,7 @@ pub(super) enum Job {
 #[derive(Debug, Default)]
 struct Queue {
     jobs: VecDeque<Job>,
-    idle: usize,
+    idle_threads: usize,
     threads: Vec<JoinHandle<()>>,
     stopping: bool,
 }
@@ -82,76 +84,72 @@ impl Flusher {
     /// Starts with one thread. `latency` records the duration of each sync.
     ///
     /// # Errors
-    /// When the operating system gives no thread.
+    /// When the thread cannot be started.
     pub(crate) fn start(host: Arc<dyn Host>, clock: Clock, latency: Arc<Latency>) -> io::Result<Flusher> {
-        let (queue, arrived, journals, arriving) = Default::default();
-        let flusher = Flusher { shared: Arc::new(Shared { host, queue, arrived, journals, arriving, clock, latency }) };
+        let shared = Shared {
+            host,
+            queue: Mutex::default(),
+            arrived: Condvar::new(),
+            journals: Mutex::default(),
+            arriving: AtomicUsize::new(0),
+            clock,
+            latency,
+        };
+        let flusher = Flusher { shared: Arc::new(shared) };
+
+        // With one thread every job gets done, even if no other can be started later.
         let first = flusher.spawn("0", Flusher::run)?;
         flusher.shared.queue.lock().threads.push(first);
         Ok(flusher)
     }
 
-    /// Has each work synced soon; its partition learns of it.
-    pub(crate) fn submit(&self, works: impl IntoIterator<Item = Dirty>) {
-        let (mut jobs, mut is_any_journaled) = (Vec::new(), false);
-        for (partition, work) in works {
+    /// Queues each sync for its journal or for the pool. Its partition gets the result in `Partition::next_sync`.
+    pub(crate) fn submit(&self, syncs: impl IntoIterator<Item = PendingSync>) {
+        let mut jobs = Vec::new();
+        let mut is_any_journaled = false;
+
+        for (partition, work) in syncs {
+            // Locked until the sync is queued. Otherwise `stop_journals` could end the thread first, and lose the sync.
             let mut journals = self.shared.journals.lock();
-            match work.journal().and_then(|journal| self.writer_of(&mut journals, journal)) {
-                Some(writer) => {
-                    partition.route.set_journal(writer);
-                    writer.add(self, (partition, work));
-                    is_any_journaled = true;
-                }
-                None => jobs.push(Job::Sync(partition, Box::new(work))),
+            if let Some(journal) = work.journal()
+                && let Some(writer) = self.find_or_start_writer(&mut journals, journal)
+            {
+                partition.route.set_journal(writer);
+                writer.add_sync(self, (partition, work));
+                is_any_journaled = true;
+            } else {
+                jobs.push(Job::Sync(partition, Box::new(work)));
             }
         }
+
         self.queue(jobs);
+        // Only now, so that these syncs share a round.
         if is_any_journaled {
             self.wake_journals();
         }
     }
 
-    /// `None` if the journal has no thread and cannot get one.
-    fn writer_of<'a>(&self, journals: &'a mut Journals, journal: &Arc<Journal>) -> Option<&'a Arc<JournalWriter>> {
-        let is_its = |writer: &JournalWriter| Arc::ptr_eq(&writer.journal, journal);
-        if !journals.stopping && !journals.writers.iter().any(|(writer, _)| is_its(writer)) {
-            let writer = Arc::new(JournalWriter::new(Arc::clone(journal)));
-            let in_thread = Arc::clone(&writer);
-            journals.writers.push((writer, self.spawn("journal", move |flusher| in_thread.run(flusher)).ok()?));
-        }
-        journals.writers.iter().map(|(writer, _)| writer).find(|writer| is_its(writer))
-    }
-
-    fn wake_journals(&self) {
-        self.shared.journals.lock().writers.iter().for_each(|(writer, _)| writer.wake(self));
-    }
-
+    /// Queues jobs for the pool.
     pub(super) fn queue(&self, jobs: Vec<Job>) {
         if jobs.is_empty() {
             return;
         }
+
         let mut queue = self.shared.queue.lock();
         for job in jobs {
             match job {
                 Job::Sync(..) => queue.jobs.push_back(job),
-                // The syncs that wait may be those that a full journal has declined.
+                // Maintenance goes first: the syncs that wait may be those that a full journal has declined.
                 Job::Maintain { .. } => queue.jobs.push_front(job),
             }
-            if queue.idle > 0 {
+            if queue.idle_threads > 0 {
                 self.shared.arrived.notify_one();
             }
         }
-        if queue.stopping {
-            return;
-        }
-        let busy_threads = queue.threads.len() - queue.idle;
-        let wanted = (busy_threads + queue.jobs.len()).min(SYNC_THREADS_MAX);
-        while queue.threads.len() < wanted {
-            match self.spawn(&queue.threads.len().to_string(), Flusher::run) {
-                Ok(thread) => queue.threads.push(thread),
-                // Those that run do the work, only later.
-                Err(_) => break,
-            }
+
+        // `stop` has taken the threads that it will join.
+        if !queue.stopping {
+            self.grow_pool(&mut queue);
         }
     }
 
@@ -160,10 +158,14 @@ impl Flusher {
         let start = self.now();
         let result = work.run();
         drop(permit);
-        self.observe(self.now().since(start), partition.awaits_syncs().then_some(&work));
-        self.submit(partition.next_sync(&work, result).map(|work| (partition, work)));
+        self.record_sync(self.now().since(start), partition.awaits_syncs().then_some(&work));
+
+        if let Some(next_work) = partition.next_sync(&work, result) {
+            self.submit([(partition, next_work)]);
+        }
     }
 
+    /// Announces appends that the next round should wait for.
     pub(super) fn arriving(&self) -> Arriving {
         self.shared.arriving.fetch_add(1, Ordering::AcqRel);
         Arriving(self.clone())
@@ -181,55 +183,52 @@ impl Flusher {
         self.shared.clock.monotonic()
     }
 
-    /// `awaited` is work of that sync for which a producer has waited.
-    pub(super) fn observe(&self, sync_time: Duration, awaited: Option<&SyncWork>) {
-        self.shared.latency.observe(sync_time);
+    /// Records the duration of a sync. `awaited` is a part of it that a producer has waited for.
+    pub(super) fn record_sync(&self, duration: Duration, awaited: Option<&SyncWork>) {
+        self.shared.latency.observe(duration);
+
+        // A slow background sync delays no producer, so it is no reason to throttle other I/O.
         if let Some(work) = awaited
             && let Some(throttle) = work.throttle()
         {
-            throttle.record_sync(sync_time, work.large_bytes());
+            throttle.record_sync(duration, work.large_bytes());
         }
     }
 
     /// Finishes the rounds. From here on every log syncs its own files.
     pub(super) fn stop_journals(&self) {
-        let journals =
-            std::mem::replace(&mut *self.shared.journals.lock(), Journals { writers: Vec::new(), stopping: true });
-        for (writer, thread) in journals.writers {
+        let mut journals = self.shared.journals.lock();
+        journals.stopping = true;
+        let writers = mem::take(&mut journals.writers);
+        // A journal's last round may call `submit`, which needs this lock.
+        drop(journals);
+
+        for (writer, thread) in writers {
             writer.stop();
+            // A panic in the thread has aborted the process already.
             let _ = thread.join();
         }
     }
 
-    /// Finishes what is queued and ends the threads. A panic in one of them has aborted the process already.
+    /// Finishes the queued jobs and ends the pool's threads.
     pub(crate) fn stop(&self) {
-        let threads = {
-            let mut queue = self.shared.queue.lock();
-            queue.stopping = true;
-            std::mem::take(&mut queue.threads)
-        };
+        let mut queue = self.shared.queue.lock();
+        queue.stopping = true;
+        let threads = mem::take(&mut queue.threads);
+        drop(queue);
+
         self.shared.arrived.notify_all();
         for thread in threads {
             let _ = thread.join();
         }
     }
 
-    fn spawn(&self, name: &str, run: impl FnOnce(&Flusher) + Send + 'static) -> io::Result<JoinHandle<()>> {
-        let flusher = self.clone();
-        spawn_thread(
-            &self.shared.host,
-            thread::Builder::new().name(format!("flusher-{name}")).stack_size(256 * 1024),
-            move || run(&flusher),
-        )
-    }
-
+    /// The main loop of a thread of the pool.
     fn run(&self) {
         while let Some(job) = self.next_job() {
             match job {
                 Job::Sync(partition, work) => {
-                    // A follower's sync is part of replication, which is not throttled.
-                    let bytes = work.large_bytes().filter(|_| partition.is_leading());
-                    let permit = bytes.and_then(|bytes| work.throttle()?.acquire(Bulk::LargeSync, bytes));
+                    let permit = wait_for_permit(&partition, &work);
                     self.sync_here(partition, *work, permit);
                 }
                 Job::Maintain { writer, kind } => writer.maintain(self, kind),
@@ -237,13 +236,70 @@ impl Flusher {
         }
     }
 
+    /// Waits for a job. Returns `None` once the flusher is stopping and no job is left.
     fn next_job(&self) -> Option<Job> {
         let mut queue = self.shared.queue.lock();
         while queue.jobs.is_empty() && !queue.stopping {
-            queue.idle += 1;
+            queue.idle_threads += 1;
             self.shared.arrived.wait(&mut queue);
-            queue.idle -= 1;
+            queue.idle_threads -= 1;
         }
         queue.jobs.pop_front()
     }
+
+    /// Starts threads until each job has one, up to the limit.
+    fn grow_pool(&self, queue: &mut Queue) {
+        let busy_threads = queue.threads.len() - queue.idle_threads;
+        let needed_threads = (busy_threads + queue.jobs.len()).min(SYNC_THREADS_MAX);
+
+        for index in queue.threads.len()..needed_threads {
+            // After a failure the existing threads do the work, only later.
+            let Ok(thread) = self.spawn(&index.to_string(), Flusher::run) else { return };
+            queue.threads.push(thread);
+        }
+    }
+
+    /// Returns `None` if the journal has no thread and cannot get one.
+    fn find_or_start_writer<'a>(
+        &self,
+        journals: &'a mut Journals,
+        journal: &Arc<Journal>,
+    ) -> Option<&'a Arc<JournalWriter>> {
+        let found = journals.writers.iter().position(|(writer, _)| Arc::ptr_eq(&writer.journal, journal));
+        if let Some(index) = found {
+            return Some(&journals.writers[index].0);
+        }
+        if journals.stopping {
+            return None;
+        }
+
+        let writer = Arc::new(JournalWriter::new(Arc::clone(journal)));
+        let in_thread = Arc::clone(&writer);
+        let thread = self.spawn("journal", move |flusher| in_thread.run(flusher)).ok()?;
+        journals.writers.push((writer, thread));
+        journals.writers.last().map(|(writer, _)| writer)
+    }
+
+    fn wake_journals(&self) {
+        let journals = self.shared.journals.lock();
+        for (writer, _) in &journals.writers {
+            writer.wake(self);
+        }
+    }
+
+    fn spawn(&self, name: &str, run: impl FnOnce(&Flusher) + Send + 'static) -> io::Result<JoinHandle<()>> {
+        let flusher = self.clone();
+        let builder = thread::Builder::new().name(format!("flusher-{name}")).stack_size(256 * 1024);
+        spawn_thread(&self.shared.host, builder, move || run(&flusher))
+    }
+}
+
+/// Makes a large sync wait for the disk's throttle. Returns `None` if the sync is not throttled.
+fn wait_for_permit(partition: &Partition, work: &SyncWork) -> Option<Permit> {
+    let bytes = work.large_bytes()?;
+    // A follower's sync is part of replication, which is exempt.
+    if !partition.is_leading() {
+        return None;
+    }
+    work.throttle()?.acquire(Bulk::LargeSync, bytes)
 }

@@ -1,35 +1,48 @@
-//! The thread that runs the rounds of one log directory's journal. The flusher's other threads do its checkpoints.
+//! The thread that runs the rounds of one log directory's journal.
+//!
+//! A round appends the small batches that are queued here, commits all waiting logs with one fsync, and reports the
+//! result to their partitions, which then acknowledge the batches. [`RoundPacing`] decides when it starts.
+//!
+//! - One round runs at a time. Work that arrives during its fsync waits for the next.
+//! - At most one maintenance job runs beside it, on another of the flusher's threads.
+//! - `state` is never locked during disk I/O, because connections lock it to queue their batches.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{io, mem};
 
 use parking_lot::{Condvar, Mutex};
-use stream_log::AppendOrigin;
 use stream_log::journal::Journal;
+use stream_log::{AppendOrigin, LogError};
 use stream_types::{Monotonic, limits};
 
 use super::append::{Gathered, append_all, gather};
-use super::flusher::{Dirty, Flusher, Job};
-use super::round_pacing::RoundPacing;
+use super::flusher::{Flusher, Job, PendingSync};
+use super::round_pacing::{Progress, RoundPacing};
 use super::worker::AppendRequest;
 
-/// An entry stays in the journal for about this long at most. Idle logs keep their files open for longer, so no write error is missed.
+/// An entry stays in the journal for about this long at most. Idle logs keep their files open for longer, so no write
+/// error is missed.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(10);
 /// At most one segment is synced ahead of its checkpoint in this time, which bounds the additional IOPS.
 const WRITE_BACK_INTERVAL: Duration = Duration::from_millis(50);
 /// With more batches than this in a round, the workers append the rest in parallel.
 const FEW_APPENDS: usize = 32;
-const RETRY_WITHOUT_SPACE: Duration = Duration::from_secs(1);
+const NO_SPACE_BACKOFF: Duration = Duration::from_secs(1);
+const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
-/// What another thread does for the journal, before it creates, extends or frees what is needed.
+/// A job that is too slow for the journal's own thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Maintenance {
+    /// Sync all journaled segments and free their entries.
     Checkpoint,
+    /// Sync the busiest segment, so that the next checkpoint has less to write.
     WriteBack,
+    /// Create or extend the file, or free space in it. The other jobs end with this too.
     Space,
 }
 
+/// The queue of a journal's thread.
 #[derive(Debug)]
 pub(super) struct JournalWriter {
     pub(super) journal: Arc<Journal>,
@@ -39,9 +52,12 @@ pub(super) struct JournalWriter {
 
 #[derive(Debug, Default)]
 struct State {
-    waiting: Vec<Dirty>,
+    /// Logs that are written, and wait for the next fsync.
+    syncs: Vec<PendingSync>,
+    /// Batches that the next round appends first.
     appends: Vec<AppendRequest>,
-    first_came: Monotonic,
+    /// When the oldest of these syncs and appends was queued.
+    first_queued_at: Monotonic,
     pacing: RoundPacing,
     /// When the thread wakes by itself; `None` while it works.
     sleeps_until: Option<Monotonic>,
@@ -50,10 +66,12 @@ struct State {
     stopping: bool,
 }
 
-impl State {
-    fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.appends.is_empty()
-    }
+/// When periodic maintenance is due.
+#[derive(Debug, Default)]
+struct Schedule {
+    /// `None` if no round has run since the last periodic checkpoint.
+    checkpoint_at: Option<Monotonic>,
+    write_back_at: Monotonic,
 }
 
 impl JournalWriter {
@@ -61,28 +79,46 @@ impl JournalWriter {
         JournalWriter { journal, state: Mutex::default(), changed: Condvar::new() }
     }
 
-    /// Adds work to the next round; call [`JournalWriter::wake`] afterwards.
-    pub(super) fn add(&self, flusher: &Flusher, dirty: Dirty) {
-        let mut state = self.state.lock();
-        if state.is_empty() {
-            state.first_came = flusher.now();
+    /// The thread's main loop.
+    pub(super) fn run(self: &Arc<Self>, flusher: &Flusher) {
+        let mut schedule = Schedule::default();
+
+        while self.await_round(flusher, schedule.checkpoint_at) {
+            let round = self.take_round(flusher);
+            if !round.is_empty() {
+                self.commit(flusher, round);
+                schedule.checkpoint_at.get_or_insert(flusher.now().plus(CHECKPOINT_WITHIN));
+            }
+
+            self.start_due_maintenance(flusher, &mut schedule, flusher.now());
         }
-        state.waiting.push(dirty);
     }
 
-    /// Has a batch appended at the start of the next round. Gives it back if too many wait, or if the thread stops.
+    /// Queues a written log for the next round. Call [`JournalWriter::wake`] afterwards.
+    pub(super) fn add_sync(&self, flusher: &Flusher, sync: PendingSync) {
+        let mut state = self.state.lock();
+        if state.is_empty() {
+            state.first_queued_at = flusher.now();
+        }
+        state.syncs.push(sync);
+    }
+
+    /// Queues a batch for the start of the next round. Returns it if the queue is full, or if the thread is stopping.
     pub(super) fn add_append(&self, flusher: &Flusher, request: AppendRequest) -> Option<AppendRequest> {
         let mut state = self.state.lock();
         let is_full = state.appends.len() >= limits::WORKER_MAILBOX_EVENTS_MAX;
+        // As in a worker's mailbox, the limit is for clients, which retry. The broker's own batches are exempt.
         if state.stopping || (is_full && request.reply.origin() == AppendOrigin::Client) {
             return Some(request);
         }
+
         if state.is_empty() {
-            state.first_came = flusher.now();
+            state.first_queued_at = flusher.now();
         }
         state.pacing.record_batch(request.batch.size());
         state.appends.push(request);
         drop(state);
+
         self.wake(flusher);
         None
     }
@@ -91,135 +127,181 @@ impl JournalWriter {
         self.state.lock().appends.len() < FEW_APPENDS
     }
 
-    /// Wakes the thread if it would oversleep the start of the next round.
+    /// Wakes the thread if it would sleep past the start of the next round.
     pub(super) fn wake(&self, flusher: &Flusher) {
         let mut state = self.state.lock();
-        if !state.is_empty() && state.sleeps_until.is_some_and(|until| self.start(flusher, &state) < until) {
-            state.sleeps_until = None;
-            drop(state);
-            self.changed.notify_one();
+        // No wake-up is lost: a working thread checks the queue under this lock before it sleeps.
+        let Some(sleeps_until) = state.sleeps_until else { return };
+        if state.is_empty() || self.next_round_at(flusher, &state) >= sleeps_until {
+            return;
         }
+
+        state.sleeps_until = None;
+        drop(state);
+        self.changed.notify_one();
     }
 
-    /// Ends the thread after the work that it has.
+    /// Ends the thread once its queue is empty.
     pub(super) fn stop(&self) {
         self.state.lock().stopping = true;
         self.changed.notify_one();
     }
 
-    pub(super) fn run(self: &Arc<Self>, flusher: &Flusher) {
-        let (mut checkpoint_at, mut write_back_at) = (None, Monotonic::default());
-        while self.await_round(flusher, checkpoint_at) {
-            let round = self.take_round(flusher);
-            if !round.is_empty() {
-                self.commit(flusher, round);
-                checkpoint_at.get_or_insert(flusher.now().plus(CHECKPOINT_WITHIN));
-            }
-            let now = flusher.now();
-            if checkpoint_at.is_some_and(|at| at <= now) {
-                let is_started = self.start_maintenance(flusher, Maintenance::Checkpoint);
-                // Other maintenance may be running, and frees no old entries.
-                checkpoint_at = (!is_started).then(|| now.plus(WRITE_BACK_INTERVAL));
-            } else if self.journal.needs_maintenance() {
-                self.start_maintenance(flusher, Maintenance::Space);
-            } else if write_back_at <= now {
-                write_back_at = now.plus(WRITE_BACK_INTERVAL);
-                if self.journal.needs_write_back() {
-                    self.start_maintenance(flusher, Maintenance::WriteBack);
-                }
-            }
-        }
-    }
-
-    fn start(&self, flusher: &Flusher, state: &State) -> Monotonic {
-        state.pacing.start(state.first_came, self.received(state), flusher.is_arriving())
-    }
-
-    fn received(&self, state: &State) -> u64 {
-        self.journal.appended_batches() + state.appends.len() as u64
-    }
-
-    /// Waits until a round is due, or until `deadline`. Returns `false` to stop.
-    fn await_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> bool {
-        let mut state = self.state.lock();
-        loop {
-            let now = flusher.now();
-            let until = match state.is_empty() {
-                true if state.stopping => return false,
-                true => deadline.unwrap_or(now.plus(Duration::from_secs(3600))),
-                false => self.start(flusher, &state),
-            };
-            if until <= now {
-                return true;
-            }
-            state.sleeps_until = Some(until);
-            self.changed.wait_for(&mut state, until.since(now));
-            state.sleeps_until = None;
-        }
-    }
-
-    fn take_round(&self, flusher: &Flusher) -> Vec<Dirty> {
-        // The second pass takes what came during the first.
-        for _ in 0..2 {
-            let (requests, mut appends) = (std::mem::take(&mut self.state.lock().appends), Gathered::new());
-            gather(&mut appends, requests);
-            flusher.submit(append_all(flusher.clock(), appends));
-        }
-        std::mem::take(&mut self.state.lock().waiting)
-    }
-
-    fn commit(&self, flusher: &Flusher, mut round: Vec<Dirty>) {
-        let start = (flusher.now(), self.journal.appended_batches());
-        round.iter_mut().for_each(|(partition, work)| partition.extend_sync(work));
-        let taken = self.journal.commit(round.iter().map(|(_, work)| work));
-        let end = (flusher.now(), self.received(&self.state.lock()));
-        self.state.lock().pacing.record(start, end);
-        if taken.as_ref().is_ok_and(|taken| taken.contains(&true)) {
-            let awaited = round.iter().find(|(partition, _)| partition.awaits_syncs());
-            flusher.observe(end.0.since(start.0), awaited.map(|(_, work)| work));
-        }
-        let (mut declined, mut next) = (Vec::new(), Vec::new());
-        // Responses leave in request order, so a connection is woken by its oldest request. It then sends all in one write.
-        for (index, (partition, work)) in round.into_iter().enumerate().rev() {
-            let result = match &taken {
-                Ok(taken) if !taken[index] => {
-                    declined.push(Job::Sync(partition, Box::new(work)));
-                    continue;
-                }
-                Ok(_) => Ok(()),
-                Err(error) => Err(io::Error::other(error.clone())),
-            };
-            next.extend(partition.next_sync(&work, result).map(|work| (partition, work)));
-        }
-        flusher.queue(declined);
-        flusher.submit(next);
-    }
-
-    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, kind: Maintenance) -> bool {
-        let mut state = self.state.lock();
-        if state.is_maintaining || (kind != Maintenance::Checkpoint && flusher.now() < state.maintenance_paused_until) {
-            return false;
-        }
-        state.is_maintaining = true;
-        drop(state);
-        flusher.queue(vec![Job::Maintain { writer: Arc::clone(self), kind }]);
-        true
-    }
-
-    /// Errors need no report here: a failed directory reports itself, and without space the logs sync their own files.
+    /// Runs a maintenance job on the caller's thread.
     pub(super) fn maintain(&self, flusher: &Flusher, kind: Maintenance) {
         let mut result = match kind {
             Maintenance::Checkpoint => self.journal.checkpoint(),
             Maintenance::WriteBack => self.journal.write_back(),
             Maintenance::Space => Ok(()),
         };
+
+        // Rounds have used more space meanwhile, and could not start a second job.
         while result.is_ok() && self.journal.needs_maintenance() && !self.state.lock().stopping {
             result = self.journal.maintain();
         }
+
+        // An error needs no report: a failed directory reports itself, and without space the logs sync their own files.
         let mut state = self.state.lock();
         state.is_maintaining = false;
         if result.is_err() {
-            state.maintenance_paused_until = flusher.now().plus(RETRY_WITHOUT_SPACE);
+            state.maintenance_paused_until = flusher.now().plus(NO_SPACE_BACKOFF);
         }
     }
+
+    /// Waits until a round is due or, while nothing is queued, until `deadline`. Returns `false` to stop.
+    fn await_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> bool {
+        let mut state = self.state.lock();
+        loop {
+            if state.stopping && state.is_empty() {
+                return false;
+            }
+
+            let now = flusher.now();
+            let until = if state.is_empty() {
+                deadline.unwrap_or_else(|| now.plus(IDLE_SLEEP))
+            } else {
+                self.next_round_at(flusher, &state)
+            };
+            if until <= now {
+                return true;
+            }
+
+            state.sleeps_until = Some(until);
+            self.changed.wait_for(&mut state, until.since(now));
+            state.sleeps_until = None;
+        }
+    }
+
+    /// Appends the queued batches, and takes every log that waits for an fsync.
+    fn take_round(&self, flusher: &Flusher) -> Vec<PendingSync> {
+        // The second pass takes what arrived during the first. Without a limit, steady traffic would starve the fsync.
+        for _ in 0..2 {
+            let requests = mem::take(&mut self.state.lock().appends);
+            let mut appends = Gathered::new();
+            gather(&mut appends, requests);
+            flusher.submit(append_all(flusher.clock(), appends));
+        }
+
+        mem::take(&mut self.state.lock().syncs)
+    }
+
+    /// Makes the round durable, and reports the result to its partitions.
+    fn commit(&self, flusher: &Flusher, mut round: Vec<PendingSync>) {
+        let start = Progress { time: flusher.now(), batches: self.journal.appended_batches() };
+
+        // Batches that were appended while a log waited here can share this fsync, because nothing is copied yet.
+        for (partition, work) in &mut round {
+            partition.extend_sync(work);
+        }
+        let committed = self.journal.commit(round.iter().map(|(_, work)| work));
+
+        // Record the round before any response leaves, so that the producers' next requests count for the next round.
+        let mut state = self.state.lock();
+        let end = Progress { time: flusher.now(), batches: self.received_batches(&state) };
+        state.pacing.record_round(start, end);
+        drop(state);
+
+        if committed.as_ref().is_ok_and(|committed| committed.contains(&true)) {
+            let awaited = round.iter().find(|(partition, _)| partition.awaits_syncs());
+            flusher.record_sync(end.time.since(start.time), awaited.map(|(_, work)| work));
+        }
+
+        complete_round(flusher, round, committed.as_deref());
+    }
+
+    fn start_due_maintenance(self: &Arc<Self>, flusher: &Flusher, schedule: &mut Schedule, now: Monotonic) {
+        if schedule.checkpoint_at.is_some_and(|at| at <= now) {
+            if self.start_maintenance(flusher, Maintenance::Checkpoint) {
+                schedule.checkpoint_at = None;
+            } else {
+                // The job that is running may free no old entries, so retry soon.
+                schedule.checkpoint_at = Some(now.plus(WRITE_BACK_INTERVAL));
+            }
+        } else if self.journal.needs_maintenance() {
+            self.start_maintenance(flusher, Maintenance::Space);
+        } else if schedule.write_back_at <= now {
+            schedule.write_back_at = now.plus(WRITE_BACK_INTERVAL);
+            if self.journal.needs_write_back() {
+                self.start_maintenance(flusher, Maintenance::WriteBack);
+            }
+        }
+    }
+
+    /// Returns `false` if another job is running, or during the backoff after an error.
+    fn start_maintenance(self: &Arc<Self>, flusher: &Flusher, kind: Maintenance) -> bool {
+        let mut state = self.state.lock();
+        if state.is_maintaining {
+            return false;
+        }
+        // A checkpoint has no backoff: `CHECKPOINT_WITHIN` has to hold on a full disk too.
+        if kind != Maintenance::Checkpoint && flusher.now() < state.maintenance_paused_until {
+            return false;
+        }
+
+        state.is_maintaining = true;
+        drop(state);
+        flusher.queue(vec![Job::Maintain { writer: Arc::clone(self), kind }]);
+        true
+    }
+
+    fn next_round_at(&self, flusher: &Flusher, state: &State) -> Monotonic {
+        state.pacing.start(state.first_queued_at, self.received_batches(state), flusher.is_arriving())
+    }
+
+    /// The batches that the log directory has ever appended, and those that are queued here.
+    fn received_batches(&self, state: &State) -> u64 {
+        self.journal.appended_batches() + state.appends.len() as u64
+    }
+}
+
+impl State {
+    fn is_empty(&self) -> bool {
+        self.syncs.is_empty() && self.appends.is_empty()
+    }
+}
+
+/// Reports a round to its partitions. `committed` says for each whether the journal has made it durable.
+fn complete_round(flusher: &Flusher, round: Vec<PendingSync>, committed: Result<&[bool], &LogError>) {
+    let mut declined = Vec::new();
+    let mut next_syncs = Vec::new();
+
+    // Newest first. A connection is woken by its oldest request, and can then send all its responses in one write.
+    for (index, (partition, work)) in round.into_iter().enumerate().rev() {
+        let result = match committed {
+            Ok(committed) if committed[index] => Ok(()),
+            Ok(_) => {
+                // Not durable yet, so the partition is told nothing until its own segment is synced.
+                declined.push(Job::Sync(partition, Box::new(work)));
+                continue;
+            }
+            Err(error) => Err(io::Error::other(error.clone())),
+        };
+
+        if let Some(next_work) = partition.next_sync(&work, result) {
+            next_syncs.push((partition, next_work));
+        }
+    }
+
+    flusher.queue(declined);
+    flusher.submit(next_syncs);
 }

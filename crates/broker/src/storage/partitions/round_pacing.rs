@@ -30,17 +30,27 @@ pub(super) struct RoundPacing {
     pipeline_time: Duration,
 }
 
+/// How many batches a log directory had received at some time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Progress {
+    pub(super) time: Monotonic,
+    pub(super) batches: u64,
+}
+
 impl RoundPacing {
     /// Records the size of a batch that was received.
     pub(super) fn record_batch(&mut self, bytes: usize) {
         self.pipeline_time = PIPELINE_TIME_PER_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
     }
 
-    /// Records a round, with the time and the count of appended batches at its start and at its end.
-    pub(super) fn record(&mut self, (start, at_start): (Monotonic, u64), (end, at_end): (Monotonic, u64)) {
-        self.durations = [end.since(start), self.durations[0]];
-        self.expected = at_end + (at_start - self.at_last_start);
-        (self.last_end, self.at_last_start) = (end, at_start);
+    /// Records a round that has ended. Each batch that it acknowledges lets a producer send another.
+    pub(super) fn record_round(&mut self, start: Progress, end: Progress) {
+        let committed_batches = start.batches - self.at_last_start;
+        self.expected = end.batches + committed_batches;
+        self.at_last_start = start.batches;
+
+        self.durations = [end.time.since(start.time), self.durations[0]];
+        self.last_end = end.time;
     }
 
     /// The earliest start of a round whose first work came at `first`. `is_arriving`: received requests are not appended yet.
@@ -67,8 +77,10 @@ mod tests {
     /// After 20 rounds of 10 ms with this many batches each.
     fn after_rounds(batches: u64) -> RoundPacing {
         let mut pacing = RoundPacing::default();
-        (1..=20)
-            .for_each(|round| pacing.record((at(round * 10 - 10), round * batches), (at(round * 10), round * batches)));
+        for round in 1..=20 {
+            let start = Progress { time: at(round * 10 - 10), batches: round * batches };
+            pacing.record_round(start, Progress { time: at(round * 10), ..start });
+        }
         pacing
     }
 
