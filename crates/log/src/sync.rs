@@ -92,15 +92,17 @@ impl Dirty {
         if self.is_rest_clean() && !self.in_flight { synced } else { synced.plus(-1) }
     }
 
-    /// Starts afresh once a [`SyncWork`] has taken everything over. Later changes belong to the next sync.
+    /// Clears the marks once a [`SyncWork`] has taken everything over. Later changes belong to the next sync.
     fn start_sync(&mut self) {
-        *self = Dirty {
-            in_flight: true,
-            is_dir_synced: self.is_dir_synced,
-            epochs_changed: self.epochs_changed,
-            epochs_waiting: Arc::clone(&self.epochs_waiting),
-            ..Dirty::default()
-        };
+        assert!(self.files.is_empty(), "the sync has taken the files");
+        self.in_flight = true;
+
+        self.active = false;
+        self.first_unsynced = None;
+        self.metadata = false;
+        self.epochs = false;
+        self.dir = false;
+        self.parent_dir = false;
     }
 
     fn is_clean(&self) -> bool {
@@ -148,7 +150,10 @@ impl SyncWork {
 
     /// The throttle of the log directory.
     pub fn throttle(&self) -> Option<&Arc<DiskThrottle>> {
-        self.disk.throttle(&self.dir)
+        match self.journal() {
+            Some(journal) => journal.throttle(),
+            None => self.disk.throttle(&self.dir),
+        }
     }
 
     /// The size of the appends, if they are too large for a journal.

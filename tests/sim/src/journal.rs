@@ -34,7 +34,8 @@ pub(crate) fn run_round<'a, Key: Copy, Token: 'a>(
     let taken = match round.first().and_then(|(_, work)| work.journal().cloned()) {
         Some(journal) => {
             round.iter_mut().for_each(|(key, work)| replica(*key).extend_sync(work));
-            journal.commit(round.iter().map(|(_, work)| work))
+            let mut committed = Vec::new();
+            journal.commit(round.iter().map(|(_, work)| work), &mut committed).map(|()| committed)
         }
         None => Ok(vec![false; round.len()]),
     };

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use stream_types::{Offset, PartitionIndex, Uuid, planted};
 
-use super::format::{BLOCK_BYTES, HEADER_POSITIONS, Header, SegmentId};
+use super::format::{BLOCK_BYTES, FrameBuffer, HEADER_POSITIONS, Header, SegmentId};
 use super::{Journal, Journaled, Ring};
 use crate::disk::{Disk, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_out_of_descriptors};
@@ -65,7 +65,7 @@ impl Journal {
         // Rounds may overwrite the freed space only now that no header sends replay there.
         ring.header = header;
         // An idle journal keeps no buffer.
-        ring.frame = Vec::new();
+        ring.frame = FrameBuffer::default();
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stream_types::planted;
 
-use super::format::{ENTRY_HEADER_BYTES, Entry, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, padded};
+use super::format::{ENTRY_HEADER_BYTES, Entry, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameBuffer, padded};
 use super::{Journal, Journaled, Ring};
 use crate::disk::read_exact;
 use crate::error::{Context, LogError};
@@ -29,22 +29,28 @@ pub(crate) struct JournalWork {
 impl Journal {
     /// Makes the appends to many logs durable with one fsync.
     ///
-    /// Returns for each work whether it is committed. The journal has declined the others, which need [`SyncWork::run`].
+    /// Fills `committed` with a flag for each work. Where it is `false`, the journal has declined the work, which then
+    /// needs [`SyncWork::run`].
     ///
     /// # Errors
-    /// When the directory is offline, or has gone offline now. All the work has failed then.
-    pub fn commit<'a>(&self, works: impl ExactSizeIterator<Item = &'a SyncWork>) -> Result<Vec<bool>, LogError> {
-        let mut committed = vec![false; works.len()];
+    /// When the directory is offline, or has gone offline now. All the work has failed then, whatever its flag.
+    pub fn commit<'a>(
+        &self,
+        works: impl ExactSizeIterator<Item = &'a SyncWork>,
+        committed: &mut Vec<bool>,
+    ) -> Result<(), LogError> {
+        committed.clear();
+        committed.resize(works.len(), false);
 
         // Locked until the fsync has returned. Replay relies on it: a round is durable before the next one is written.
         let mut ring = self.ring.lock();
         self.check_online()?;
-        let Some(ring) = ring.as_mut() else { return Ok(committed) };
+        let Some(ring) = ring.as_mut() else { return Ok(()) };
         if ring.has_gap() {
-            return Ok(committed);
+            return Ok(());
         }
 
-        if let Err(error) = self.write_round(ring, works, &mut committed) {
+        if let Err(error) = self.write_round(ring, works, committed) {
             if !error.is_no_space() {
                 self.health.fail(&error.to_string());
                 return Err(error);
@@ -57,7 +63,7 @@ impl Journal {
         if committed.contains(&true) && !planted::is("acknowledged-before-journal-sync") {
             self.sync(&*ring.file)?;
         }
-        Ok(committed)
+        Ok(())
     }
 
     /// Writes the frames of a round, and marks in `written` which works are in them.
@@ -69,7 +75,7 @@ impl Journal {
     ) -> Result<(), LogError> {
         // A round is identified by the sequence number of its first frame.
         let round = ring.head;
-        ring.frame.resize(FRAME_HEADER_BYTES, 0);
+        ring.frame.reset();
 
         for (work, is_written) in works.zip(written) {
             let Some(work) = &work.journal else { continue };
@@ -136,8 +142,10 @@ impl Journal {
         ring.head += padded(ring.frame.len());
         assert!(ring.head <= ring.header.tail + ring.header.capacity, "a frame overwrites only freed entries");
 
-        ring.header.write_frame(&*ring.file, &mut ring.frame, sequence, round).context("write", &self.path)?;
-        ring.frame.truncate(FRAME_HEADER_BYTES);
+        ring.header
+            .write_frame(&*ring.file, ring.frame.as_mut_slice(), sequence, round)
+            .context("write", &self.path)?;
+        ring.frame.reset();
         Ok(())
     }
 }
@@ -149,13 +157,10 @@ impl JournalWork {
     }
 
     /// Adds the entry's header and its batches to a frame.
-    fn copy_to(&self, frame: &mut Vec<u8>) -> io::Result<()> {
+    fn copy_to(&self, frame: &mut FrameBuffer) -> io::Result<()> {
         let file = self.segment.file()?;
         self.entry.put(frame);
-
-        let start = frame.len();
-        frame.resize(start + self.entry.length, 0);
-        read_exact(&*file, &mut frame[start..], self.entry.first.position)
+        read_exact(&*file, frame.grow(self.entry.length), self.entry.first.position)
     }
 }
 

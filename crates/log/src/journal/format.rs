@@ -8,7 +8,7 @@
 //! A sequence number counts the ring's bytes over all laps, so a stale frame does not match its place. The id is random, so a
 //! producer cannot put something into a record that passes for a frame. Frames never share a block: a torn write cannot reach an earlier one.
 
-use std::io;
+use std::io::{self, IoSlice};
 
 use bytes::{Buf, BufMut};
 use stream_codec::batch::crc32c;
@@ -24,6 +24,8 @@ pub(super) const FRAME_BYTES_MAX: usize = 1024 * 1024;
 pub(super) const ENTRY_HEADER_BYTES: usize = 52;
 const HEADER_BYTES: usize = 40;
 const MAGIC: u32 = u32::from_be_bytes(*b"HSJ1");
+
+pub(super) static ZERO_BLOCK: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Header {
@@ -42,6 +44,7 @@ impl Header {
         block.put_u32(MAGIC);
         [self.id, self.capacity, self.prepared, self.tail].into_iter().for_each(|field| block.put_u64(field));
         seal(&mut block);
+        block.resize(BLOCK_BYTES as usize, 0);
         block
     }
 
@@ -72,7 +75,7 @@ impl Header {
     pub(super) fn write_frame(
         &self,
         file: &dyn DiskFile,
-        frame: &mut Vec<u8>,
+        frame: &mut [u8],
         sequence: u64,
         round: u64,
     ) -> io::Result<()> {
@@ -81,10 +84,18 @@ impl Header {
         fields.put_u32(length);
         [self.id, sequence, round].into_iter().for_each(|field| fields.put_u64(field));
         seal(frame);
+
+        // Without the padding, the kernel would first read the last block if it is not cached.
+        let padding = &ZERO_BLOCK[..padded(frame.len()) as usize - frame.len()];
         let (position, fitting) = self.locate(sequence, frame.len());
         let (first, wrapped) = frame.split_at(fitting);
+        if wrapped.is_empty() {
+            // The ring ends at a block boundary, so the padding fits too.
+            return file.write_vectored_at(&[IoSlice::new(first), IoSlice::new(padding)], position);
+        }
+
         file.write_at(first, position)?;
-        if wrapped.is_empty() { Ok(()) } else { file.write_at(wrapped, RING_START) }
+        file.write_vectored_at(&[IoSlice::new(wrapped), IoSlice::new(padding)], RING_START)
     }
 
     /// Reads the frame with this sequence number into `frame` and returns its round. `None` if another or no valid frame is there.
@@ -121,15 +132,51 @@ impl Header {
     }
 }
 
+/// A frame that is being filled. Its memory is reused without being zeroed.
+#[derive(Debug, Default)]
+pub(super) struct FrameBuffer {
+    bytes: Vec<u8>,
+    len: usize,
+}
+
+impl FrameBuffer {
+    /// Starts a frame with room for its header, and no entries.
+    pub(super) fn reset(&mut self) {
+        self.len = 0;
+        self.grow(FRAME_HEADER_BYTES);
+    }
+
+    /// Adds `count` bytes. They may be left from an earlier frame, so the caller overwrites or truncates them all.
+    pub(super) fn grow(&mut self, count: usize) -> &mut [u8] {
+        let start = self.len;
+        self.len += count;
+        if self.bytes.len() < self.len {
+            self.bytes.resize(self.len, 0);
+        }
+        &mut self.bytes[start..self.len]
+    }
+
+    pub(super) fn truncate(&mut self, len: usize) {
+        self.len = self.len.min(len);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn as_mut_slice(&mut self) -> &mut [u8] {
+        &mut self.bytes[..self.len]
+    }
+}
+
 /// The bytes of the ring that a frame of this length takes.
 pub(super) fn padded(length: usize) -> u64 {
     (length as u64).next_multiple_of(BLOCK_BYTES)
 }
 
-fn seal(bytes: &mut Vec<u8>) {
+fn seal(bytes: &mut [u8]) {
     let checksum = crc32c(&bytes[4..]);
     bytes[..4].copy_from_slice(&checksum.to_be_bytes());
-    bytes.resize(padded(bytes.len()) as usize, 0);
 }
 
 fn verified(bytes: &[u8]) -> Option<&[u8]> {
@@ -161,14 +208,15 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn put(&self, frame: &mut Vec<u8>) {
-        frame.put_slice(&self.segment.topic_id.0);
-        frame.put_i32(self.segment.partition.0);
-        frame.put_i32(self.first.leader_epoch.0);
-        frame.put_i64(self.first.offset.0);
-        frame.put_i64(self.segment.base_offset.0);
-        frame.put_u64(self.first.position);
-        frame.put_u32(self.length as u32);
+    pub(super) fn put(&self, frame: &mut FrameBuffer) {
+        let mut fields = frame.grow(ENTRY_HEADER_BYTES);
+        fields.put_slice(&self.segment.topic_id.0);
+        fields.put_i32(self.segment.partition.0);
+        fields.put_i32(self.first.leader_epoch.0);
+        fields.put_i64(self.first.offset.0);
+        fields.put_i64(self.segment.base_offset.0);
+        fields.put_u64(self.first.position);
+        fields.put_u32(self.length as u32);
     }
 
     /// Takes the next entry and its batches from a frame's content.

@@ -25,9 +25,10 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 
 use crate::dir_health::DirHealth;
+use crate::disk::throttle::DiskThrottle;
 use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{DiskError, LogError};
-use format::Header;
+use format::{FrameBuffer, Header};
 
 pub(crate) use commit::{ENTRY_BYTES_MAX, JournalWork};
 pub(crate) use format::{Entry, FirstBatch, SegmentId};
@@ -59,6 +60,8 @@ pub struct Journal {
     dir: PathBuf,
     path: PathBuf,
     health: Arc<DirHealth>,
+    /// Looked up once, because that compares paths and every round needs it.
+    throttle: Option<Arc<DiskThrottle>>,
     config: OnceLock<JournalConfig>,
     /// Locked for a whole checkpoint or extension. The journal has its own handle, because a write error is reported once for each.
     volume: Mutex<Option<Arc<dyn DiskVolume>>>,
@@ -78,8 +81,7 @@ struct Ring {
     head: u64,
     /// The end of the last frame that could not be written. Frames after such a gap would look like damage.
     gap_end: u64,
-    /// The frame that is being filled.
-    frame: Vec<u8>,
+    frame: FrameBuffer,
 }
 
 #[derive(Debug)]
@@ -98,6 +100,7 @@ impl Journal {
             dir: dir.to_owned(),
             path: dir.join(FILE),
             health: Arc::clone(health),
+            throttle: disk.throttle(dir).cloned(),
             config: OnceLock::new(),
             volume: Mutex::default(),
             ring: Mutex::default(),
@@ -116,6 +119,10 @@ impl Journal {
 
     pub(crate) fn is_enabled(&self) -> bool {
         self.config.get().is_some()
+    }
+
+    pub(crate) fn throttle(&self) -> Option<&Arc<DiskThrottle>> {
+        self.throttle.as_ref()
     }
 
     /// How many batches the logs of this directory have appended, for deciding when a round starts.

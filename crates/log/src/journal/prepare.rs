@@ -2,7 +2,7 @@
 
 use std::io::{self, IoSlice};
 
-use super::format::{BLOCK_BYTES, HEADER_POSITIONS, Header, RING_START};
+use super::format::{BLOCK_BYTES, FrameBuffer, HEADER_POSITIONS, Header, RING_START, ZERO_BLOCK};
 use super::{Journal, JournalConfig, PLACEHOLDER, Ring, guard};
 use crate::error::{Context, LogError};
 
@@ -42,8 +42,7 @@ impl Journal {
     fn write_zeros(&self, position: u64, bytes: u64) -> Result<(), LogError> {
         assert!(bytes.is_multiple_of(BLOCK_BYTES), "the journal grows by whole blocks");
         let file = self.disk.open(&self.path).context("open", &self.path)?;
-        let zeros = [0; BLOCK_BYTES as usize];
-        let blocks = vec![IoSlice::new(&zeros); (bytes / BLOCK_BYTES) as usize];
+        let blocks = vec![IoSlice::new(&ZERO_BLOCK); (bytes / BLOCK_BYTES) as usize];
         file.write_vectored_at(&blocks, position).context("write", &self.path)?;
         self.sync(&*file)
     }
@@ -59,7 +58,7 @@ impl Journal {
         guard::set(&*self.disk, &self.dir)?;
         self.disk.rename(&placeholder, &self.path).context("rename", &placeholder)?;
         self.disk.sync_dir(&self.dir).context("sync", &self.dir)?;
-        Ok(Ring { file, header, head: 0, gap_end: 0, frame: Vec::new() })
+        Ok(Ring { file, header, head: 0, gap_end: 0, frame: FrameBuffer::default() })
     }
 
     /// The free space above the reserve; an error if it is less than `needed`.

@@ -25,7 +25,7 @@ impl Journal {
     pub fn write_back(&self) -> Result<(), LogError> {
         let bytes = self.segments.lock().values().map(|segment| segment.unsynced_bytes).max().unwrap_or(0);
         // Before the lock below, which a log that forces a checkpoint needs.
-        let _permit = self.disk.throttle(&self.dir).and_then(|throttle| throttle.acquire(Bulk::Background, bytes));
+        let _permit = self.throttle().and_then(|throttle| throttle.acquire(Bulk::Background, bytes));
         // A write error is reported only once. No checkpoint may run between its report and the directory going offline.
         let _volume = self.volume.lock();
         self.check_online()?;

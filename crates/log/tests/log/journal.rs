@@ -9,7 +9,7 @@ use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::journal::{self, Journal, JournalConfig, Replayed};
-use stream_log::{AppendOrigin, DirHealth, Log, LogError};
+use stream_log::{AppendOrigin, DirHealth, Log, LogError, SyncWork};
 use stream_types::{Offset, PartitionIndex, WallMillis};
 
 const DATA: &str = "data";
@@ -118,7 +118,7 @@ impl Node {
             log.append_one(now(0), EPOCH, checked(records(&text, 1, 0)), AppendOrigin::Client).ok()?;
             works.push(log.take_sync()?);
         }
-        let taken = self.journal.commit(works.iter());
+        let taken = self.commit(&works);
         assert_eq!(taken.is_err(), self.health.failure().is_some(), "a failed round takes the directory offline");
         for (index, (work, is_taken)) in works.iter().zip(taken.ok()?).enumerate() {
             if !is_taken {
@@ -129,6 +129,13 @@ impl Node {
             self.journaled += usize::from(is_taken);
         }
         Some(())
+    }
+
+    fn commit(&self, works: &[SyncWork]) -> Result<Vec<bool>, LogError> {
+        // What an earlier round has left here must not count.
+        let mut committed = vec![true; 3];
+        self.journal.commit(works.iter(), &mut committed)?;
+        Ok(committed)
     }
 
     fn replay(&self) -> Result<Replayed, LogError> {
@@ -210,11 +217,26 @@ fn a_round_is_one_write_and_one_sync_and_takes_late_appends_along() {
         works.push(work);
     }
     let before = node.memory.operations();
-    assert_eq!(node.journal.commit(works.iter()).expect("commits"), [true, true]);
+    assert_eq!(node.commit(&works).expect("commits"), [true, true]);
     assert_eq!(node.memory.operations() - before, 2);
     node.memory.crash(Loss::Everything);
     node.replay().expect("replays");
     assert_eq!(node.stored(1), ["early-0", "late-0"]);
+}
+
+#[test]
+fn a_short_frame_is_padded_with_zeros_where_longer_ones_were() {
+    let node = Node::after(&[Maintain, Round(2500), Round(2500), Maintain, Round(1500), Round(9)]);
+    assert_eq!(node.journaled, 8);
+
+    // The last frame is the first of the second lap.
+    let file = node.disk.read(JOURNAL.as_ref(), 1 << 20).expect("reads");
+    let block = file.chunks(BLOCK as usize).nth(2).expect("the ring follows the two headers");
+    let length = u32::from_be_bytes([block[4], block[5], block[6], block[7]]) as usize;
+    assert!(length < 500);
+    assert!(block[length..].iter().all(|byte| *byte == 0));
+
+    node.crash_and_check(Loss::Everything, "a short frame");
 }
 
 #[test]
@@ -259,7 +281,7 @@ fn a_partition_that_returns_gets_no_records_of_its_old_log() {
     let waiting = old.take_sync().expect("has work");
     old.retire(DELETED).expect("deletes");
     node.create_log(0);
-    assert_eq!(node.journal.commit([&waiting].into_iter()).expect("commits"), [false]);
+    assert_eq!(node.commit(&[waiting]).expect("commits"), [false]);
     (node.appended[0], node.acknowledged[0]) = (Vec::new(), 0);
     node.crash_and_check(Loss::Everything, "returned");
 }

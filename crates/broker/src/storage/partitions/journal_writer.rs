@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, mem};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use stream_log::journal::Journal;
 use stream_log::{AppendOrigin, LogError};
 use stream_types::{Monotonic, limits};
@@ -66,6 +66,14 @@ struct State {
     stopping: bool,
 }
 
+/// The lists of the current round. They are reused, so that a round does not allocate them.
+#[derive(Debug, Default)]
+struct Round {
+    syncs: Vec<PendingSync>,
+    /// For each sync, whether the journal has made it durable.
+    committed: Vec<bool>,
+}
+
 /// When periodic maintenance is due.
 #[derive(Debug, Default)]
 struct Schedule {
@@ -81,16 +89,17 @@ impl JournalWriter {
 
     /// The thread's main loop.
     pub(super) fn run(self: &Arc<Self>, flusher: &Flusher) {
+        let mut round = Round::default();
         let mut schedule = Schedule::default();
 
-        while self.await_round(flusher, schedule.checkpoint_at) {
-            let round = self.take_round(flusher);
-            if !round.is_empty() {
-                self.commit(flusher, round);
-                schedule.checkpoint_at.get_or_insert(flusher.now().plus(CHECKPOINT_WITHIN));
+        while let Some(mut now) = self.await_round(flusher, schedule.checkpoint_at) {
+            self.take_round(flusher, &mut round);
+            if !round.syncs.is_empty() {
+                now = self.commit(flusher, &mut round);
+                schedule.checkpoint_at.get_or_insert_with(|| now.plus(CHECKPOINT_WITHIN));
             }
 
-            self.start_due_maintenance(flusher, &mut schedule, flusher.now());
+            self.start_due_maintenance(flusher, &mut schedule, now);
         }
     }
 
@@ -117,9 +126,8 @@ impl JournalWriter {
         }
         state.pacing.record_batch(request.batch.size());
         state.appends.push(request);
-        drop(state);
 
-        self.wake(flusher);
+        self.wake_locked(flusher, state);
         None
     }
 
@@ -129,7 +137,10 @@ impl JournalWriter {
 
     /// Wakes the thread if it would sleep past the start of the next round.
     pub(super) fn wake(&self, flusher: &Flusher) {
-        let mut state = self.state.lock();
+        self.wake_locked(flusher, self.state.lock());
+    }
+
+    fn wake_locked(&self, flusher: &Flusher, mut state: MutexGuard<'_, State>) {
         // No wake-up is lost: a working thread checks the queue under this lock before it sleeps.
         let Some(sleeps_until) = state.sleeps_until else { return };
         if state.is_empty() || self.next_round_at(flusher, &state) >= sleeps_until {
@@ -168,12 +179,12 @@ impl JournalWriter {
         }
     }
 
-    /// Waits until a round is due or, while nothing is queued, until `deadline`. Returns `false` to stop.
-    fn await_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> bool {
+    /// Waits until a round is due or, while nothing is queued, until `deadline`. Returns the time, or `None` to stop.
+    fn await_round(&self, flusher: &Flusher, deadline: Option<Monotonic>) -> Option<Monotonic> {
         let mut state = self.state.lock();
         loop {
             if state.stopping && state.is_empty() {
-                return false;
+                return None;
             }
 
             let now = flusher.now();
@@ -183,7 +194,7 @@ impl JournalWriter {
                 self.next_round_at(flusher, &state)
             };
             if until <= now {
-                return true;
+                return Some(now);
             }
 
             state.sleeps_until = Some(until);
@@ -193,7 +204,9 @@ impl JournalWriter {
     }
 
     /// Appends the queued batches, and takes every log that waits for an fsync.
-    fn take_round(&self, flusher: &Flusher) -> Vec<PendingSync> {
+    fn take_round(&self, flusher: &Flusher, round: &mut Round) {
+        assert!(round.syncs.is_empty(), "the previous round is complete");
+
         // The second pass takes what arrived during the first. Without a limit, steady traffic would starve the fsync.
         for _ in 0..2 {
             let requests = mem::take(&mut self.state.lock().appends);
@@ -202,18 +215,18 @@ impl JournalWriter {
             flusher.submit(append_all(flusher.clock(), appends));
         }
 
-        mem::take(&mut self.state.lock().syncs)
+        mem::swap(&mut self.state.lock().syncs, &mut round.syncs);
     }
 
-    /// Makes the round durable, and reports the result to its partitions.
-    fn commit(&self, flusher: &Flusher, mut round: Vec<PendingSync>) {
+    /// Makes the round durable, and reports the result to its partitions. Returns when the fsync ended.
+    fn commit(&self, flusher: &Flusher, round: &mut Round) -> Monotonic {
         let start = Progress { time: flusher.now(), batches: self.journal.appended_batches() };
 
         // Batches that were appended while a log waited here can share this fsync, because nothing is copied yet.
-        for (partition, work) in &mut round {
+        for (partition, work) in &mut round.syncs {
             partition.extend_sync(work);
         }
-        let committed = self.journal.commit(round.iter().map(|(_, work)| work));
+        let result = self.journal.commit(round.syncs.iter().map(|(_, work)| work), &mut round.committed);
 
         // Record the round before any response leaves, so that the producers' next requests count for the next round.
         let mut state = self.state.lock();
@@ -221,12 +234,13 @@ impl JournalWriter {
         state.pacing.record_round(start, end);
         drop(state);
 
-        if committed.as_ref().is_ok_and(|committed| committed.contains(&true)) {
-            let awaited = round.iter().find(|(partition, _)| partition.awaits_syncs());
+        if result.is_ok() && round.committed.contains(&true) {
+            let awaited = round.syncs.iter().find(|(partition, _)| partition.awaits_syncs());
             flusher.record_sync(end.time.since(start.time), awaited.map(|(_, work)| work));
         }
 
-        complete_round(flusher, round, committed.as_deref());
+        complete_round(flusher, round, &result);
+        end.time
     }
 
     fn start_due_maintenance(self: &Arc<Self>, flusher: &Flusher, schedule: &mut Schedule, now: Monotonic) {
@@ -280,16 +294,16 @@ impl State {
     }
 }
 
-/// Reports a round to its partitions. `committed` says for each whether the journal has made it durable.
-fn complete_round(flusher: &Flusher, round: Vec<PendingSync>, committed: Result<&[bool], &LogError>) {
+/// Reports a round to its partitions, and empties it.
+fn complete_round(flusher: &Flusher, round: &mut Round, result: &Result<(), LogError>) {
     let mut declined = Vec::new();
     let mut next_syncs = Vec::new();
 
     // Newest first. A connection is woken by its oldest request, and can then send all its responses in one write.
-    for (index, (partition, work)) in round.into_iter().enumerate().rev() {
-        let result = match committed {
-            Ok(committed) if committed[index] => Ok(()),
-            Ok(_) => {
+    for (index, (partition, work)) in round.syncs.drain(..).enumerate().rev() {
+        let result = match result {
+            Ok(()) if round.committed[index] => Ok(()),
+            Ok(()) => {
                 // Not durable yet, so the partition is told nothing until its own segment is synced.
                 declined.push(Job::Sync(partition, Box::new(work)));
                 continue;
