@@ -93,6 +93,10 @@ listeners:
     containerPort: 9096
     sslClientAuth: ""       # none; or requested or required: a client certificate, signed by the ca.crt of tls.existingSecret
 
+service:
+  # More Services for the client ports, so that clients keep their bootstrap address, such as [kafka]. With TLS, the certificate needs these names.
+  extraNames: []
+
 # A Service and an advertised address for each broker, for clients outside Kubernetes (docs/external-access.md).
 # The lists loadBalancerNames, loadBalancerIPs, loadBalancerAnnotations and nodePorts have the entries of pods 0, 1, ...
 externalAccess:
@@ -179,6 +183,8 @@ resources:
 
 networkPolicy:
   enabled: true
+  # Other namespaces that may reach Kafka's client ports, such as {matchLabels: {team: shop}}; {} admits all. Enable SASL first.
+  namespaceSelector: null
   metricsNamespace: monitoring   # where Prometheus is
   ingressNamespace: ingress-nginx   # where the Ingress controller is; it may reach only the capture port
   externalAccess:

@@ -162,12 +162,14 @@ Without a listener's name, any listener may provide it. Values that this chart d
 {{- end }}
 {{- end }}
 
-{{/* A warning, or empty: some listeners authenticate and others do not, as during a change of the protocol. */}}
+{{/* A warning, or empty: a listener does not authenticate, although other namespaces are admitted or another listener does. */}}
 {{- define "hanzo-stream.openListeners" -}}
 {{- $served := include "hanzo-stream.served" . | fromYaml }}
 {{- $open := list }}
 {{- range $name, $_ := $served }}
 {{- if not (or (contains "SASL" .protocol) (has .clientAuth (list "required" "$"))) }}{{ $open = append $open (upper $name) }}{{ end }}
 {{- end }}
-{{- if and $open (lt (len $open) (len $served)) }}pods can still connect without authentication, through the listener {{ join " and " $open }}{{ end }}
+{{- if and $open (kindIs "map" .Values.networkPolicy.namespaceSelector) -}}
+networkPolicy.namespaceSelector lets pods of other namespaces connect without authentication, through the listener {{ join " and " $open }}: enable SASL first (docs/kubernetes.md)
+{{- else if and $open (lt (len $open) (len $served)) }}pods can still connect without authentication, through the listener {{ join " and " $open }}{{ end }}
 {{- end }}

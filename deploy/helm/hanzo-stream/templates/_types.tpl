@@ -5,14 +5,14 @@ An empty value of another type, such as `tolerations: {}`, passes wherever the t
 {{- define "hanzo-stream.types" -}}
 required: [image, rack, listeners, listeners.client, schemaRegistry, capture, rest, objectStore, diagnosticMode, persistence, networkPolicy,
   metrics, metrics.serviceMonitor]
-section: [global, serviceAccount, pdb, listeners.controller, listeners.extra, mirror, resources]
+section: [global, serviceAccount, pdb, listeners.controller, listeners.extra, mirror, resources, networkPolicy.namespaceSelector]
 map: [config, sasl, sasl.client, sasl.interbroker, sasl.controller, sasl.extraUsers, tls, podLabels, podAnnotations, nodeSelector, affinity,
   podSecurityContext, containerSecurityContext, listeners.external, externalAccess, externalAccess.service, externalAccess.service.ports,
-  externalAccess.service.annotations, networkPolicy.externalAccess]
+  externalAccess.service.annotations, networkPolicy.externalAccess, service, networkPolicy.namespaceSelector.matchLabels]
 maps: [tolerations, topologySpreadConstraints, extraEnvVars, extraVolumes, extraVolumeMounts, initContainers, sidecars,
-  externalAccess.service.loadBalancerAnnotations, networkPolicy.externalAccess.from]
+  externalAccess.service.loadBalancerAnnotations, networkPolicy.externalAccess.from, networkPolicy.namespaceSelector.matchExpressions]
 list: [rack.names, sasl.client.users, externalAccess.service.loadBalancerNames, externalAccess.service.loadBalancerIPs,
-  externalAccess.service.loadBalancerSourceRanges, externalAccess.service.nodePorts]
+  externalAccess.service.loadBalancerSourceRanges, externalAccess.service.nodePorts, service.extraNames]
 switch: [pdb.create, capture.enabled, rest.enabled, objectStore.continuousBackup, objectStore.tieredStorage, diagnosticMode.enabled,
   objectStore.restoreIfEmpty, networkPolicy.enabled, metrics.serviceMonitor.enabled]
 boolean: [useBitnamiConfig, podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled]

@@ -4,8 +4,9 @@
   terminationGracePeriodSeconds, podLabels, podAnnotations, nodeSelector, tolerations, affinity, topologySpreadConstraints,
   priorityClassName, serviceAccount, podSecurityContext, containerSecurityContext, podAntiAffinityPreset, rack, pdb, config, extraEnvVars,
   extraVolumes, extraVolumeMounts, initContainers, sidecars, listeners, sasl, tls, schemaRegistry, capture, rest, objectStore,
-  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics, externalAccess, useBitnamiConfig]
+  mirror, diagnosticMode, persistence, resources, networkPolicy, metrics, externalAccess, useBitnamiConfig, service]
 image.: [registry, repository, tag, digest, pullPolicy, pullSecrets]
+service.: [extraNames]
 serviceAccount.: [name]
 rack.: [topologyKey, names]
 pdb.: [create, maxUnavailable]
@@ -32,7 +33,7 @@ mirror.: [existingSecret]
 diagnosticMode.: [enabled]
 persistence.: [size, storageClass, existingClaim]
 resources.: [limits, requests, claims]
-networkPolicy.: [enabled, metricsNamespace, ingressNamespace, externalAccess]
+networkPolicy.: [enabled, namespaceSelector, metricsNamespace, ingressNamespace, externalAccess]
 networkPolicy.externalAccess.: [from]
 metrics.: [serviceMonitor]
 metrics.serviceMonitor.: [enabled, existingSecret]

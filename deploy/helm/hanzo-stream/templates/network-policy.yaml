@@ -21,6 +21,15 @@ spec:
         {{- if .Values.rest.enabled }}
         - {protocol: TCP, port: 8082}
         {{- end }}
+    {{- if kindIs "map" .Values.networkPolicy.namespaceSelector }}
+    # Kafka clients in other namespaces.
+    - from:
+        - namespaceSelector: {{ toJson .Values.networkPolicy.namespaceSelector }}
+      ports:
+        {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
+        - {protocol: TCP, port: {{ .client.port }}}
+        {{- end }}
+    {{- end }}
     {{- if .Values.capture.enabled }}
     - from:
         - podSelector: {}
