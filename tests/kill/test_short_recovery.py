@@ -1,4 +1,4 @@
-"""The start after a crash reads what was written last, however large the active segments are (docs/storage.md)."""
+"""The start after a crash reads what was written last, however large the active segments are (docs/reference/storage.md)."""
 
 import os
 from pathlib import Path

@@ -326,7 +326,7 @@ def restore_and_write(a: OneNode, b: OneNode) -> None:
 
 def test_a_standby_copies_a_restored_primary_again(pair, tmp_path):
     a, b = pair
-    resume, save, copy_again = commands("standby", "### Copy a topic again")
+    resume, save, copy_again = commands("reference/standby", "### Copy a topic again")
     assert "has not failed" in run(copy_again, a, b)
     run(f"{resume} --copy-again", a, b, status=2)
     restore_and_write(a, b)

@@ -22,7 +22,7 @@ from lib.tiered import wait_until_tiered
 from lib.transactional import TransactionalProducer
 
 pytestmark = pytest.mark.timeout(300)
-MANUAL = "".join((Path(__file__).parents[2] / f"docs/{page}.md").read_text() for page in ("backup", "undo"))
+MANUAL = "".join((Path(__file__).parents[2] / f"docs/{page}.md").read_text() for page in ("backup", "reference/backup"))
 COMPACTED = {"cleanup.policy": "compact"}
 
 
@@ -90,7 +90,7 @@ def test_the_manual_gets_back_a_deleted_topic_until_the_retention_ends(node_on, 
     with beside(node, tmp_path / "clone") as clone:
         assert "has no backup up to 2001-01-01" in run(clone.brokers[1], "restore", "--at", "2001-01-01", status=2)
         assert "is not a time" in run(clone.brokers[1], "restore", "--at", "yesterday", status=2)
-        assert moment in follow_manual("Without the command", node, clone, moment)
+        assert moment in follow_manual("Copy records from a clone", node, clone, moment)
         assert read(clone, "purged") == values["purged"]
     assert read(node, "orders") == values["orders"]
 

@@ -1,4 +1,4 @@
-"""The scrub finds damage that no client has read: in segments, in tiered objects and in the backup (docs/storage.md)."""
+"""The scrub finds damage that no client has read: in segments, in tiered objects and in the backup (docs/reference/storage.md)."""
 
 import os
 import subprocess

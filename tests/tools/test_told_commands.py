@@ -16,6 +16,7 @@ import yaml
 from lib.broker import REPOSITORY, release_binary
 
 PAGES = "catalog cli registry operations production cluster upgrade storage recovery troubleshooting moving-from-kafka security".split()
+PAGES += ["reference/cluster", "reference/storage", "reference/versions"]
 DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 # What is not run here, and why. Each has to be told somewhere.
 LEFT_OUT = {
