@@ -16,7 +16,8 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
             let broken = targets.filter(|target| !target.contains("://") && !exists(repository, file, target));
             offences.extend(broken.map(|target| Offence::new(&file.path, number, format!("broken link to {target}"))));
         }
-        let page = file.path.strip_prefix("docs/").filter(|page| !page.contains('/') && file.path != INDEX);
+        let is_manual = |page: &str| !page.contains('/') || page.starts_with("reference/");
+        let page = file.path.strip_prefix("docs/").filter(|page| is_manual(page) && file.path != INDEX);
         if page.is_some_and(|page| !index.contains(&format!("]({page})"))) {
             offences.push(Offence::new(INDEX, 0, format!("{} is not listed", file.path)));
         }
