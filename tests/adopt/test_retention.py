@@ -117,6 +117,50 @@ def test_what_has_expired_since_kafka_stopped_is_deleted(data):
         assert problems(broker) == ""
 
 
+def test_limits_in_kafkas_metadata_suspend_nothing(tmp_path):
+    kafka = ApacheKafka(tmp_path / "kafka", {"log.initial.task.delay.ms": str(DAY_MS)})
+    kafka.start()
+    try:
+        admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
+        configs = {"short": {"retention.ms": "60000"}, "small": {"segment.bytes": "1048576"}}
+        finish(admin.create_topics([NewTopic(name, 1, 1, config=config) for name, config in configs.items()]))
+        command(kafka, "kafka-configs --alter --entity-type brokers --entity-default --add-config log.retention.bytes=1000000")
+        producer = Producer({"bootstrap.servers": kafka.bootstrap})
+        producer.produce("short", b"record", timestamp=int(time.time() * 1000) - 240_000)
+        for _ in range(4):
+            producer.produce("small", bytes(600_000))
+        assert producer.flush(60) == 0
+    finally:
+        kafka.stop()
+    assert json.loads(forecast(kafka.data, {}, "-o", "json"))["retention"] == {"records": 3, "unexplained": 0}
+
+    # As if Kafka had compacted the topic because of a static log.cleanup.policy, under which retention.ms does not apply.
+    checkpoint = kafka.data / "cleaner-offset-checkpoint"
+    checkpoint.write_text("0\n1\nshort 0 0\n")
+    assert "does not explain 1 of them (in short)" in forecast(kafka.data, {})
+    checkpoint.unlink()
+
+    with running(kafka.data, {}) as broker:
+        wait_for(lambda: log_start(broker, "short") == 1, 60, "it expires")
+        assert problems(broker) == ""
+
+
+def test_the_preview_warns_of_other_log_dirs(kafka_data, tmp_path):  # noqa: F811
+    data = kafka_data("4.4.0")
+    (tmp_path / "link").symlink_to(data)
+
+    def warnings(line: str) -> str:
+        (tmp_path / "server.properties").write_text(line)
+        done = adopt(data, "--dry-run", "--config", str(tmp_path / "server.properties"))
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    assert f"empty cluster; set log.dirs={data}" in warnings(f"log.dirs={tmp_path}/other")
+    assert "empty cluster" in warnings("")
+    assert "not use the same directories" in warnings(f"log.dirs={data},{tmp_path}/other")
+    assert "log.dirs" not in warnings(f"log.dir={tmp_path}/link/")
+
+
 def test_a_refused_start_does_not_use_up_the_check(kafka_data, tmp_path):  # noqa: F811
     data = kafka_data("4.4.0")
     config = tmp_path / "server.properties"

@@ -1,5 +1,7 @@
 //! `server` on the data directory of an Apache Kafka node adopts it, if nothing is lost by that.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use stream_broker::offline::unsecured;
@@ -22,7 +24,7 @@ pub(crate) fn adopt_at_start(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Res
 }
 
 fn adopt(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Result<(), AdoptError> {
-    let has = |name: &'static str| move |dir: &&std::path::PathBuf| disk.list(&dir.join(name)).is_ok();
+    let has = |name: &'static str| move |dir: &&PathBuf| disk.list(&dir.join(name)).is_ok();
     let Some(dir) = config.log_dirs.iter().find(has(KAFKA_METADATA_DIR)) else { return Ok(()) };
     if config.log_dirs.iter().any(|dir| has(METADATA_DIR)(&dir)) {
         let _lock = survey::lock(&**disk, dir)?;
@@ -57,6 +59,31 @@ fn adopt(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Result<(), AdoptError> 
 /// Why the broker would not start on this directory with this configuration.
 pub(super) fn mismatch(survey: &Survey, config: &ServerConfig) -> Option<String> {
     other_identity(survey, config).or_else(|| unsecured::refusal(config, survey.read.metadata.image()))
+}
+
+/// A warning, if the broker would use other directories than the surveyed ones.
+pub(super) fn other_log_dirs(survey: &Survey, config: &ServerConfig) -> Option<String> {
+    let surveyed: Vec<PathBuf> = survey.dirs.iter().map(|dir| dir.path.clone()).collect();
+    let resolve = |dirs: &[PathBuf]| -> BTreeSet<PathBuf> {
+        dirs.iter().map(|dir| dir.canonicalize().unwrap_or_else(|_| dir.clone())).collect()
+    };
+    let adopted = resolve(&surveyed);
+    let configured = resolve(&config.log_dirs);
+    if adopted == configured {
+        return None;
+    }
+
+    let outcome = if adopted.is_disjoint(&configured) {
+        "would start without this data, possibly as an empty cluster"
+    } else {
+        "would not use the same directories"
+    };
+    let names = |dirs: &[PathBuf]| dirs.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(",");
+    Some(format!(
+        "the configuration has log.dirs={}, so the broker {outcome}; set log.dirs={}",
+        names(&config.log_dirs),
+        names(&surveyed)
+    ))
 }
 
 fn other_identity(survey: &Survey, config: &ServerConfig) -> Option<String> {

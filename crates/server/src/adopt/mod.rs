@@ -104,6 +104,9 @@ fn adopt(arguments: &AdoptArguments) -> Result<(), AdoptError> {
     for Loaded { config, warnings } in named.into_iter().flatten() {
         let unknown = warnings.iter().filter(|warning| matches!(warning, Warning::Unknown { .. }));
         unknown.for_each(|warning| eprintln!("hanzo-stream: warning: {warning}"));
+        if let Some(warning) = at_start::other_log_dirs(&survey, config) {
+            eprintln!("hanzo-stream: warning: {warning}");
+        }
         if let Some(reason) = at_start::mismatch(&survey, config) {
             eprintln!("hanzo-stream: warning: the broker would not start: {reason}");
         }

@@ -13,7 +13,7 @@ use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_log::disk::Disk;
 use stream_log::{RetentionLimits, checkpoint, forecast_retention};
-use stream_metadata::config_def::{StaticConfig, effective_topic_config};
+use stream_metadata::config_def::{ConfigEntry, ConfigSource, StaticConfig, describe_topic, effective_topic_config};
 use stream_metadata::{MetadataImage, suspended_deletion};
 use stream_quorum::NodeConfig;
 use stream_types::{Offset, WallMillis};
@@ -49,10 +49,11 @@ impl Forecast {
         stopped: WallMillis,
     ) -> Result<Forecast, AdoptError> {
         let configured = StaticConfig::new(config.node_id, config.static_config());
-        let unconfigured = StaticConfig::new(config.node_id, BTreeMap::new());
         let (now, mut forecast) = (clock::wall_millis(), Forecast::default());
         for dir in dirs {
             let starts = checkpoint::read(disk, &dir.path, checkpoint::LOG_START)?;
+            // Only a hint, so a damaged file does not stop the adoption.
+            let compacted = checkpoint::read(disk, &dir.path, checkpoint::CLEANER).unwrap_or_default();
             for (partition, path) in dir.partitions.iter().filter(|(it, _)| image.topic(&it.topic).is_some()) {
                 let topic = effective_topic_config(image, &configured, &partition.topic);
                 if !topic.cleanup_policy.delete {
@@ -68,12 +69,24 @@ impl Forecast {
                 if records == 0 {
                     continue;
                 }
-                let by_time = expired(Some(now.min(stopped.0) - KAFKA_CHECK_MILLIS.min(ms / 10)), None)?;
-                // Nothing grows while Kafka is down. If it had the same limit, one segment may have waited for its next check.
-                let is_same = effective_topic_config(image, &unconfigured, &partition.topic).retention_bytes
-                    == topic.retention_bytes;
-                let by_size = Some(expired(None, bytes)?).filter(|segments| segments.len() > usize::from(is_same));
-                let unexplained = count(&by_time, start).max(count(&by_size.unwrap_or_default(), start));
+
+                // A limit in the metadata is the one that Kafka had. But if Kafka compacted the log and we would not, a static
+                // `log.cleanup.policy` may be lost, under which that limit never applied.
+                let entries = describe_topic(image, &configured, &partition.topic);
+                let may_have_lost_policy = compacted.contains_key(partition)
+                    && !topic.cleanup_policy.compact
+                    && !is_stored(&entries, "cleanup.policy");
+                let may_differ = |key: &str| may_have_lost_policy || !is_stored(&entries, key);
+
+                let mut unexplained = 0;
+                if may_differ("retention.ms") {
+                    let last_check = now.min(stopped.0) - KAFKA_CHECK_MILLIS.min(ms / 10);
+                    unexplained = count(&expired(Some(last_check), None)?, start);
+                }
+                // Nothing grows while Kafka is down.
+                if may_differ("retention.bytes") {
+                    unexplained = unexplained.max(count(&expired(None, bytes)?, start));
+                }
                 forecast.records += records;
                 if unexplained > 0 {
                     *forecast.unexplained.entry(partition.topic.to_string()).or_default() += unexplained;
@@ -105,6 +118,14 @@ impl Forecast {
             names.join(", ")
         )
     }
+}
+
+/// Whether the effective value of a topic's key comes from the metadata. A stored value that is invalid here has no effect.
+fn is_stored(entries: &[ConfigEntry], key: &str) -> bool {
+    let Some(entry) = entries.iter().find(|entry| entry.name == key) else { return false };
+    entry.synonyms.first().is_some_and(|first| {
+        !matches!(first.source, ConfigSource::StaticBroker | ConfigSource::Default) && first.value == entry.value
+    })
 }
 
 fn count(segments: &[Range<Offset>], log_start: Offset) -> u64 {
