@@ -39,6 +39,23 @@ def test_a_host_that_is_only_in_the_common_name_gets_a_warning(tmp_path, hosts):
     assert "common name" not in check(tmp_path, TWO_NODES | stores | {"ssl.endpoint.identification.algorithm": ""}).stderr
 
 
+@pytest.mark.parametrize("prefix", ["", "listener.name.ssl."])
+def test_kafkas_other_spellings_are_accepted(tmp_path, prefix):
+    authority = Authority(tmp_path / "authority")
+    stores = {"ssl.keystore.location": authority.issue("kafka-1").pem_file, "ssl.truststore.location": authority.pem_file}
+    for key, given, standard in [
+        ("ssl.endpoint.identification.algorithm", "HTTPS ", "https"),
+        ("ssl.protocol", "tlsv1.2", "TLSv1.2"),
+        ("ssl.protocol", "SSL", "TLS"),
+        ("ssl.enabled.protocols", "TLSv1.2, TLSv1.1,TLSv1,TLSv1.2", "TLSv1.2"),
+        ("ssl.keymanager.algorithm", "sunx509", "SunX509"),
+        ("ssl.trustmanager.algorithm", "pkix", "PKIX"),
+        ("sasl.enabled.mechanisms", "PLAIN,PLAIN", "PLAIN"),
+    ]:
+        checked = check(tmp_path, TWO_NODES | stores | {prefix + key: given})
+        assert f"\n{prefix}{key}={standard}\n" in checked.stdout, checked.stderr
+
+
 def test_a_certificate_of_version_1_is_refused_as_such(tmp_path):
     key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
     script = (

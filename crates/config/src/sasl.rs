@@ -238,9 +238,6 @@ impl<'a> ListenerKeys<'a> {
                 };
                 return Err(self.invalid(MECHANISMS, problem));
             };
-            if mechanisms.iter().any(|other| other.mechanism == mechanism) {
-                return Err(self.invalid(MECHANISMS, format!("{name} is listed twice")));
-            }
             let (users, users_as_java) = self.all_users(mechanism)?;
             mechanisms.push(MechanismSettings {
                 mechanism,
@@ -446,7 +443,7 @@ mod tests {
                 "is not supported; the supported mechanisms are PLAIN, SCRAM-SHA-256",
             ),
             (&[("sasl.enabled.mechanisms", "PLAIN,NTLM")], "NTLM is not a SASL mechanism"),
-            (&[("sasl.enabled.mechanisms", "PLAIN,PLAIN")], "listed twice"),
+            (&[("sasl.enabled.mechanisms", "PLAIN,plain")], "plain is not a SASL mechanism"),
             (&[plain, ("listener.name.clinet.plain.sasl.jaas.config", &nobody)], "there is no listener of this name"),
             (&[plain, (jaas, &open)], "[hidden] (--set): a quotation mark after user_alice is not closed"),
             (&[plain, (jaas, &nobody)], "option user_ has no user or no password"),

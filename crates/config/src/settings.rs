@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use stream_metadata::config_def::{broker_key, normalize};
 use stream_security::Secret;
 
 /// What is shown instead of a secret.
@@ -51,7 +52,7 @@ impl fmt::Display for Source {
 /// A text and where it came from. The text may be a secret, so `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// The value as written, without surrounding white space.
+    /// The value in its standard spelling, without surrounding white space.
     pub text: String,
     /// Who wrote it.
     pub source: Source,
@@ -87,7 +88,8 @@ impl Settings {
     pub fn set(&mut self, key: impl Into<String>, text: &str, source: Source) {
         let key = key.into();
         self.as_java.remove(&key);
-        self.values.insert(key, Setting { text: text.trim().to_owned(), source });
+        let text = normalize(broker_key(&key), text.trim()).into_owned();
+        self.values.insert(key, Setting { text, source });
     }
 
     /// Notes what Java reads where the value of `key` stands.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_metadata::config_def::{StaticConfig, describe_topic_values, topic_key, validate_value};
+use stream_metadata::config_def::{StaticConfig, describe_topic_values, normalize, topic_key, validate_value};
 use stream_metadata::controller::ConfigValue;
 use stream_metadata::image::{SCHEMAS_TOPIC, is_local_topic_key};
 use stream_metadata::{ConfigResource, MetadataImage};
@@ -32,6 +32,9 @@ pub fn compare(
     topic: &str,
     mut source: BTreeMap<String, String>,
 ) -> ConfigCopy {
+    for (key, value) in &mut source {
+        *value = normalize(topic_key(key), value).into_owned();
+    }
     if let Some(limit) = source.remove(TIMESTAMP_DIFFERENCE) {
         for key in ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"] {
             if source.get(key).is_none_or(|value| value.parse() == Ok(i64::MAX)) {

@@ -7,6 +7,7 @@ mod archive;
 mod error_code;
 mod id;
 mod in_flight;
+mod iso_duration;
 mod store_claim;
 mod tiered;
 mod time;
@@ -28,6 +29,7 @@ pub use id::{
     LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition,
 };
 pub use in_flight::InFlight;
+pub use iso_duration::parse_iso_duration;
 pub use store_claim::StoreClaim;
 pub use tiered::{ManifestId, TieredRange};
 pub use time::{Monotonic, Now, WallMillis};

@@ -39,6 +39,10 @@ impl Properties {
         self.0.get(key).map(|value| value.trim())
     }
 
+    pub(super) fn is_false(&self, key: &str) -> bool {
+        self.get(key).is_some_and(|value| value.eq_ignore_ascii_case("false"))
+    }
+
     pub(super) fn number(&self, key: &str) -> Result<Option<u64>, ToolError> {
         match self.get(key).map(|value| (value, value.parse())) {
             None => Ok(None),

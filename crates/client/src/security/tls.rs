@@ -148,17 +148,18 @@ impl Tls {
 
 fn versions(keys: &Keys<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, SecurityError> {
     let newest = keys.text("ssl.protocol").unwrap_or("TLSv1.3");
-    if !matches!(newest, "TLSv1.3" | "TLSv1.2" | "TLS") {
-        return Err(SecurityError::new("ssl.protocol", format!("'{newest}' is neither TLSv1.3 nor TLSv1.2")));
-    }
-    let default = if newest == "TLSv1.2" { "TLSv1.2" } else { "TLSv1.3,TLSv1.2" };
+    let default = match newest.to_ascii_uppercase().as_str() {
+        "TLSV1.2" => "TLSv1.2",
+        "TLSV1.3" | "TLS" | "SSL" => "TLSv1.3,TLSv1.2",
+        _ => return Err(SecurityError::new("ssl.protocol", format!("'{newest}' is neither TLSv1.3 nor TLSv1.2"))),
+    };
     let mut versions = Vec::new();
     for name in list(keys.text(PROTOCOLS).unwrap_or(default)) {
         match name {
             "TLSv1.3" => versions.push(&rustls::version::TLS13),
             "TLSv1.2" => versions.push(&rustls::version::TLS12),
             // Kafka's old defaults list them beside newer ones; they are never spoken.
-            "TLSv1.1" | "TLSv1" => {}
+            "TLSv1.1" | "TLSv1" | "SSLv3" | "SSLv2Hello" => {}
             other => return Err(SecurityError::new(PROTOCOLS, format!("'{other}' is neither TLSv1.3 nor TLSv1.2"))),
         }
     }

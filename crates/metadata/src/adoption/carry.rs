@@ -10,7 +10,7 @@ use stream_codec::stored::metadata::{FeatureLevelRecord, UnregisterBrokerRecord}
 use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use super::KafkaMetadata;
-use crate::config_def::{KeyClass, classify_key, topic_key};
+use crate::config_def::{KeyClass, classify_key, normalize, topic_key};
 use crate::error::MetadataError;
 use crate::features::{self, GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION};
 use crate::image::{ConfigResourceType, MetadataImage, PartitionImage, TopicImage};
@@ -193,7 +193,8 @@ impl Adoption {
                     ConfigResourceType::Broker => matches!(classify_key(key), KeyClass::Honoured),
                     _ => true,
                 };
-                if resource.kind == ConfigResourceType::Topic && key == "remote.storage.enable" && value == "true" {
+                let is_tiered = key == "remote.storage.enable" && normalize(topic_key(key), value) == "true";
+                if resource.kind == ConfigResourceType::Topic && is_tiered {
                     self.refused.push(format!(
                         "topic {} keeps records in remote storage, which this broker cannot read; disable it with Kafka first",
                         resource.name,

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::validate::whole_number;
-use super::{StaticConfig, group_key};
+use super::{StaticConfig, group_key, normalize};
 use crate::features::{are_share_dead_letters_enabled, are_share_groups_enabled, require_version_3};
 use crate::image::{ConfigResource, MetadataImage};
 
@@ -93,6 +93,8 @@ impl DeliveryConfig {
 impl OffsetReset {
     /// `text` has passed its key's check.
     fn parse(text: &str) -> OffsetReset {
+        // An adopted value is stored as Kafka's user wrote it.
+        let text = normalize(group_key("share.auto.offset.reset"), text);
         let Some(duration) = text.strip_prefix("by_duration:P") else {
             return if text == "earliest" { OffsetReset::Earliest } else { OffsetReset::Latest };
         };

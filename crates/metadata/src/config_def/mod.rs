@@ -20,6 +20,7 @@ mod group;
 mod key;
 mod nearest;
 mod resolve;
+mod spelling;
 mod streams;
 mod tiering;
 mod topic;
@@ -44,6 +45,7 @@ pub use effective::{
 pub use key::{Check, ConfigKey, ConfigSource, ConfigType, Importance, Scope};
 pub use nearest::{nearest_key, nearest_name};
 pub use resolve::StaticConfig;
+pub use spelling::normalize;
 pub use tiering::TieringConfig;
 pub use validate::{validate_broker_value, validate_topic_configs, validate_value};
 

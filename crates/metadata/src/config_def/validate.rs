@@ -151,7 +151,7 @@ fn is_endpoint(text: &str) -> bool {
 }
 
 /// Whether this is an ISO 8601 duration of days and less, as Java reads them: `PnDTnHnMn.nS`, not negative.
-fn is_duration(text: &str) -> bool {
+pub(super) fn is_duration(text: &str) -> bool {
     let Some(text) = text.strip_prefix('P') else { return false };
     let (days, time) = text.split_once('T').map_or((text, None), |(days, time)| (days, Some(time)));
     let mut rest = days;

@@ -13,9 +13,9 @@ use stream_types::{ErrorCode, NodeId};
 use super::{ApiError, Controller, Decision, dead_letters};
 use crate::config_def::BACKUP_KEY;
 use crate::config_def::{
-    BrokerRefusal, ConfigType, broker_key, check_broker_change, check_delivery, check_group_change,
+    BrokerRefusal, ConfigKey, ConfigType, broker_key, check_broker_change, check_delivery, check_group_change,
     check_group_relations, check_topic_change, check_topic_relations, client_metrics_key, dedup, group_key, list_items,
-    retention_groups, topic_key,
+    normalize, retention_groups, topic_key,
 };
 use crate::deletion_protection;
 use crate::image::{ConfigResource, ConfigResourceType, MirrorMark, SCHEMAS_TOPIC, TopicImage};
@@ -100,7 +100,7 @@ impl Controller {
     pub fn alter_configs(&self, command: &AlterConfigs) -> Decision<AlterConfigsReply> {
         let requested = command.resources.iter().map(|(resource, wanted)| (resource, wanted.as_slice()));
         self.decide(requested, command.validate_only, |resource, wanted| {
-            self.unless_copied(resource, self.replacing(resource, wanted)?)
+            self.unless_copied(resource, normalized(resource, self.replacing(resource, wanted)?))
         })
     }
 
@@ -108,7 +108,7 @@ impl Controller {
     pub fn incremental_alter_configs(&self, command: &IncrementalAlterConfigs) -> Decision<AlterConfigsReply> {
         let requested = command.resources.iter().map(|(resource, changes)| (resource, changes.as_slice()));
         self.decide(requested, command.validate_only, |resource, changes| {
-            self.unless_copied(resource, self.changing(resource, changes)?)
+            self.unless_copied(resource, normalized(resource, self.changing(resource, changes)?))
         })
     }
 
@@ -262,12 +262,7 @@ impl Controller {
     /// the key's default.
     fn list_changed(&self, resource: &ConfigResource, change: &ConfigChange) -> Result<String, ApiError> {
         let name = &change.name;
-        let key = match resource.kind {
-            ConfigResourceType::Topic => topic_key(name),
-            ConfigResourceType::Group => group_key(name),
-            ConfigResourceType::ClientMetrics => client_metrics_key(name),
-            _ => broker_key(name),
-        };
+        let key = key_of(resource, name);
         if key.is_some_and(|key| key.kind != ConfigType::List) {
             let message = format!("configuration {name} is not a list: APPEND and SUBTRACT are not allowed");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
@@ -350,6 +345,22 @@ impl Controller {
         }
         Ok(records)
     }
+}
+
+fn key_of(resource: &ConfigResource, name: &str) -> Option<&'static ConfigKey> {
+    match resource.kind {
+        ConfigResourceType::Topic => topic_key(name),
+        ConfigResourceType::Group => group_key(name),
+        ConfigResourceType::ClientMetrics => client_metrics_key(name),
+        _ => broker_key(name),
+    }
+}
+
+fn normalized(resource: &ConfigResource, mut changes: Changes) -> Changes {
+    for (name, value) in &mut changes {
+        *value = value.as_deref().map(|value| normalize(key_of(resource, name), value).into_owned());
+    }
+    changes
 }
 
 fn is_compact_only(configs: &BTreeMap<String, String>) -> bool {

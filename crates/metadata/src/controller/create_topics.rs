@@ -15,7 +15,7 @@ use stream_types::{ErrorCode, NodeId, Uuid};
 use super::placement::place;
 use super::topic_name::{can_collide, check_topic_name, metric_name};
 use super::{ApiError, Controller, Decision, RandomSource, dead_letters};
-use crate::config_def::{check_topic_change, check_topic_relations};
+use crate::config_def::{check_topic_change, check_topic_relations, normalize, topic_key};
 use crate::deletion_protection;
 use crate::image::{ConfigResourceType, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
@@ -326,8 +326,9 @@ fn checked_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ApiErro
         let Some(value) = value else {
             return Err(invalid(format!("configuration {name} has no value")));
         };
-        check_topic_change(name, value).map_err(invalid)?;
-        if configs.insert(name.clone(), value.clone()).is_some() {
+        let value = normalize(topic_key(name), value).into_owned();
+        check_topic_change(name, &value).map_err(invalid)?;
+        if configs.insert(name.clone(), value).is_some() {
             let message = format!("configuration {name} is given more than once");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }

@@ -11,6 +11,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use stream_client::StartAt;
+use stream_client::clock::wall_millis;
+use stream_types::parse_iso_duration;
 
 use self::formatter::Formatter;
 use self::reading::{Reading, Source};
@@ -98,7 +100,8 @@ impl KafkaTool for ConsoleConsumer {
             source,
             start,
             group,
-            commits: properties.get("enable.auto.commit") != Some("false"),
+            commits: !properties.is_false("enable.auto.commit"),
+            may_reset: properties.get("auto.offset.reset") != Some("none"),
             read_committed,
             max_messages: self.max_messages.filter(|max| *max >= 0).map(|max| max as u64),
             timeout: self.timeout_ms.filter(|millis| *millis >= 0).map(|millis| millis as u64),
@@ -162,11 +165,17 @@ impl ConsoleConsumer {
             (Some(other), true) => Err(ToolError::failed(format!(
                 "Can't simultaneously specify --from-beginning and 'auto.offset.reset={other}', please remove one option"
             ))),
-            (Some("latest") | None, false) => Ok(StartAt::Latest),
-            (Some(other), false) => Err(ToolError::failed(format!(
-                "org.apache.kafka.common.config.ConfigException: Invalid value {other} for configuration \
-                 auto.offset.reset: write earliest or latest"
-            ))),
+            (Some("latest" | "none") | None, false) => Ok(StartAt::Latest),
+            (Some(other), false) => match other.strip_prefix("by_duration:").and_then(parse_iso_duration) {
+                Some(duration) => {
+                    let millis = i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+                    Ok(StartAt::Time(wall_millis().saturating_sub(millis).max(0)))
+                }
+                None => Err(ToolError::failed(format!(
+                    "org.apache.kafka.common.config.ConfigException: Invalid value {other} for configuration \
+                     auto.offset.reset: write earliest, latest, none or by_duration:PnDTnHnMn.nS"
+                ))),
+            },
         }
     }
 

@@ -75,6 +75,8 @@ pub(super) struct Reading {
     pub(super) start: StartAt,
     pub(super) group: Option<String>,
     pub(super) commits: bool,
+    /// False with `auto.offset.reset=none`: a missing or invalid offset is then an error.
+    pub(super) may_reset: bool,
     pub(super) read_committed: bool,
     pub(super) max_messages: Option<u64>,
     /// How long to wait for a record (milliseconds).
@@ -119,9 +121,10 @@ impl Reading {
     }
 
     async fn alone(&mut self, stop: &mut Stop) -> Result<(), ToolError> {
+        let reset = if matches!(self.start, StartAt::Offset(_)) { StartAt::Latest } else { self.start };
         let options = ConsumerOptions {
             read_committed: self.read_committed,
-            reset: Some(if self.start == StartAt::Earliest { StartAt::Earliest } else { StartAt::Latest }),
+            reset: self.may_reset.then_some(reset),
             ..ConsumerOptions::default()
         };
         let mut consumer = Consumer::new(self.client.clone(), options);
@@ -154,6 +157,7 @@ impl Reading {
         if found == *known {
             return Ok(());
         }
+        self.require_offsets(found.iter().cloned().collect()).await?;
         let positions = consumer.positions();
         let start = |partition: &(String, i32)| {
             let at = positions.get(partition).map_or(self.start, |offset| StartAt::Offset(*offset));
@@ -182,6 +186,7 @@ impl Reading {
         options.session_timeout = Duration::from_secs(45);
         options.rebalance_timeout = Duration::from_secs(300);
         options.consumer.read_committed = self.read_committed;
+        options.consumer.reset = self.may_reset.then_some(self.start);
         if !self.commits {
             options.commit_interval = None;
         }
@@ -202,7 +207,11 @@ impl Reading {
                         result = formatted;
                         deadline = self.deadline();
                     }
-                    GroupEvent::Assigned(_) => {}
+                    GroupEvent::Assigned(partitions) => {
+                        result = self.require_offsets(partitions).await;
+                        // A commit would give those partitions the offsets that they lack.
+                        self.commits &= result.is_ok();
+                    }
                 },
             }
         }
@@ -211,6 +220,27 @@ impl Reading {
         }
         member.leave().await?;
         result
+    }
+
+    /// Fails if one of these partitions needs a reset that is not allowed. `--partition` always has a start.
+    async fn require_offsets(&self, mut partitions: Vec<(String, i32)>) -> Result<(), ToolError> {
+        if self.may_reset || matches!(self.source, Source::Topic(_, Some(_))) {
+            return Ok(());
+        }
+        if let Some(group) = &self.group {
+            let committed = self.client.committed_offsets(group).await?;
+            partitions.retain(|partition| !committed.contains_key(partition));
+        }
+        if partitions.is_empty() {
+            return Ok(());
+        }
+
+        let names: Vec<String> = partitions.iter().map(|(topic, index)| format!("{topic}-{index}")).collect();
+        Err(ToolError::failed(format!(
+            "org.apache.kafka.clients.consumer.NoOffsetForPartitionException: Undefined offset with no reset policy for \
+             partitions: [{}]",
+            names.join(", ")
+        )))
     }
 
     fn is_done(&self) -> bool {

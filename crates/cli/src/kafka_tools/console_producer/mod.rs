@@ -144,7 +144,7 @@ impl ConsoleProducer {
             compression,
             batch_bytes: batch_bytes as usize,
             linger: Duration::from_millis(linger),
-            idempotent: acks == Acks::All && properties.get("enable.idempotence") != Some("false"),
+            idempotent: acks == Acks::All && !properties.is_false("enable.idempotence"),
             buffer_bytes: buffer as usize,
             in_flight: in_flight as usize,
             ..ProducerOptions::default()
