@@ -1,96 +1,134 @@
-//! Taking in what the quorum has committed, and who leads.
+//! Replays committed entries into the image, handles leadership changes, and releases the replies whose entries are committed.
 
 use std::sync::Arc;
 
 use stream_metadata::{MetadataImage, RandomSource, features};
-use stream_quorum::{Effects, Leadership};
+use stream_quorum::{CommittedEntry, Effects, InstalledSnapshot, Leadership};
 use stream_types::{Now, planted};
 
 use crate::{ControllerError, Parked, QuorumController, Refused, Turn};
 
 impl<Token> QuorumController<Token> {
-    /// Has the node write and sync what it has to, and does what follows from that. To be called until a turn is idle.
+    /// Lets the Raft node write and sync, and applies its effects. Call it until a turn is idle.
     ///
     /// # Errors
-    /// When the node must end.
+    /// When the Raft node has failed, or a committed entry cannot be replayed. The node must then stop.
     pub fn advance(&mut self, now: Now, random: &mut dyn RandomSource) -> Result<Turn<Token>, ControllerError> {
-        if let Some(record) = self.leading.and_then(|_| features::founding_record(&self.speculative, random)) {
-            // The next turn retries.
-            let _ = self.propose(&[record]);
-        }
-        self.begin_term(random);
+        self.propose_founding_id(random);
+        self.propose_term_record(random);
+
         let effects = self.node.advance(now)?;
         let is_idle = effects == Effects::default();
         let Effects { installed_snapshot, committed, leadership, messages, snapshot_wanted, .. } = effects;
+
+        // The committed entries follow the snapshot in the log.
         if let Some(snapshot) = &installed_snapshot {
-            self.committed = Arc::new(MetadataImage::empty(self.committed.cluster_id()));
-            Arc::make_mut(&mut self.committed).replay_entry(snapshot.data.clone())?;
-            self.committed_index = snapshot.index;
-            self.snapshots.reset(snapshot.index);
+            self.load_snapshot(snapshot)?;
         }
         for entry in &committed {
-            self.committed_index = entry.index;
-            if !entry.data.is_empty() {
-                Arc::make_mut(&mut self.committed).replay_entry(entry.data.clone())?;
-                self.snapshots.count(now.monotonic, entry);
-            }
+            self.replay_committed(now, entry)?;
         }
         self.node.set_founding_id(self.committed.founding_id());
-        match leadership {
-            Some(leadership) => self.change_leadership(now, random, leadership),
-            None if self.leading.is_none() => self.speculative = Arc::clone(&self.committed),
-            None => {}
+
+        // After the replay, so that a new leader starts from everything that its predecessors committed.
+        if let Some(leadership) = leadership {
+            self.change_leadership(now, random, leadership);
+        } else if self.leading.is_none() {
+            self.speculative = Arc::clone(&self.committed);
         }
+
+        // After the leadership change: another leader may have committed a different entry at the index that a reply waited for.
         let replies = self.take_committed_replies();
         let snapshot = self.snapshot_if_due(now.monotonic, snapshot_wanted);
         let refused = std::mem::take(&mut self.refused);
+
         Ok(Turn { installed: installed_snapshot, committed, leadership, messages, replies, refused, snapshot, is_idle })
     }
 
-    /// What was proposed and not committed is dropped whole; nothing is undone in place.
+    /// Replaces the committed image.
+    fn load_snapshot(&mut self, snapshot: &InstalledSnapshot) -> Result<(), ControllerError> {
+        self.committed = Arc::new(MetadataImage::empty(self.committed.cluster_id()));
+        Arc::make_mut(&mut self.committed).replay_entry(snapshot.data.clone())?;
+
+        self.committed_index = snapshot.index;
+        self.snapshots.reset(snapshot.index);
+        Ok(())
+    }
+
+    fn replay_committed(&mut self, now: Now, entry: &CommittedEntry) -> Result<(), ControllerError> {
+        self.committed_index = entry.index;
+        if entry.data.is_empty() {
+            return Ok(());
+        }
+
+        // `make_mut` copies an image that is shared, so a published image never changes under its readers.
+        Arc::make_mut(&mut self.committed).replay_entry(entry.data.clone())?;
+        self.snapshots.count(now.monotonic, entry);
+        Ok(())
+    }
+
     fn change_leadership(&mut self, now: Now, random: &mut dyn RandomSource, leadership: Leadership) {
         self.leading = match leadership {
             Leadership::Leading { epoch } => Some(epoch),
             Leadership::Following { .. } => None,
         };
         self.sessions.restart(now.monotonic);
+
+        // Uncommitted entries may or may not survive the election. Their senders retry at the next leader, which knows.
         self.speculative = Arc::clone(&self.committed);
         self.last_proposed = self.committed_index;
-        let lost = self.parked.drain(..).map(|parked| Refused { token: parked.token, reason: None });
-        self.refused.extend(lost);
-        if self.leading.is_some() {
-            self.begin_cluster();
+        for parked in self.parked.drain(..) {
+            self.refused.push(Refused { token: parked.token, reason: None });
         }
-        // Before any command: its records would count for the previous term, whose end a standby may have seen elsewhere.
+
+        // A new cluster starts with its feature levels. If they cannot be proposed, the next leader retries.
+        if self.leading.is_some() && self.committed.features().is_empty() {
+            let _ = self.propose(&features::bootstrap_records());
+        }
+
+        // The term record precedes every command. Otherwise a command's records would count for the previous term, which a standby
+        // cluster may have seen end at another position.
         self.has_begun_term = false;
-        self.begin_term(random);
-        let is_known = !matches!(leadership, Leadership::Following { leader: None, .. });
-        for (command, token) in std::mem::take(&mut self.waiting_for_leader).into_iter().filter(|_| is_known) {
+        self.propose_term_record(random);
+
+        let queued = std::mem::take(&mut self.waiting_for_leader);
+        if matches!(leadership, Leadership::Following { leader: None, .. }) {
+            // This drops the queued tokens, which the broker reports as NOT_CONTROLLER.
+            return;
+        }
+        for (command, token) in queued {
             self.decide(now, random, command, token);
         }
     }
 
-    /// A new cluster begins with its feature levels. Where they cannot be written, the next leader tries.
-    fn begin_cluster(&mut self) {
-        if self.committed.features().is_empty() {
-            let _ = self.propose(&features::bootstrap_records());
+    /// Gives the cluster a founding id if it needs one. After a failure, the next turn retries.
+    fn propose_founding_id(&mut self, random: &mut dyn RandomSource) {
+        if self.leading.is_some()
+            && let Some(record) = features::founding_record(&self.speculative, random)
+        {
+            let _ = self.propose(&[record]);
         }
     }
 
-    /// Also in the term that enables `hanzo.version` 4. After a failure the next turn retries.
-    fn begin_term(&mut self, random: &mut dyn RandomSource) {
-        if self.leading.is_some()
-            && !self.has_begun_term
-            && let Some(record) = features::term_record(&self.speculative, random)
-        {
+    /// Proposes the record that marks this leader's term, once. Every turn calls this, because the record needs `hanzo.version` 4,
+    /// which can be enabled in the middle of a term, and because the proposal can fail.
+    fn propose_term_record(&mut self, random: &mut dyn RandomSource) {
+        if self.leading.is_none() || self.has_begun_term {
+            return;
+        }
+
+        if let Some(record) = features::term_record(&self.speculative, random) {
             self.has_begun_term = self.propose(&[record]).is_ok();
         }
     }
 
     fn take_committed_replies(&mut self) -> Vec<Parked<Token>> {
-        let is_early = planted::is("metadata-is-answered-before-its-commit");
-        let is_committed = |parked: &&Parked<Token>| parked.index <= self.committed_index || is_early;
-        let count = self.parked.iter().take_while(is_committed).count();
+        if planted::is("metadata-is-answered-before-its-commit") {
+            return self.parked.drain(..).collect();
+        }
+
+        // Replies are parked in the order of their indexes, so the committed ones are a prefix.
+        let count = self.parked.iter().take_while(|parked| parked.index <= self.committed_index).count();
         self.parked.drain(..count).collect()
     }
 }

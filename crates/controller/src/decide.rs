@@ -1,15 +1,19 @@
-//! Deciding a command on the speculative image.
+//! Turns a command into a proposed Raft entry and a parked reply.
+//!
+//! Commands are validated against the speculative image, which includes uncommitted records. So a command need not wait for the commit
+//! of the previous one, and two that conflict cannot both succeed.
 
 use std::sync::Arc;
 
-use stream_metadata::{Command, Controller, MetadataRecord, RandomSource, encode_entry};
+use stream_metadata::{Command, Controller, Decision, MetadataRecord, RandomSource, encode_entry};
 use stream_types::{Now, limits};
 
 use crate::{Parked, QuorumController, Refused};
 
 impl<Token> QuorumController<Token> {
-    /// Decides a command; what was decided. Its reply leaves with a later turn. `None` where this node does not lead: the command
-    /// waits for the first leader, or a later turn refuses it.
+    /// Validates a command, proposes its records, and returns its parked reply. A later turn releases the reply, after the commit.
+    ///
+    /// Returns `None` if nothing was parked: the command is queued until there is a leader, or the next turn rejects it.
     pub fn decide(
         &mut self,
         now: Now,
@@ -18,41 +22,61 @@ impl<Token> QuorumController<Token> {
         token: Token,
     ) -> Option<&Parked<Token>> {
         if self.leading.is_none() {
-            if self.waiting_for_leader.len() < limits::COMMANDS_WAITING_FOR_LEADER_MAX && self.node.leader().is_none() {
-                self.waiting_for_leader.push((command, token));
-            } else {
-                self.refused.push(Refused { token, reason: None });
-            }
+            self.queue_or_reject(command, token);
             return None;
         }
-        if self.comes_too_early(now.monotonic, &command) {
-            // Whoever is told NOT_CONTROLLER asks again.
+        if self.unfences_silent_broker(now.monotonic, &command) {
+            // The broker gets NOT_CONTROLLER, and retries.
             self.refused.push(Refused { token, reason: None });
             return None;
         }
+
         self.record_obstacle(now.monotonic, &command);
-        let controller = Controller::new(Arc::clone(&self.speculative), Arc::clone(&self.static_config));
-        let controller = controller.with_candidates(self.candidates_for(now.monotonic, &command));
-        let decision = self.gate_features(&command, controller.handle(now, random, &command));
-        drop(controller);
+        let decision = self.handle_command(now, random, &command);
+
         if !decision.records.is_empty()
             && let Err(reason) = self.propose(&decision.records)
         {
-            // A handover is no failure: the successor gets the retry.
-            self.refused.push(Refused { token, reason: Some(reason).filter(|_| !self.node.is_resigning()) });
+            // A leadership transfer is no failure to log: the next leader gets the retry.
+            let reason = if self.node.is_resigning() { None } else { Some(reason) };
+            self.refused.push(Refused { token, reason });
             return None;
         }
+
+        // A reply without records waits too. TOPIC_ALREADY_EXISTS, for example, may depend on an entry that is never committed.
         self.parked.push_back(Parked { index: self.last_proposed, reply: decision.reply, token });
         self.parked.back()
     }
 
-    /// Makes records part of the speculative image and one entry of the log.
+    /// Proposes the records as one Raft entry, so that they commit atomically, and replays them into the speculative image.
     pub(crate) fn propose(&mut self, records: &[MetadataRecord]) -> Result<(), String> {
         let entry = encode_entry(records).map_err(|error| error.to_string())?;
+
+        // Replay comes first: once committed, a record that cannot be replayed would stop every node.
+        // It works on a copy, so that a failure here or in Raft leaves the speculative image unchanged.
         let mut speculative = Arc::clone(&self.speculative);
         Arc::make_mut(&mut speculative).replay_all(records).map_err(|error| error.to_string())?;
+
         self.last_proposed = self.node.propose(entry).map_err(|error| error.to_string())?;
         self.speculative = speculative;
         Ok(())
+    }
+
+    /// Queues a command while no leader is known, because this node may still be elected.
+    fn queue_or_reject(&mut self, command: Command, token: Token) {
+        let has_room = self.waiting_for_leader.len() < limits::COMMANDS_WAITING_FOR_LEADER_MAX;
+        if has_room && self.node.leader().is_none() {
+            self.waiting_for_leader.push((command, token));
+        } else {
+            self.refused.push(Refused { token, reason: None });
+        }
+    }
+
+    /// Computes a command's records and reply, without changing any state.
+    fn handle_command(&self, now: Now, random: &mut dyn RandomSource, command: &Command) -> Decision {
+        let controller = Controller::new(Arc::clone(&self.speculative), Arc::clone(&self.static_config))
+            .with_candidates(self.candidates_for(now.monotonic, command));
+        let decision = controller.handle(now, random, command);
+        self.gate_features(command, decision)
     }
 }

@@ -7,7 +7,7 @@
 //! - A command is decided on the *speculative* image, which holds every record that was proposed. Its reply is parked until the
 //!   newest entry that the speculative image holds is committed.
 //! - When the leadership changes, the speculative image is dropped whole and nothing is undone in place. Replies that were
-//!   parked are refused: whoever waited for one asks the next controller.
+//!   parked are refused: their senders retry at the next controller.
 
 mod addresses;
 mod advance;
@@ -55,7 +55,7 @@ pub struct QuorumController<Token> {
     leading: Option<LeaderEpoch>,
     /// Whether the record that begins this leader's term is proposed.
     has_begun_term: bool,
-    /// At start everybody may wait for the first leader.
+    /// Commands that arrived while no leader was known.
     waiting_for_leader: Vec<(Command, Token)>,
     parked: VecDeque<Parked<Token>>,
     refused: Vec<Refused<Token>>,
@@ -70,35 +70,35 @@ pub struct QuorumController<Token> {
 pub struct Parked<Token> {
     /// Raft index of the newest entry that the reply depends on.
     pub index: u64,
-    /// The answer.
+    /// The result of the command.
     pub reply: Reply,
-    /// Who asked.
+    /// Identifies the command's sender.
     pub token: Token,
 }
 
-/// A command that this node does not carry out: whoever asked is told NOT_CONTROLLER.
+/// A command that this node cannot complete. Its sender gets NOT_CONTROLLER.
 #[derive(Debug)]
 pub struct Refused<Token> {
-    /// Who asked.
+    /// Identifies the command's sender.
     pub token: Token,
-    /// What went wrong, if anything did, for the log of the broker.
+    /// The failure to log, if there was one.
     pub reason: Option<String>,
 }
 
-/// What came of one turn. The caller sends the messages, works with the committed image, and then lets the replies leave.
+/// The effects of one `advance`. The caller sends the messages, applies the committed image, and only then sends the replies.
 #[derive(Debug)]
 pub struct Turn<Token> {
     /// The committed image was replaced by this snapshot.
     pub installed: Option<InstalledSnapshot>,
     /// Entries that are part of the committed image now.
     pub committed: Vec<CommittedEntry>,
-    /// Who leads, if that has changed.
+    /// The new leadership, if it has changed.
     pub leadership: Option<Leadership>,
     /// What to send to other nodes.
     pub messages: Vec<(NodeId, Bytes)>,
     /// Replies whose entries are committed.
     pub replies: Vec<Parked<Token>>,
-    /// Commands that are not carried out.
+    /// Commands that fail with NOT_CONTROLLER.
     pub refused: Vec<Refused<Token>>,
     /// Whether a snapshot was written, if one was due.
     pub snapshot: Option<Result<(), String>>,
@@ -116,7 +116,7 @@ impl<Token> Turn<Token> {
 }
 
 impl<Token> QuorumController<Token> {
-    /// A controller over an open metadata log. `image` is what there is before the first record.
+    /// A controller over an open metadata log. `image` is the state before the first record.
     pub fn new(
         mut node: Node,
         image: MetadataImage,
@@ -169,22 +169,22 @@ impl<Token> QuorumController<Token> {
         self.leading
     }
 
-    /// Whether the metadata log is being copied again. The broker must not work with the committed image meanwhile.
+    /// Whether the metadata log is being copied again. The broker must not apply the committed image meanwhile.
     pub fn is_rejoining(&self) -> bool {
         self.node.is_rejoining()
     }
 
-    /// What the quorum says of itself.
+    /// The quorum's status, as this node sees it.
     pub fn status(&self) -> QuorumStatus {
         self.node.status()
     }
 
-    /// When the node wants to be told the time; `None` for ever: a leader that is alone has no heartbeats to send.
+    /// When the next `tick` is due. `None` if no timer runs: a single node has no heartbeats to send.
     pub fn next_deadline(&self) -> Option<Monotonic> {
         self.node.next_deadline().into_iter().chain(self.snapshots.deadline()).min()
     }
 
-    /// Tells the node the time.
+    /// Runs the timers of Raft and of the brokers' sessions.
     pub fn tick(&mut self, now: Now) {
         self.node.tick(now);
         self.track_contacts(now.monotonic);
@@ -192,7 +192,7 @@ impl<Token> QuorumController<Token> {
         self.record_endpoints();
     }
 
-    /// Takes in what another node sent.
+    /// Processes a Raft message from another node.
     ///
     /// # Errors
     /// When it is no message of this quorum; nothing has changed then.
@@ -209,7 +209,7 @@ impl<Token> QuorumController<Token> {
         self.node.keep_alives()
     }
 
-    /// Begins a change of who decides; [`QuorumController::status`] shows when it is done.
+    /// Starts a change of the quorum's voters; [`QuorumController::status`] shows when it is done.
     ///
     /// # Errors
     /// When this node does not lead, another change is under way, or there is no such replica.
@@ -220,12 +220,12 @@ impl<Token> QuorumController<Token> {
     /// The last call before a clean stop, after an idle turn.
     ///
     /// # Errors
-    /// When the disk refuses. The next start is then like one after a crash.
+    /// On an I/O error. The next start is then like one after a crash.
     pub fn close(&mut self) -> Result<(), ControllerError> {
         Ok(self.node.close()?)
     }
 
-    /// Asks the node to hand over its leadership; whether it leads and somebody else can.
+    /// Starts a leadership transfer. Returns false if this node does not lead, or no other voter can take over.
     pub fn resign(&mut self) -> bool {
         self.node.resign()
     }

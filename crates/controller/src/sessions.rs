@@ -148,8 +148,8 @@ impl<Token> QuorumController<Token> {
         silent.into_iter().for_each(|id| self.fence(id, FenceCause::SessionExpired(timeout)));
     }
 
-    /// Whether a broker asks to serve while this leader does not hear it: it would be fenced again at once.
-    pub(crate) fn comes_too_early(&self, now: Monotonic, command: &Command) -> bool {
+    /// Whether the command unfences a broker that this leader gets no heartbeats from. It would be fenced again at once.
+    pub(crate) fn unfences_silent_broker(&self, now: Monotonic, command: &Command) -> bool {
         let (Command::UnfenceBroker(UnfenceBroker { broker_id, .. }), Some(timeout)) = (command, self.sessions.timeout)
         else {
             return false;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::ErrorCode;
 use stream_types::limits::PARTITIONS_PER_REQUEST_MAX;
 
-use super::create_topics::{check_partitions_left, none_live, schemas_have_one_partition};
+use super::create_topics::{check_partitions_left, no_available_broker, schemas_have_one_partition};
 use super::placement::place;
 use super::{ApiError, Controller, Decision, RandomSource};
 use crate::image::{SCHEMAS_TOPIC, TopicImage, partition_record};
@@ -122,7 +122,7 @@ impl Controller {
         let mut records = Vec::new();
         for (position, replicas) in replicas.into_iter().enumerate() {
             let index = have + position;
-            let partition = self.new_partition(replicas).ok_or_else(|| none_live(index))?;
+            let partition = self.new_partition(replicas).ok_or_else(|| no_available_broker(index))?;
             let mut record = partition_record(&partition);
             record.topic_id = topic.id;
             record.partition_id = index as i32;

@@ -1,6 +1,6 @@
-//! CreateTopics (KIP-4, KIP-464 defaults, KIP-525 answers).
+//! CreateTopics (KIP-4, KIP-464 defaults, KIP-525 responses).
 //!
-//! - Each topic succeeds or is refused on its own; the records of all that succeed count together.
+//! - Each topic succeeds or fails on its own. The records of all that succeed are committed atomically.
 //! - -1 partitions or replicas mean `num.partitions` and `default.replication.factor`; a manual
 //!   assignment demands -1 for both.
 //! - A name twice in one request is INVALID_REQUEST, and none of them is created.
@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use stream_codec::Str;
+use stream_codec::stored::metadata::{ConfigRecord, TopicRecord};
 use stream_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use stream_types::{ErrorCode, NodeId, Uuid};
 
@@ -19,14 +20,13 @@ use crate::config_def::{check_topic_change, check_topic_relations, normalize, to
 use crate::deletion_protection;
 use crate::image::{ConfigResourceType, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
-use stream_codec::stored::metadata::{ConfigRecord, TopicRecord};
 
 /// Topics to create.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CreateTopics {
-    /// What is asked for.
+    /// The requested topics.
     pub topics: Vec<NewTopic>,
-    /// Answer as if, but create nothing.
+    /// Validate the topics, but create none.
     pub validate_only: bool,
 }
 
@@ -54,7 +54,7 @@ impl NewTopic {
     }
 }
 
-/// One answer for each name asked for, in the order of the request.
+/// One result for each requested name, in the order of the request.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct CreateTopicsReply {
     /// Name and outcome.
@@ -70,112 +70,104 @@ pub struct CreatedTopic {
     pub partition_count: i32,
     /// How many replicas each has.
     pub replication_factor: i16,
-    /// What it has of its own; `config_def::describe_topic_values` makes the effective configuration of it.
+    /// Its configuration overrides. `config_def::describe_topic_values` adds the defaults.
     pub configs: BTreeMap<String, String>,
 }
 
 impl Controller {
-    /// Creates topics.
+    /// Validates the topics, and returns the records that create the valid ones. The image changes only when those are replayed.
     pub fn create_topics(&self, random: &mut dyn RandomSource, command: &CreateTopics) -> Decision<CreateTopicsReply> {
-        let mut counts: HashMap<&str, usize> = HashMap::new();
+        let mut occurrences: HashMap<&str, usize> = HashMap::new();
         for topic in &command.topics {
-            *counts.entry(&topic.name).or_default() += 1;
+            *occurrences.entry(&topic.name).or_default() += 1;
         }
-        let mut names = self.metric_names(command);
-        let mut records = Vec::new();
-        let mut topics = Vec::new();
-        let mut answered = HashSet::new();
+
+        // The image does not change during a command, so these two account for the command's earlier topics.
+        let mut metric_names = self.metric_names(command);
         let mut partitions_left = PARTITIONS_PER_REQUEST_MAX;
+
+        let mut records = Vec::new();
+        let mut results = Vec::new();
         for topic in &command.topics {
-            if !answered.insert(topic.name.as_str()) {
+            // Removed, so that a repeated name gets only one result.
+            let Some(count) = occurrences.remove(topic.name.as_str()) else { continue };
+            if count > 1 {
+                let message = format!("topic {} is in the request more than once", topic.name);
+                results.push((topic.name.clone(), Err(ApiError::new(ErrorCode::InvalidRequest, message))));
                 continue;
             }
-            let outcome = if counts[topic.name.as_str()] > 1 {
-                let message = format!("topic {} is in the request more than once", topic.name);
-                Err(ApiError::new(ErrorCode::InvalidRequest, message))
-            } else {
-                self.create_topic(random, topic, &mut names, &mut partitions_left)
-            };
-            let outcome = outcome.map(|(topic_records, mut created)| {
-                if command.validate_only {
-                    created.topic_id = Uuid::ZERO;
-                } else {
+
+            let result = match self.create_topic(random, topic, &mut metric_names, &mut partitions_left) {
+                Ok((_, created)) if command.validate_only => Ok(CreatedTopic { topic_id: Uuid::ZERO, ..created }),
+                Ok((topic_records, created)) => {
                     records.extend(topic_records);
+                    Ok(created)
                 }
-                created
-            });
-            topics.push((topic.name.clone(), outcome));
+                Err(error) => Err(error),
+            };
+            results.push((topic.name.clone(), result));
         }
-        Decision { records, reply: CreateTopicsReply { topics } }
+
+        Decision { records, reply: CreateTopicsReply { topics: results } }
     }
 
     fn create_topic(
         &self,
         random: &mut dyn RandomSource,
         topic: &NewTopic,
-        names: &mut HashMap<String, String>,
+        metric_names: &mut HashMap<String, String>,
         partitions_left: &mut usize,
     ) -> Result<(Vec<MetadataRecord>, CreatedTopic), ApiError> {
-        self.check_new_name(&topic.name, names)?;
+        self.check_new_name(&topic.name, metric_names)?;
+
         let configs = checked_configs(topic)?;
         self.change_tiering(&topic.name, &configs)?;
         self.check_dedup_and_hold(&configs)?;
         self.check_archive(&topic.name, &configs)?;
         deletion_protection::check(&self.image, &configs)?;
+
         let partitions = self.new_partitions_of(random, topic, *partitions_left)?;
+
+        // Nothing fails from here on, so a rejected topic uses up neither partitions nor a name.
         *partitions_left -= partitions.len();
-        let topic_id = self.new_topic_id(random);
-        let first = partitions.first().expect("at least one partition was asked for");
+        if can_collide(&topic.name) {
+            metric_names.insert(metric_name(&topic.name), topic.name.clone());
+        }
+
+        let first = partitions.first().expect("a validated topic has at least one partition");
         let created = CreatedTopic {
-            topic_id,
+            topic_id: self.new_topic_id(random),
             partition_count: partitions.len() as i32,
             replication_factor: first.replicas.len() as i16,
             configs,
         };
-        if can_collide(&topic.name) {
-            names.insert(metric_name(&topic.name), topic.name.clone());
-        }
-        let mut records = vec![TopicRecord { name: Str::from(&topic.name), topic_id }.into()];
-        for (name, value) in &created.configs {
-            let record = ConfigRecord {
-                resource_type: ConfigResourceType::Topic.code(),
-                resource_name: Str::from(&topic.name),
-                name: name.into(),
-                value: Some(value.into()),
-            };
-            records.push(record.into());
-        }
-        for (index, partition) in partitions.iter().enumerate() {
-            let mut record = partition_record(partition);
-            record.topic_id = topic_id;
-            record.partition_id = index as i32;
-            records.push(record.into());
-        }
+        let records = creation_records(&topic.name, &created, &partitions);
         Ok((records, created))
     }
 
-    fn check_new_name(&self, name: &str, names: &HashMap<String, String>) -> Result<(), ApiError> {
+    fn check_new_name(&self, name: &str, metric_names: &HashMap<String, String>) -> Result<(), ApiError> {
         check_topic_name(name)?;
+
         if self.image.topic(name).is_some() {
             let message = format!("topic {name} already exists");
             return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
         }
-        match names.get(&metric_name(name)) {
-            Some(other) if can_collide(name) => {
-                let message =
-                    format!("topic {name} collides with topic {other}: '.' and '_' are the same in metric names");
-                Err(ApiError::new(ErrorCode::InvalidTopicException, message))
-            }
-            _ => Ok(()),
+
+        if can_collide(name)
+            && let Some(other) = metric_names.get(&metric_name(name))
+        {
+            let message = format!("topic {name} collides with topic {other}: '.' and '_' are the same in metric names");
+            return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
         }
+        Ok(())
     }
 
-    /// The topics that a new name can collide with, by the name that they have in metrics. Empty if no
-    /// name of the request can collide.
+    /// The existing topics that a new name can collide with, keyed by their name in metrics. Empty if no requested name can collide.
     fn metric_names(&self, command: &CreateTopics) -> HashMap<String, String> {
         if !command.topics.iter().any(|topic| can_collide(&topic.name)) {
             return HashMap::new();
         }
+
         let topics = self.image.topics().iter().filter(|topic| can_collide(&topic.name));
         topics.map(|topic| (metric_name(&topic.name), topic.name.to_string())).collect()
     }
@@ -189,17 +181,20 @@ impl Controller {
         if topic.name == SCHEMAS_TOPIC && (topic.partition_count > 1 || topic.assignments.len() > 1) {
             return Err(schemas_have_one_partition());
         }
+
+        // The limit is checked before the placement, which allocates by the client's partition count.
         let replicas = if topic.assignments.is_empty() {
             let partition_count = self.partition_count(topic)?;
             check_partitions_left(partition_count, partitions_left)?;
             place(&self.image, random, partition_count, self.replication_factor(topic)?)?
         } else {
             check_partitions_left(topic.assignments.len(), partitions_left)?;
-            self.assigned(topic)?
+            self.manual_assignment(topic)?
         };
+
         let mut partitions = Vec::new();
         for (index, replicas) in replicas.into_iter().enumerate() {
-            partitions.push(self.new_partition(replicas).ok_or_else(|| none_live(index))?);
+            partitions.push(self.new_partition(replicas).ok_or_else(|| no_available_broker(index))?);
         }
         Ok(partitions)
     }
@@ -214,6 +209,7 @@ impl Controller {
             let message = format!("a topic cannot have {count} partitions; give at least 1, or -1 for the default");
             return Err(ApiError::new(ErrorCode::InvalidPartitions, message));
         }
+
         usize::try_from(count)
             .map_err(|_| ApiError::new(ErrorCode::InvalidPartitions, format!("{count} partitions are too many")))
     }
@@ -223,6 +219,7 @@ impl Controller {
             -1 => self.config.effective_number(&self.image, "default.replication.factor").unwrap_or(1),
             factor => factor.into(),
         };
+
         match usize::try_from(factor) {
             Ok(factor) if factor > 0 => Ok(factor),
             _ => {
@@ -233,22 +230,24 @@ impl Controller {
         }
     }
 
-    /// The replicas that a manual assignment asks for.
-    fn assigned(&self, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
+    /// Validates a manual assignment, and returns each partition's replicas.
+    fn manual_assignment(&self, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
         if topic.partition_count != -1 || topic.replication_factor != -1 {
             let what = if topic.partition_count != -1 { "partition count" } else { "replication factor" };
             let message = format!("with a manual assignment the {what} must be -1");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
+
         let mut by_index: BTreeMap<i32, &[i32]> = BTreeMap::new();
         for (index, replicas) in &topic.assignments {
             by_index.insert(*index, replicas);
         }
-        let consecutive = by_index.keys().copied().eq(0..topic.assignments.len() as i32);
-        if !consecutive {
+        let is_consecutive = by_index.keys().copied().eq(0..topic.assignments.len() as i32);
+        if !is_consecutive {
             let message = "the partitions of a manual assignment must be numbered from 0 on without gaps or repeats";
             return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         }
+
         let mut assigned: Vec<Vec<NodeId>> = Vec::new();
         for (index, replicas) in by_index {
             let replicas = self.checked_assignment(index, replicas, assigned.first().map(Vec::len))?;
@@ -265,27 +264,32 @@ impl Controller {
         replicas: &[i32],
         replication_factor: Option<usize>,
     ) -> Result<Vec<NodeId>, ApiError> {
-        let refused = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
+        let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         if replicas.is_empty() {
-            return refused(format!("the manual assignment of partition {index} names no broker"));
+            return invalid(format!("the manual assignment of partition {index} names no broker"));
         }
+
         let mut seen = HashSet::new();
         for replica in replicas {
             if !seen.insert(replica) {
-                return refused(format!("the manual assignment of partition {index} names broker {replica} twice"));
+                return invalid(format!("the manual assignment of partition {index} names broker {replica} twice"));
             }
             if self.image.broker(NodeId(*replica)).is_none() {
-                return refused(format!(
+                return invalid(format!(
                     "the manual assignment of partition {index} names broker {replica}, which is not registered"
                 ));
             }
         }
-        if let Some(expected) = replication_factor.filter(|expected| *expected != replicas.len()) {
-            return refused(format!(
+
+        if let Some(expected) = replication_factor
+            && expected != replicas.len()
+        {
+            return invalid(format!(
                 "the manual assignment of partition {index} has {} replicas, the other partitions have {expected}",
                 replicas.len()
             ));
         }
+
         Ok(replicas.iter().copied().map(NodeId).collect())
     }
 
@@ -301,12 +305,36 @@ impl Controller {
     }
 }
 
+fn creation_records(topic_name: &str, created: &CreatedTopic, partitions: &[PartitionImage]) -> Vec<MetadataRecord> {
+    // The TopicRecord comes first, because replay rejects a partition of an unknown topic.
+    let topic_id = created.topic_id;
+    let mut records = vec![TopicRecord { name: Str::from(topic_name), topic_id }.into()];
+
+    for (name, value) in &created.configs {
+        let record = ConfigRecord {
+            resource_type: ConfigResourceType::Topic.code(),
+            resource_name: Str::from(topic_name),
+            name: name.into(),
+            value: Some(value.into()),
+        };
+        records.push(record.into());
+    }
+
+    for (index, partition) in partitions.iter().enumerate() {
+        let mut record = partition_record(partition);
+        record.topic_id = topic_id;
+        record.partition_id = index as i32;
+        records.push(record.into());
+    }
+    records
+}
+
 pub(super) fn schemas_have_one_partition() -> ApiError {
     let message = format!("{SCHEMAS_TOPIC} must have one partition: the schema registry reads no other");
     ApiError::new(ErrorCode::InvalidPartitions, message)
 }
 
-pub(super) fn none_live(index: usize) -> ApiError {
+pub(super) fn no_available_broker(index: usize) -> ApiError {
     let message = format!("no broker of the manual assignment of partition {index} is available");
     ApiError::new(ErrorCode::InvalidReplicaAssignment, message)
 }
@@ -333,10 +361,12 @@ fn checked_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ApiErro
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
     }
+
     if topic.name == SCHEMAS_TOPIC {
-        // Who copies a registry here, or lets the topic be created by itself, is to lose no schema.
+        // Retention must never delete a schema, even if a replication tool or auto-creation makes this topic.
         configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
     }
+
     check_topic_relations(&configs).map_err(invalid)?;
     dead_letters::check(&topic.name, &configs)?;
     Ok(configs)

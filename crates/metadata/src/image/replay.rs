@@ -1,12 +1,17 @@
 //! What each record does to the image. Live execution, recovery and snapshots all come through here.
+//!
+//! - Replay is deterministic, so every node computes the same image from the same log.
+//! - A record is validated before it changes anything.
+//! - The image is copy-on-write: `Arc::make_mut` copies only the parts that a record changes, and `changes.rs` skips the shared ones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::stored::metadata::{
-    BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord,
-    RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord, FeatureLevelRecord, PartitionChangeRecord,
+    PartitionRecord, RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord,
+    UnregisterBrokerRecord,
 };
 use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid, limits};
 
@@ -30,9 +35,12 @@ impl MetadataImage {
         self.replay_all(&decode_entry(entry)?)
     }
 
-    /// Applies records in order. After an error the image is to be dropped.
+    /// Applies records in order. After an error, discard the image: it has only some of them.
     pub fn replay_all(&mut self, records: &[MetadataRecord]) -> Result<(), MetadataError> {
-        records.iter().try_for_each(|record| self.replay(record))
+        for record in records {
+            self.replay(record)?;
+        }
+        Ok(())
     }
 
     /// Applies one record. An error leaves the image as it was.
@@ -41,9 +49,11 @@ impl MetadataImage {
             MetadataRecord::RegisterBroker(record) => self.replay_register_broker(record)?,
             MetadataRecord::UnregisterBroker(record) => self.replay_unregister_broker(record),
             MetadataRecord::BrokerRegistrationChange(record) => self.replay_broker_change(record)?,
-            MetadataRecord::FenceBroker(record) => self.change_broker(record.id, record.epoch, |b| b.fenced = true)?,
+            MetadataRecord::FenceBroker(record) => {
+                self.change_broker(record.id, record.epoch, |broker| broker.fenced = true)?
+            }
             MetadataRecord::UnfenceBroker(record) => {
-                self.change_broker(record.id, record.epoch, |b| b.fenced = false)?;
+                self.change_broker(record.id, record.epoch, |broker| broker.fenced = false)?;
             }
             MetadataRecord::RegisterController(record) => self.replay_register_controller(record)?,
             MetadataRecord::UnregisterController(record) => {
@@ -64,14 +74,7 @@ impl MetadataImage {
             MetadataRecord::MirrorMark(record) => self.replay_mirror_mark(record),
             MetadataRecord::PartitionEpochs(record) => self.replay_partition_epochs(record)?,
             MetadataRecord::Config(record) => self.replay_config(record)?,
-            MetadataRecord::FeatureLevel(record) => {
-                let features = Arc::make_mut(&mut self.features);
-                if record.feature_level == 0 {
-                    features.remove(record.name.as_str());
-                } else {
-                    features.insert(record.name.to_string(), record.feature_level);
-                }
-            }
+            MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
             MetadataRecord::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             MetadataRecord::FoundingId(record) => self.founding_id = Some(record.founding_id),
             MetadataRecord::StoreGeneration(record) => self.replay_store_generation(record),
@@ -96,6 +99,7 @@ impl MetadataImage {
             | MetadataRecord::AbortTransaction(_)
             | MetadataRecord::ControllerTerm(_) => {}
         }
+
         self.history.replay(record);
         Ok(())
     }
@@ -111,30 +115,33 @@ impl MetadataImage {
                 security_protocol: protocol,
             });
         }
+
+        let mut features = BTreeMap::new();
+        for feature in &record.features {
+            let versions = SupportedVersions { min: feature.min_supported_version, max: feature.max_supported_version };
+            features.insert(feature.name.to_string(), versions);
+        }
+
         let id = NodeId(record.broker_id);
         let registration = BrokerRegistration {
             id,
             incarnation_id: record.incarnation_id,
             epoch: record.broker_epoch,
             endpoints,
-            features: record
-                .features
-                .iter()
-                .map(|f| (f.name.to_string(), supported(f.min_supported_version, f.max_supported_version)))
-                .collect(),
+            features,
             rack: record.rack.as_ref().map(ToString::to_string),
             fenced: record.fenced,
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
             cordoned_log_dirs: record.cordoned_log_dirs.clone().unwrap_or_default(),
         };
+
         self.broker_epoch_highest = self.broker_epoch_highest.max(registration.epoch);
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(registration));
         Ok(())
     }
 
-    /// A broker that is not there stays away; its epoch is remembered, which is what a snapshot
-    /// writes this record for.
+    /// An unknown broker is not an error: a snapshot uses this record to preserve the highest broker epoch.
     fn replay_unregister_broker(&mut self, record: &UnregisterBrokerRecord) {
         self.broker_epoch_highest = self.broker_epoch_highest.max(record.broker_epoch);
         let id = NodeId(record.broker_id);
@@ -144,8 +151,9 @@ impl MetadataImage {
     }
 
     fn replay_broker_change(&mut self, record: &BrokerRegistrationChangeRecord) -> Result<(), MetadataError> {
-        let fenced = change("fenced", record.fenced)?;
-        let in_controlled_shutdown = change("in_controlled_shutdown", record.in_controlled_shutdown)?;
+        let fenced = flag_change("fenced", record.fenced)?;
+        let in_controlled_shutdown = flag_change("in_controlled_shutdown", record.in_controlled_shutdown)?;
+
         self.change_broker(record.broker_id, record.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
             broker.in_controlled_shutdown = in_controlled_shutdown.unwrap_or(broker.in_controlled_shutdown);
@@ -168,6 +176,7 @@ impl MetadataImage {
         if self.broker(NodeId(id)).is_none_or(|broker| broker.epoch != epoch) {
             return Err(unknown);
         }
+
         let broker = Arc::make_mut(&mut self.brokers).get_mut(&NodeId(id)).ok_or(unknown)?;
         change(Arc::make_mut(broker));
         Ok(())
@@ -184,15 +193,18 @@ impl MetadataImage {
                 security_protocol: protocol,
             });
         }
+
+        let mut features = BTreeMap::new();
+        for feature in &record.features {
+            let versions = SupportedVersions { min: feature.min_supported_version, max: feature.max_supported_version };
+            features.insert(feature.name.to_string(), versions);
+        }
+
         let registration = ControllerRegistration {
             id: NodeId(record.controller_id),
             incarnation_id: record.incarnation_id,
             endpoints,
-            features: record
-                .features
-                .iter()
-                .map(|f| (f.name.to_string(), supported(f.min_supported_version, f.max_supported_version)))
-                .collect(),
+            features,
         };
         Arc::make_mut(&mut self.controllers).insert(registration.id, Arc::new(registration));
         Ok(())
@@ -208,6 +220,7 @@ impl MetadataImage {
                 existing: existing.id,
             });
         }
+
         let topic = TopicImage { name: Arc::from(name), id: record.topic_id, partitions: Default::default() };
         Arc::make_mut(&mut self.topics).insert(topic);
         Ok(())
@@ -215,8 +228,9 @@ impl MetadataImage {
 
     fn replay_partition(&mut self, record: &PartitionRecord) -> Result<(), MetadataError> {
         let mut directories = record.directories.clone();
-        // Version 0 carries no directories: they are not told yet.
+        // Version 0 of the record has no directories. The zero id means unassigned.
         directories.resize(record.replicas.len(), Uuid::ZERO);
+
         let partition = PartitionImage {
             replicas: nodes(&record.replicas),
             isr: nodes(&record.isr),
@@ -232,6 +246,7 @@ impl MetadataImage {
             recovery: PartitionRecovery::default(),
         };
         let index = PartitionIndex(record.partition_id);
+
         if record.partition_id < 0 {
             let value = record.partition_id.into();
             return Err(MetadataError::BadField { record: "Partition", field: "partition_id", value });
@@ -239,6 +254,7 @@ impl MetadataImage {
         if self.topics.by_id(record.topic_id).is_none() {
             return Err(MetadataError::UnknownTopicId { topic_id: record.topic_id });
         }
+
         Arc::make_mut(&mut self.topics).set_partition(record.topic_id, index, partition);
         Ok(())
     }
@@ -250,9 +266,11 @@ impl MetadataImage {
         let before = topic
             .partition(index)
             .ok_or_else(|| MetadataError::UnknownPartition { topic: topic.name.to_string(), partition: index })?;
-        let mut after = merged(before, record)?;
+
+        let mut after = changed_partition(before, record)?;
         self.expire_evidence(&mut after);
         assert!(after.partition_epoch > before.partition_epoch, "a change advances the partition epoch");
+
         Arc::make_mut(&mut self.topics).set_partition(topic_id, index, after);
         Ok(())
     }
@@ -264,6 +282,7 @@ impl MetadataImage {
             return Err(unknown);
         }
         let topic = Arc::make_mut(&mut self.topics).remove(topic_id).ok_or(unknown)?;
+
         if self.has_mirror_mark(super::MirrorMark::SetAside(topic_id)) {
             // Brokers delete only the files and objects of topics that are listed as deleted. These become strays.
             self.forget_manifests(topic_id);
@@ -275,9 +294,12 @@ impl MetadataImage {
             }
             self.remove_tiered_topic(&topic);
         }
+
         self.remove_archive_progress(topic_id);
         self.remove_mirror(&topic);
         self.remove_topic_restore(topic_id);
+
+        // Configurations are keyed by name, so a new topic of this name would inherit them.
         let resource = ConfigResource::topic(&topic.name);
         if self.configs.get(&resource).is_some() {
             Arc::make_mut(&mut self.configs).remove(&resource);
@@ -285,10 +307,14 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// An empty name means every topic.
+    /// Clears the eligible leader replicas (KIP-966) of one topic, or of all topics if the name is empty.
     fn replay_clear_elr(&mut self, topic_name: &str) {
         let mut cleared = Vec::new();
-        for topic in self.topics.iter().filter(|topic| topic_name.is_empty() || &*topic.name == topic_name) {
+        for topic in self.topics.iter() {
+            if !topic_name.is_empty() && &*topic.name != topic_name {
+                continue;
+            }
+
             for (index, partition) in &topic.partitions {
                 if !partition.eligible_leader_replicas.is_empty() || !partition.last_known_elr.is_empty() {
                     let mut after = PartitionImage::clone(partition);
@@ -298,6 +324,7 @@ impl MetadataImage {
                 }
             }
         }
+
         for (id, index, partition) in cleared {
             Arc::make_mut(&mut self.topics).set_partition(id, index, partition);
         }
@@ -309,9 +336,20 @@ impl MetadataImage {
             field: "resource_type",
             value: record.resource_type.into(),
         })?;
+
         let resource = ConfigResource { kind, name: record.resource_name.to_string() };
         Arc::make_mut(&mut self.configs).set(resource, &record.name, record.value.as_deref());
         Ok(())
+    }
+
+    /// Level 0 disables a feature.
+    fn replay_feature_level(&mut self, record: &FeatureLevelRecord) {
+        let features = Arc::make_mut(&mut self.features);
+        if record.feature_level == 0 {
+            features.remove(record.name.as_str());
+        } else {
+            features.insert(record.name.to_string(), record.feature_level);
+        }
     }
 
     fn replay_security(&mut self, record: &MetadataRecord) {
@@ -357,8 +395,10 @@ fn replay_quota(quotas: &mut BTreeMap<(QuotaEntity, String), f64>, record: &Clie
 
 /// The partition after a change (KIP-631): what the record does not name stays, the partition epoch
 /// grows by one, and the leader epoch grows by one whenever the record names a leader.
-fn merged(before: &PartitionImage, record: &PartitionChangeRecord) -> Result<PartitionImage, MetadataError> {
+fn changed_partition(before: &PartitionImage, record: &PartitionChangeRecord) -> Result<PartitionImage, MetadataError> {
     let mut after = before.clone();
+
+    // `directories` is parallel to `replicas`, and a replica that stays keeps its directory.
     if let Some(replicas) = &record.replicas {
         after.directories =
             nodes(replicas).into_iter().map(|replica| before.directory_of(replica).unwrap_or(Uuid::ZERO)).collect();
@@ -368,6 +408,7 @@ fn merged(before: &PartitionImage, record: &PartitionChangeRecord) -> Result<Par
         after.directories.clone_from(directories);
         after.directories.resize(after.replicas.len(), Uuid::ZERO);
     }
+
     let lists = [
         (&record.isr, &mut after.isr),
         (&record.removing_replicas, &mut after.removing_replicas),
@@ -380,6 +421,7 @@ fn merged(before: &PartitionImage, record: &PartitionChangeRecord) -> Result<Par
             *list = nodes(new);
         }
     }
+
     if record.leader != NO_LEADER_CHANGE {
         after.leader = leader(record.leader);
         after.leader_epoch = LeaderEpoch(after.leader_epoch.get().saturating_add(1));
@@ -387,12 +429,12 @@ fn merged(before: &PartitionImage, record: &PartitionChangeRecord) -> Result<Par
     if record.leader_recovery_state != NO_RECOVERY_CHANGE {
         after.leader_recovery_state = recovery_state("PartitionChange", record.leader_recovery_state)?;
     }
+
     let epoch = before.partition_epoch.get();
-    after.partition_epoch = PartitionEpoch(epoch.checked_add(1).ok_or(MetadataError::BadField {
-        record: "Partition",
-        field: "partition_epoch",
-        value: epoch.into(),
-    })?);
+    let Some(next_epoch) = epoch.checked_add(1) else {
+        return Err(MetadataError::BadField { record: "Partition", field: "partition_epoch", value: epoch.into() });
+    };
+    after.partition_epoch = PartitionEpoch(next_epoch);
     Ok(after)
 }
 
@@ -401,11 +443,7 @@ fn nodes(ids: &[i32]) -> Vec<NodeId> {
 }
 
 fn leader(id: i32) -> Option<NodeId> {
-    (id >= 0).then_some(NodeId(id))
-}
-
-fn supported(min: i16, max: i16) -> SupportedVersions {
-    SupportedVersions { min, max }
+    if id >= 0 { Some(NodeId(id)) } else { None }
 }
 
 fn security_protocol(record: &'static str, code: i16) -> Result<SecurityProtocol, MetadataError> {
@@ -424,8 +462,8 @@ fn recovery_state(record: &'static str, code: i8) -> Result<LeaderRecoveryState,
     })
 }
 
-/// -1: becomes false; 0: stays; 1: becomes true.
-fn change(field: &'static str, code: i8) -> Result<Option<bool>, MetadataError> {
+/// Decodes the change of a flag: -1 clears it, 0 keeps it, and 1 sets it.
+fn flag_change(field: &'static str, code: i8) -> Result<Option<bool>, MetadataError> {
     match code {
         -1 => Ok(Some(false)),
         0 => Ok(None),

@@ -1,4 +1,7 @@
-//! Persist what Raft asks for, then release what rests on it.
+//! Drives raft-rs: persists its snapshots, entries and votes, and collects the messages and committed entries that depend on them.
+//!
+//! The effects gather in `Node::pending`, and [`Node::advance`] returns them only after every write has succeeded. So neither a peer nor
+//! the state machine sees anything that a crash could take back.
 
 use bytes::Bytes;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType};
@@ -18,40 +21,34 @@ use crate::storage::EntryStorage;
 const EXPULSION_TICKS: u64 = 160;
 
 impl Node {
-    /// Does everything that can be done now and says what follows from it.
+    /// Writes and syncs what Raft has pending, and returns the effects. Call it after any other call.
     ///
-    /// Call it after any other call. It writes and syncs; everything that it releases is durable.
-    /// After an error the node has stopped: what was promised is on disk, nothing else was released.
+    /// # Errors
+    /// On a storage error, or when this replica may no longer take part in the quorum. The node has then stopped for good.
     pub fn advance(&mut self, now: Now) -> Result<Effects, QuorumError> {
         if self.stopped {
             return Err(QuorumError::Stopped);
         }
         self.now = now;
-        let result = self.run();
-        if let Err(error) = result {
+
+        if let Err(error) = self.run() {
+            // Raft's state in memory may now be ahead of the disk, so the pending effects must never be released.
             self.stopped = true;
             return Err(error);
         }
+
         Ok(std::mem::take(&mut self.pending))
     }
 
     fn run(&mut self) -> Result<(), QuorumError> {
-        if let Some(witness) = self.log_removed {
-            return Err(QuorumError::LogRemoved { witness });
-        }
-        if self.raw.raft.leader_id != INVALID_ID {
-            self.expelled_by = None;
-        }
-        if let Some((witness, _)) = self.expelled_by.filter(|(_, since)| self.ticks >= since + EXPULSION_TICKS) {
-            return Err(QuorumError::Expelled { witness });
-        }
-        if let Some(witness) = self.duplicate_seen_by {
-            return Err(QuorumError::Duplicate { witness });
-        }
+        self.stop_if_excluded()?;
         self.stop_if_diverged()?;
+
         if self.log_is_empty() && !self.is_rejoining() && self.founding.is_due() {
-            self.found()?;
+            self.bootstrap_cluster()?;
         }
+
+        // An election or a membership change gives Raft more to persist, so repeat until nothing makes progress.
         loop {
             if self.raw.has_ready() {
                 self.handle_ready()?;
@@ -60,15 +57,40 @@ impl Node {
             }
             self.timer.settle(&mut self.raw);
         }
+
+        // The storage records these while Raft reads from it.
         if let Some(error) = self.raw.store().take_read_error() {
             return Err(error);
         }
         self.pending.snapshot_wanted |= self.raw.store().take_snapshot_wanted();
+
         self.finish_rejoin()?;
         if self.raw.raft.leader_id != INVALID_ID {
             self.cold_start = None;
         }
-        self.tell_leadership();
+        self.report_leadership();
+        Ok(())
+    }
+
+    /// Fails if another node, the witness, has shown that this replica must not take part in the quorum.
+    fn stop_if_excluded(&mut self) -> Result<(), QuorumError> {
+        if let Some(witness) = self.log_removed {
+            return Err(QuorumError::LogRemoved { witness });
+        }
+
+        // A leader proves that a majority of this quorum is alive, although the witness has recovered a quorum without it.
+        if self.raw.raft.leader_id != INVALID_ID {
+            self.expelled_by = None;
+        }
+        if let Some((witness, since)) = self.expelled_by
+            && self.ticks >= since + EXPULSION_TICKS
+        {
+            return Err(QuorumError::Expelled { witness });
+        }
+
+        if let Some(witness) = self.duplicate_seen_by {
+            return Err(QuorumError::Duplicate { witness });
+        }
         Ok(())
     }
 
@@ -78,9 +100,9 @@ impl Node {
 
     /// Makes this node the only voter of a new cluster: its own membership is the first entry.
     ///
-    /// Nothing is synced here. The first promise rests on the election that follows at once, and
-    /// a log that was cut short before it is recognised by the missing `quorum-state`.
-    fn found(&mut self) -> Result<(), QuorumError> {
+    /// Nothing is synced here, because the election that follows at once does that. If the node crashes earlier, the missing
+    /// `quorum-state` shows the next start that the bootstrap was interrupted.
+    fn bootstrap_cluster(&mut self) -> Result<(), QuorumError> {
         let change = Change::of(vec![Step::AddVoter(self.replica)]);
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChangeV2);
@@ -88,10 +110,12 @@ impl Node {
         entry.term = 1;
         entry.context = change.encode().into();
         self.journal.append(std::slice::from_ref(&entry), 1, self.now.wall)?;
+
         let mut storage = EntryStorage::new(self.files.clone());
         storage.append(&[entry]);
         storage.hard_state.term = 1;
         storage.hard_state.commit = 1;
+
         self.founded = true;
         if self.cluster_id.is_none() {
             self.learn_cluster_id(self.config.new_cluster_id.clone());
@@ -105,11 +129,12 @@ impl Node {
         self.cluster_id = Some(cluster_id);
     }
 
-    /// A sole voter has nobody to wait for.
+    /// Elects a sole voter at once, without the election timeout. Returns whether Raft has more to persist.
     fn campaign_alone(&mut self) -> Result<bool, QuorumError> {
         if self.raw.raft.state == StateRole::Leader || !self.members.is_sole_voter(self.id) || self.lacks_entries() {
             return Ok(false);
         }
+
         self.skip_terms();
         self.raw.campaign().map_err(|error| QuorumError::Raft(error.to_string()))?;
         Ok(self.raw.has_ready())
@@ -119,31 +144,39 @@ impl Node {
         let mut ready = self.raw.ready();
         let mut messages = ready.take_messages();
         let committed = ready.take_committed_entries();
+
+        // Votes and acknowledgements of appends are valid only once they are on disk.
         self.persist(&ready)?;
         messages.extend(ready.take_persisted_messages());
+
+        // The leader's own write counts towards the majority, and may commit more entries.
         let mut light = self.raw.advance_append(ready);
         if let Some(commit) = light.commit_index() {
             self.raw.mut_store().hard_state.commit = commit;
         }
         messages.extend(light.take_messages());
+
         self.apply(committed)?;
         self.apply(light.take_committed_entries())?;
         self.raw.advance_apply_to(self.applied);
+
         for message in messages {
             self.send(message);
         }
         Ok(())
     }
 
-    /// Entries first, then term and vote: the term of a synced entry is believed without them.
+    /// Writes the entries first, and then the term and vote. A crash between the two is safe: recovery takes the term from the last entry.
     fn persist(&mut self, ready: &Ready) -> Result<(), QuorumError> {
         if self.written.is_none() && !self.founded {
-            // A log without `quorum-state` is taken for a founding cut short: not this one.
+            // The next start would mistake a log without `quorum-state` for an interrupted bootstrap.
             self.write_state()?;
         }
+
         if !ready.snapshot().is_empty() {
-            self.install(ready)?;
+            self.install_snapshot(ready)?;
         }
+
         if let Some(hard_state) = ready.hs() {
             self.raw.mut_store().hard_state = hard_state.clone();
         }
@@ -155,31 +188,39 @@ impl Node {
                 self.journal.sync()?;
             }
         }
-        let promised = self.written.as_ref().map(|state| (state.term, state.vote));
-        let changed = promised != Some((hard_state.term, hard_state.vote));
-        if changed && ready.hs().is_some() && !planted::is("votes-are-not-written") {
+
+        // A node that forgot its vote could vote twice in one term. A new commit index alone needs no write: Raft learns it again.
+        let stored_vote = self.written.as_ref().map(|state| (state.term, state.vote));
+        let has_changed = stored_vote != Some((hard_state.term, hard_state.vote));
+        if has_changed && ready.hs().is_some() && !planted::is("votes-are-not-written") {
             self.write_state()?;
         }
         Ok(())
     }
 
-    /// The snapshot first: once it is durable, the log before it may go.
-    fn install(&mut self, ready: &Ready) -> Result<(), QuorumError> {
+    /// Replaces the log with the leader's snapshot.
+    fn install_snapshot(&mut self, ready: &Ready) -> Result<(), QuorumError> {
         let content = ready.snapshot().data.clone();
         let checkpoint = Checkpoint::decode(content).map_err(|error| QuorumError::Corrupt {
             file: "a leader's snapshot".to_owned(),
             reason: error.to_string(),
         })?;
+
+        // The log may be discarded only once the snapshot is durable.
         self.files.replace(&checkpoint.id.file_name(), &checkpoint.encoded)?;
         self.journal.restart_at(checkpoint.id.index + 1)?;
+
         self.raw.mut_store().install(checkpoint.id, checkpoint.members.clone());
         self.members = checkpoint.members;
         self.members_since.clear();
         self.applied = checkpoint.id.index;
         self.last_data = checkpoint.id.index;
+
+        // The snapshot includes the entries that were still pending.
         self.pending.committed.clear();
         self.pending.installed_snapshot =
             Some(InstalledSnapshot { index: checkpoint.id.index, term: checkpoint.id.term, data: checkpoint.data });
+
         self.remove_old_checkpoints(checkpoint.id)
     }
 
@@ -188,6 +229,7 @@ impl Node {
         let hard_state = &self.raw.store().hard_state;
         let last_index = self.raw.store().last().index;
         assert!(hard_state.commit <= last_index, "what is committed is in the log");
+
         let state = QuorumState {
             cluster_id: self.cluster_id.clone(),
             replica: self.replica,
@@ -198,6 +240,7 @@ impl Node {
         if let Some(written) = &self.written {
             assert!(written.term <= state.term, "terms never go back");
         }
+
         self.files.replace(FILE, state.encode().as_bytes())?;
         self.written = Some(state);
         Ok(())
@@ -206,8 +249,10 @@ impl Node {
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), QuorumError> {
         for entry in entries {
             assert!(entry.index > self.applied, "entries are applied once, in order");
+
             match Kind::of(&entry) {
-                Kind::Change => self.apply_change(&entry)?,
+                Kind::Change => self.apply_membership_change(&entry)?,
+                // Raft appends an empty entry at the start of each term.
                 Kind::Data if entry.data.is_empty() => {}
                 Kind::Data => {
                     self.last_data = entry.index;
@@ -220,30 +265,29 @@ impl Node {
         Ok(())
     }
 
-    fn apply_change(&mut self, entry: &Entry) -> Result<(), QuorumError> {
-        // Before the founder's first promise there is nothing that a restart could contradict.
+    fn apply_membership_change(&mut self, entry: &Entry) -> Result<(), QuorumError> {
+        // Persist the commit index first, so that a restart cannot return to the replaced voters. During the bootstrap there is no
+        // `quorum-state` yet, and there are no earlier voters.
         if self.written.as_ref().is_some_and(|state| state.commit < entry.index) {
             self.write_state()?;
         }
+
         let change = Change::decode(entry.context.clone()).map_err(|error| QuorumError::Corrupt {
             file: "the log".to_owned(),
             reason: format!("entry {}: {error}", entry.index),
         })?;
         let raft_change: ConfChangeV2 = change.to_raft();
-        // A change that the configuration does not allow is refused by every node alike.
+
+        // Skipping an invalid change is safe: every node has the same membership at this index, and skips it too.
         if let Ok(conf_state) = self.raw.apply_conf_change(&raft_change) {
             for step in &change.steps {
-                if let Step::AddVoter(replica) | Step::AddLearner(replica) = step {
-                    self.members.replicas.insert(replica.raft_id(), *replica);
-                }
-                if let Step::AddVoter(replica) = step {
-                    self.members.barred.remove(&replica.raft_id());
-                }
+                self.record_added_replica(step);
             }
             self.members.barred.extend(change.barred);
             self.members.set_conf_state(conf_state);
             self.members_since.push((entry.index, self.members.clone()));
         }
+
         if self.raw.raft.state == StateRole::Leader && self.raw.raft.prs().get(self.id).is_none() {
             // The Raft library cannot lead a quorum that it is no member of.
             let term = self.raw.raft.term;
@@ -252,11 +296,22 @@ impl Node {
         Ok(())
     }
 
+    fn record_added_replica(&mut self, step: &Step) {
+        if let Step::AddVoter(replica) | Step::AddLearner(replica) = step {
+            self.members.replicas.insert(replica.raft_id(), *replica);
+        }
+        if let Step::AddVoter(replica) = step {
+            self.members.barred.remove(&replica.raft_id());
+        }
+    }
+
+    /// Adds a Raft message to the pending effects.
     pub(super) fn send(&mut self, mut message: Message) {
         if !travels(message.get_msg_type()) {
             return;
         }
         let Some(to) = self.replica_of(message.to) else { return };
+
         if message.get_msg_type() == MessageType::MsgSnapshot {
             self.note_snapshot_sent(message.to);
         }
@@ -264,6 +319,7 @@ impl Node {
             // Raft does not use this field here, so releases without feature levels send 0 and ignore it.
             message.index = u64::from(self.level.unsigned_abs());
         }
+
         let envelope = self.envelope(to.node, to.directory, Body::Raft(Box::new(message)));
         self.post(to.node, envelope.encode());
     }
@@ -272,25 +328,28 @@ impl Node {
         self.pending.messages.push((to, bytes));
     }
 
-    fn tell_leadership(&mut self) {
+    fn report_leadership(&mut self) {
         let leadership = self.leadership();
-        if self.told != Some(leadership) {
-            self.told = Some(leadership);
+        if self.reported_leadership != Some(leadership) {
+            self.reported_leadership = Some(leadership);
             self.pending.leadership = Some(leadership);
         }
     }
 
-    /// Who leads, as of what has been handed out.
+    /// The leadership, as of the applied entries.
     pub fn leadership(&self) -> Leadership {
         let raft = &self.raw.raft;
         let epoch = LeaderEpoch(raft.term as i32);
-        if raft.state == StateRole::Leader {
-            if raft.apply_to_current_term() {
-                return Leadership::Leading { epoch };
-            }
+
+        if raft.state != StateRole::Leader {
+            let leader = self.replica_of(raft.leader_id).map(|replica| replica.node);
+            return Leadership::Following { leader, epoch };
+        }
+
+        // Until an entry of its own term is applied, a new leader's state machine may lack committed entries of earlier terms.
+        if !raft.apply_to_current_term() {
             return Leadership::Following { leader: None, epoch };
         }
-        let leader = self.replica_of(raft.leader_id).map(|replica| replica.node);
-        Leadership::Following { leader, epoch }
+        Leadership::Leading { epoch }
     }
 }

@@ -127,7 +127,7 @@ pub struct Effects {
     pub installed_snapshot: Option<InstalledSnapshot>,
     /// Newly committed entries, each exactly once since [`Node::open`], without those of Raft itself.
     pub committed: Vec<CommittedEntry>,
-    /// The new leadership, if it is another than what was last told.
+    /// The new leadership, if it has changed.
     pub leadership: Option<Leadership>,
     /// What to send. May be lost, repeated and reordered.
     pub messages: Vec<(NodeId, Bytes)>,
@@ -191,7 +191,8 @@ pub struct Node {
     contacts: BTreeMap<u64, status::Contact>,
     /// Followers that a snapshot was sent to, and the tick at which it counts as lost.
     snapshots_sent: BTreeMap<u64, u64>,
-    told: Option<Leadership>,
+    /// The last value of [`Effects::leadership`].
+    reported_leadership: Option<Leadership>,
     pending: Effects,
     now: Now,
     next_tick: Monotonic,

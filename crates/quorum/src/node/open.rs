@@ -91,7 +91,7 @@ impl Node {
             leaderless: BTreeSet::new(),
             contacts: BTreeMap::new(),
             snapshots_sent: BTreeMap::new(),
-            told: None,
+            reported_leadership: None,
             now: Now::default(),
             next_tick: Monotonic::default(),
             ticks: 0,

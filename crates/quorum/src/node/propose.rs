@@ -1,4 +1,4 @@
-//! New entries.
+//! What only the leader does: proposing entries, and transferring the leadership.
 
 use bytes::Bytes;
 use raft::StateRole;
@@ -11,17 +11,20 @@ impl Node {
     /// Largest entry that may be proposed (bytes).
     pub const ENTRY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-    /// Proposes an entry and returns the Raft index that it gets, if this node still leads when it
-    /// is committed: then [`super::Effects::committed`] holds it with that index and the current
-    /// term. If another entry comes with that index, or a later term begins, it was lost.
+    /// Proposes an entry, and returns its Raft index. The next [`Node::advance`] writes it.
     ///
-    /// Accepted only while the last leadership told was [`Leadership::Leading`].
+    /// The entry is committed when [`super::Effects::committed`] has it, with this index and the current term. After a leadership
+    /// change, another entry may take its index.
+    ///
+    /// # Errors
+    /// When the entry is too large, Raft drops it, or the last reported leadership was not [`Leadership::Leading`].
     pub fn propose(&mut self, data: Bytes) -> Result<u64, ProposeError> {
         if data.len() > Self::ENTRY_BYTES_MAX {
             return Err(ProposeError::TooLarge { bytes: data.len() });
         }
         assert!(!data.is_empty(), "an empty entry is Raft's own");
         self.check_leading()?;
+
         self.raw.propose(Vec::new(), data.into()).map_err(|_| ProposeError::Busy)?;
         Ok(self.raw.raft.raft_log.last_index())
     }
@@ -29,14 +32,17 @@ impl Node {
     pub(super) fn check_leading(&self) -> Result<(), ProposeError> {
         let raft = &self.raw.raft;
         let epoch = LeaderEpoch(raft.term as i32);
-        let told = self.told == Some(Leadership::Leading { epoch });
-        if told && raft.state == StateRole::Leader && !self.stopped {
+
+        // A caller that has not learned of this term yet would have computed its entry from an outdated state.
+        let is_reported = self.reported_leadership == Some(Leadership::Leading { epoch });
+        if is_reported && raft.state == StateRole::Leader && !self.stopped {
             return Ok(());
         }
+
         Err(ProposeError::NotLeader { leader: self.leader() })
     }
 
-    /// The node that leads, as far as this one knows; itself only once it leads in earnest.
+    /// The leader, if it is known. This node names itself only once it has applied the entries of all earlier terms.
     pub fn leader(&self) -> Option<NodeId> {
         match self.leadership() {
             Leadership::Leading { .. } => Some(self.replica.node),
@@ -44,29 +50,32 @@ impl Node {
         }
     }
 
-    /// Whether another voter was asked to take over. Proposals are refused meanwhile.
+    /// Whether a leadership transfer is in progress. Proposals are rejected meanwhile.
     pub fn is_resigning(&self) -> bool {
         self.raw.raft.lead_transferee.is_some()
     }
 
-    /// Asks another voter to take over, as before a controlled shutdown. Returns whether one was asked.
+    /// Starts a leadership transfer, as before a controlled shutdown. Returns whether it did.
     pub fn resign(&mut self) -> bool {
         if self.check_leading().is_err() {
             return false;
         }
-        let successor = self
-            .raw
-            .raft
-            .prs()
-            .iter()
-            .filter(|(id, progress)| {
-                **id != self.id && progress.recent_active && self.members.conf_state.voters.contains(id)
-            })
-            .max_by_key(|(id, progress)| (progress.matched, **id))
-            .map(|(id, _)| *id);
-        if let Some(successor) = successor {
-            self.raw.transfer_leader(successor);
+
+        let Some(successor) = self.best_successor() else { return false };
+        self.raw.transfer_leader(successor);
+        true
+    }
+
+    /// The Raft id of the active voter that has the least to catch up. The highest id breaks a tie.
+    fn best_successor(&self) -> Option<u64> {
+        let mut candidates = Vec::new();
+        for (id, progress) in self.raw.raft.prs().iter() {
+            let is_other_voter = *id != self.id && self.members.conf_state.voters.contains(id);
+            if is_other_voter && progress.recent_active {
+                candidates.push((progress.matched, *id));
+            }
         }
-        successor.is_some()
+
+        candidates.into_iter().max().map(|(_, id)| id)
     }
 }
