@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stream_types::ErrorCode;
 
-use super::driver::ControllerHandle;
+use super::handle::ControllerHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 

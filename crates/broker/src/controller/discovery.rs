@@ -11,7 +11,7 @@ use stream_rpc::quorum::AddressMap;
 use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
-use super::driver::ControllerHandle;
+use super::handle::ControllerHandle;
 
 /// The pause between two rounds of requests, and the time limit of each request.
 const INTERVAL: Duration = Duration::from_secs(1);

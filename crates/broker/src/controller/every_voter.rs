@@ -8,7 +8,8 @@ use stream_types::NodeId;
 use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
-use super::driver::{ControllerHandle, Decided};
+use super::handle::ControllerHandle;
+use super::mailbox::Decided;
 
 const RESPONSE_WAIT: Duration = Duration::from_secs(2);
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use stream_types::{Monotonic, NodeId};
 use tokio::sync::Notify;
 
-use super::driver::ControllerHandle;
+use super::handle::ControllerHandle;
 
 /// As Raft's own heartbeats.
 const INTERVAL: Duration = Duration::from_millis(150);

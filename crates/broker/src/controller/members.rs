@@ -8,7 +8,7 @@ use stream_quorum::{MemberChange, ProposeError, QuorumStatus, Replica, ReplicaSt
 use stream_types::{ErrorCode, Monotonic, NodeId, Uuid};
 use stream_wire::node_message::MessageKind;
 
-use super::driver::ControllerHandle;
+use super::handle::ControllerHandle;
 
 /// The longest wait for a change, whatever the client's timeout: a new voter first replicates the metadata log.
 const WAIT_MAX: Duration = Duration::from_secs(60);

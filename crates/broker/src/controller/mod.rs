@@ -9,14 +9,17 @@ mod discovery;
 mod driver;
 mod every_voter;
 mod fatal;
+mod handle;
 mod keep_alive;
+mod mailbox;
 mod members;
 mod publisher;
 mod submit;
 
-pub(crate) use driver::{ControllerHandle, ControllerStart, start};
+pub(crate) use driver::{ControllerStart, start};
+pub(crate) use handle::ControllerHandle;
 pub(crate) use publisher::Published;
 pub(crate) use submit::LEADERLESS_MAX;
 
 #[cfg(test)]
-pub(crate) use driver::Decided;
+pub(crate) use mailbox::Decided;

@@ -1,12 +1,11 @@
-//! Committed images become what this broker works with: partitions open, then the image is
-//! visible, then replies leave.
+//! What the controller's thread passes to the publisher (`node/publish.rs`).
 
 use std::sync::Arc;
 
 use stream_controller::Parked;
 use stream_metadata::MetadataImage;
 
-use super::driver::{Decided, ReplyTo};
+use super::mailbox::{Decided, ReplyTo};
 
 /// A committed image and the replies that waited for it.
 #[derive(Debug)]
@@ -21,7 +20,7 @@ impl Published {
     /// Sends the replies that waited for this image.
     pub(crate) fn release(self) {
         for Parked { reply, token, index } in self.replies {
-            // The caller's connection may be gone; the change stands.
+            // The caller's connection may be gone; the change is committed all the same.
             let _ = token.send(Ok(Decided { reply, index: index as i64 }));
         }
     }

@@ -1,4 +1,7 @@
 //! Sends commands to the active controller, on this node or another.
+//!
+//! A command is retried across elections. Its reply names a Raft index, and the caller gets the reply only when this broker has applied
+//! that entry. So a client reads its own change from the broker that it sent the change to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,25 +12,26 @@ use stream_quorum::QuorumStatus;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::MessageKind;
 
-use super::driver::{ControllerHandle, Decided};
+use super::handle::ControllerHandle;
+use super::mailbox::Decided;
 
 /// How long a change may wait for a controller, as Kafka's brokers wait for theirs.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client's change waits while the quorum has no leader: longer than an election, and shorter than a client's timeout.
 pub(crate) const LEADERLESS_MAX: Duration = Duration::from_millis(2_500);
 /// How long the leader of the quorum may take to describe it.
-const STATUS_MAX: Duration = Duration::from_secs(5);
-/// How long another voter may take to show that it is there.
-const SIGN_OF_LIFE_MAX: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long another voter may take to respond to a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a replaced controller may still respond: repeating a change that it has committed could fail, as TOPIC_ALREADY_EXISTS.
-const REPLACED_MAX: Duration = Duration::from_secs(1);
+const REPLACED_LEADER_GRACE: Duration = Duration::from_secs(1);
 /// How often a pending request checks that its controller is still the active one.
-const LEADER_CHECK: Duration = Duration::from_millis(100);
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The backoff after the controller was unavailable.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 impl ControllerHandle {
-    /// Has `command` decided and committed; when this returns, this broker works with the change.
+    /// Submits `command`, and waits until it is committed and this broker has applied it.
     ///
     /// # Errors
     /// REQUEST_TIMED_OUT while there is no controller that a majority of the quorum follows; NOT_CONTROLLER when this broker stops.
@@ -38,42 +42,46 @@ impl ControllerHandle {
     /// As [`ControllerHandle::submit`], with another limit for the wait while the quorum has no leader.
     ///
     /// # Errors
-    /// The same.
-    pub(crate) async fn submit_within(&self, command: Command, leaderless: Duration) -> Result<Reply, ErrorCode> {
+    /// As [`ControllerHandle::submit`].
+    pub(crate) async fn submit_within(&self, command: Command, leaderless_max: Duration) -> Result<Reply, ErrorCode> {
         let deadline = self.clock.deadline(REQUEST_TIMEOUT);
         loop {
             let leader = self.status().leader;
-            let decided = match leader {
-                // During the start, every caller may wait for the first leader.
-                _ if self.is_alone() || leader == Some(self.peers.node_id()) => self.decide(command.clone()).await,
-                Some(leader) => self.forward(leader, &command).await,
-                None if self.leaderless_for() >= leaderless => {
-                    // A caller that retries in a loop must not spin.
-                    tokio::time::sleep(PAUSE).await;
-                    return Err(ErrorCode::RequestTimedOut);
-                }
-                None => Err(ErrorCode::NotController),
+            let outcome = if self.is_alone() || leader == Some(self.peers.node_id()) {
+                // A single node that is not elected yet queues the command until it is.
+                self.decide(command.clone()).await
+            } else if let Some(leader) = leader {
+                self.forward(leader, &command).await
+            } else if self.leaderless_for() < leaderless_max {
+                Err(ErrorCode::NotController)
+            } else {
+                // A caller that retries in a loop must not spin.
+                tokio::time::sleep(RETRY_BACKOFF).await;
+                return Err(ErrorCode::RequestTimedOut);
             };
-            match decided {
+
+            let error = match outcome {
                 Ok(Decided { reply, index }) => {
-                    self.applied(index, deadline).await?;
+                    self.wait_until_applied(index, deadline).await?;
                     return Ok(reply);
                 }
-                Err(error @ (ErrorCode::NotController | ErrorCode::NetworkException)) => {
-                    if self.is_stopped() || self.is_alone() {
-                        return Err(error);
-                    }
-                    if self.clock.has_passed(deadline) {
-                        return Err(ErrorCode::RequestTimedOut);
-                    }
-                }
-                Err(error) => return Err(error),
+                Err(error) => error,
+            };
+
+            // The failed attempt may have been committed. The retry is then validated against an image that has its records.
+            let is_retriable = matches!(error, ErrorCode::NotController | ErrorCode::NetworkException);
+            if !is_retriable || self.is_stopped() || self.is_alone() {
+                return Err(error);
             }
-            tokio::time::sleep(PAUSE).await;
+            if self.clock.has_passed(deadline) {
+                return Err(ErrorCode::RequestTimedOut);
+            }
+
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
-    /// Has `command` committed, for a stopping broker, which applies no more metadata. The caller limits the time.
+    /// Submits `command` and waits only for its commit, because a stopping broker applies no more metadata. The caller sets the timeout.
     pub(crate) async fn submit_while_stopping(&self, command: Command) {
         loop {
             let is_done = match self.status().leader {
@@ -87,11 +95,11 @@ impl ControllerHandle {
             if is_done {
                 return;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
-    /// The quorum as its leader sees it, which alone knows how far the others are.
+    /// The quorum's status according to its leader. Only the leader knows the other replicas' offsets.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER while there is no leader, or it does not respond.
@@ -100,9 +108,11 @@ impl ControllerHandle {
         if own.leader == Some(self.peers.node_id()) {
             return Ok(own);
         }
+
         let leader = own.leader.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let response = self.call_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_MAX).await;
+        let response = self.call_leader(leader, MessageKind::QuorumStatus, Bytes::new(), STATUS_TIMEOUT).await;
         let response = response.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+
         let status: QuorumStatus = serde_json::from_slice(&response).map_err(|error| {
             tracing::error!(
                 "cannot decode the controller's quorum description: {error}; does node {leader} run another version?"
@@ -126,12 +136,13 @@ impl ControllerHandle {
         self.peers.call(node, kind, content, wait).await
     }
 
-    /// The voters that are there, this node included.
+    /// The voters that respond to a probe, this node included.
     pub(crate) async fn responding_voters(&self) -> Vec<NodeId> {
         let status = self.status();
         let voters = status.voters.iter().map(|voter| voter.replica.node);
         let (own, others): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| *node == self.peers.node_id());
-        let mut responding = self.peers.responding(others.into_iter(), SIGN_OF_LIFE_MAX).await;
+
+        let mut responding = self.peers.responding(others.into_iter(), PROBE_TIMEOUT).await;
         responding.extend(own);
         responding.sort_unstable();
         responding
@@ -148,17 +159,24 @@ impl ControllerHandle {
         content: Bytes,
         wait: Duration,
     ) -> Result<Bytes, ErrorCode> {
-        let is_replaced =
-            || self.status().leader.map_or_else(|| self.leaderless_for() >= LEADERLESS_MAX, |now| now != leader);
         let replaced = async {
-            while !is_replaced() {
-                tokio::time::sleep(LEADER_CHECK).await;
+            while !self.is_replaced(leader) {
+                tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
             }
-            tokio::time::sleep(REPLACED_MAX).await;
+            tokio::time::sleep(REPLACED_LEADER_GRACE).await;
         };
+
         tokio::select! {
             response = self.peers.call(leader, kind, content, wait) => response,
             () = replaced => Err(ErrorCode::NotController),
+        }
+    }
+
+    /// Whether another node was elected, or the quorum has had no leader for longer than an election takes.
+    fn is_replaced(&self, leader: NodeId) -> bool {
+        match self.status().leader {
+            Some(current) => current != leader,
+            None => self.leaderless_for() >= LEADERLESS_MAX,
         }
     }
 
@@ -167,7 +185,9 @@ impl ControllerHandle {
             tracing::error!("cannot send a metadata change to the controller: {error}");
             ErrorCode::UnknownServerError
         })?;
+
         let response = self.call_leader(leader, MessageKind::Command, Bytes::from(content), REQUEST_TIMEOUT).await?;
+
         serde_json::from_slice(&response).map_err(|error| {
             tracing::error!(
                 "cannot decode the controller's response: {error}; does node {leader} run another version?"
@@ -176,13 +196,13 @@ impl ControllerHandle {
         })
     }
 
-    /// Waits until this broker works with the entry `index` of the metadata log.
-    async fn applied(&self, index: i64, deadline: tokio::time::Instant) -> Result<(), ErrorCode> {
+    /// Waits until this broker has applied the entry `index` of the metadata log.
+    async fn wait_until_applied(&self, index: i64, deadline: tokio::time::Instant) -> Result<(), ErrorCode> {
         let mut applied = self.applied.subscribe();
         let waiting = applied.wait_for(|applied| *applied >= index);
         match tokio::time::timeout_at(deadline, waiting).await {
             Ok(Ok(_)) => Ok(()),
-            // The change stands; what it waits for is this broker.
+            // The change is committed all the same: only this broker is behind.
             Ok(Err(_)) | Err(_) => Err(ErrorCode::RequestTimedOut),
         }
     }

@@ -1,15 +1,15 @@
 //! CreateTopics (key 19), versions 2–7.
 //!
-//! - Needs Create on the cluster or on each topic; DescribeConfigs to be told its configuration.
+//! - Needs Create on the cluster or on each topic; DescribeConfigs to get its configuration in the response.
 //! - Keys that divert records to a dead-letter topic need Read on their own topic.
 //! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
 //! - The archive keys need Read on the topic and on the archive's group.
 //! - Each topic has its own outcome; a bad one does not stop the others.
 //! - -1 partitions or replicas take the broker's default (KIP-464); a manual assignment needs both.
 //! - POLICY_VIOLATION for a name that `hanzo.catalog.enforce` does not allow.
-//! - v5: the answer carries partitions, replicas and effective configuration (KIP-525); v7: the id.
-//! - v6: what is above `controller_mutation_rate` is THROTTLING_QUOTA_EXCEEDED (KIP-599).
-//! - The answer leaves when this broker can serve the new topics.
+//! - v5: the response has partitions, replicas and effective configuration (KIP-525); v7: the id.
+//! - v6: topics beyond `controller_mutation_rate` get THROTTLING_QUOTA_EXCEEDED (KIP-599).
+//! - The response is sent when this broker can serve the new topics.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -29,169 +29,207 @@ use super::request::Request;
 use crate::broker::{Broker, OtherKeys};
 use crate::net::{Pending, Session};
 
+/// Effective configurations, keyed by a topic's overrides. Most topics of one request have the same overrides.
+type ConfigCache = HashMap<BTreeMap<String, String>, Vec<CreatableTopicConfigs>>;
+
 /// Creates topics.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let body: CreateTopicsRequest = match request.decode() {
         Ok(body) => body,
         Err(pending) => return pending,
     };
-    let (asked, denied) = sort_out(broker, &request.session, body.topics);
-    let mut denied: Vec<_> =
-        denied.iter().map(|topic| refused(&topic.name, ErrorCode::TopicAuthorizationFailed)).collect();
-    let (asked, rejected) = check_topics(broker, &request.session, asked);
-    denied.extend(rejected);
+
+    // Checked before the quota, so that a topic that is rejected here does not count against it.
+    let mut rejected = Vec::new();
+    let topics = authorize(broker, &request.session, body.topics, &mut rejected);
+    let topics = check_names_and_dead_letters(broker, &request.session, topics, &mut rejected);
+
+    // Older versions do not know the error code: their topics are created, and the client is throttled afterwards.
+    let is_strict = request.version() >= 6;
     let client = (&request.session, request.client_id.as_deref());
     let default_count = broker.config.topics.num_partitions;
-    let sorted =
-        broker.quotas.sort_changes(request.version() >= 6, client, asked, |topic| partitions(topic, default_count));
-    let (asked, throttle_time_ms) = (sorted.granted, sorted.throttle_time_ms);
-    denied.extend(sorted.refused.iter().map(|topic| refused(&topic.name, ErrorCode::ThrottlingQuotaExceeded)));
-    if asked.is_empty() && !denied.is_empty() {
-        return request.ready(&CreateTopicsResponse { throttle_time_ms, topics: denied });
+    let quota = broker.quotas.sort_changes(is_strict, client, topics, |topic| partition_count(topic, default_count));
+    let throttle_time_ms = quota.throttle_time_ms;
+    for topic in &quota.refused {
+        rejected.push(error_result(&topic.name, ErrorCode::ThrottlingQuotaExceeded));
     }
-    let names: Vec<Str> = asked.iter().map(|topic| topic.name.clone()).collect();
+
+    let topics = quota.granted;
+    if topics.is_empty() && !rejected.is_empty() {
+        return request.ready(&CreateTopicsResponse { throttle_time_ms, topics: rejected });
+    }
+
+    let names: Vec<Str> = topics.iter().map(|topic| topic.name.clone()).collect();
     let command =
-        CreateTopics { topics: asked.into_iter().map(new_topic).collect(), validate_only: body.validate_only };
+        CreateTopics { topics: topics.into_iter().map(new_topic).collect(), validate_only: body.validate_only };
     let broker = Arc::clone(broker);
     let responder = request.responder;
     let session = request.session.clone();
+
     Pending::later(async move {
-        let response = CreateTopicsResponse { throttle_time_ms, topics: Vec::new() };
-        let begin = |count| ListAnswer::new(responder, &response, count + denied.len());
-        let mut answer = match broker.change(&session, Command::CreateTopics(command)).await {
+        let outcome = broker.change(&session, Command::CreateTopics(command)).await;
+
+        // Each result lists every configuration key, so results are encoded one by one instead of being collected.
+        let head = CreateTopicsResponse { throttle_time_ms, topics: Vec::new() };
+        let mut response = match outcome {
             Ok(Reply::CreateTopics(reply)) => {
-                let mut answer = begin(reply.topics.len());
-                let mut configs = Configs::new();
-                let results = reply.topics.into_iter().map(|topic| result(&broker, &session, &mut configs, topic));
-                results.for_each(|result| answer.push(&result));
-                answer
+                let mut response = ListAnswer::new(responder, &head, reply.topics.len() + rejected.len());
+                let mut cache = ConfigCache::new();
+                for (name, created) in reply.topics {
+                    response.push(&topic_result(&broker, &session, &mut cache, name, created));
+                }
+                response
             }
-            other => {
-                let error = other.err().unwrap_or(ErrorCode::UnknownServerError);
-                let mut answer = begin(names.len());
-                names.iter().for_each(|name| answer.push(&refused(name, error)));
-                answer
+            failure => {
+                let error = failure.err().unwrap_or(ErrorCode::UnknownServerError);
+                let mut response = ListAnswer::new(responder, &head, names.len() + rejected.len());
+                for name in &names {
+                    response.push(&error_result(name, error));
+                }
+                response
             }
         };
-        denied.iter().for_each(|denied| answer.push(denied));
-        answer.finish()
+
+        for result in &rejected {
+            response.push(result);
+        }
+        response.finish()
     })
 }
 
-/// Effective configurations by what topics have of their own: most have the same.
-type Configs = HashMap<BTreeMap<String, String>, Vec<CreatableTopicConfigs>>;
-
-fn effective(broker: &Broker, configs: &mut Configs, own: BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
-    let describe = |own: &BTreeMap<String, String>| {
-        let entries = config_def::describe_topic_values(&broker.image(), &broker.static_config, own);
-        entries.into_iter().map(config).collect()
-    };
-    configs.entry(own).or_insert_with_key(describe).clone()
-}
-
-/// Parts the topics into those that the client may create and the others. What is named twice is for the controller to refuse.
-fn sort_out(
+/// Returns the topics that the client may create, and adds the others to `rejected`.
+fn authorize(
     broker: &Broker,
     session: &Session,
     topics: Vec<CreatableTopic>,
-) -> (Vec<CreatableTopic>, Vec<CreatableTopic>) {
+    rejected: &mut Vec<CreatableTopicResult>,
+) -> Vec<CreatableTopic> {
     if broker.would_let_on_cluster(session, Operation::Create) {
-        return (topics, Vec::new());
+        return topics;
     }
-    let mut counts: HashMap<Str, usize> = HashMap::new();
+
+    let mut occurrences: HashMap<Str, usize> = HashMap::new();
     for topic in &topics {
-        *counts.entry(topic.name.clone()).or_default() += 1;
+        *occurrences.entry(topic.name.clone()).or_default() += 1;
     }
-    let may_create = |topic: &CreatableTopic| {
-        counts[&topic.name] > 1 || broker.may(session, Operation::Create, ResourceType::Topic, &topic.name)
-    };
-    topics.into_iter().partition(may_create)
-}
 
-/// Separates the topics with a forbidden name or dead-letter target.
-fn check_topics(
-    broker: &Broker,
-    session: &Session,
-    mut topics: Vec<CreatableTopic>,
-) -> (Vec<CreatableTopic>, Vec<CreatableTopicResult>) {
-    let mut rejected = Vec::new();
-    topics.retain(|topic| {
-        let configs = topic.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
-        let (error, message) = if let Err(message) = broker.check_new_topic(&topic.name) {
-            (ErrorCode::PolicyViolation, message)
-        } else if let Err(message) = broker.authorize_dead_letters(session, &topic.name, configs, OtherKeys::Removed) {
-            (ErrorCode::TopicAuthorizationFailed, message)
+    let mut authorized = Vec::new();
+    for topic in topics {
+        // The controller rejects a name that its command has more than once.
+        let is_duplicate = occurrences[&topic.name] > 1;
+        if is_duplicate || broker.may(session, Operation::Create, ResourceType::Topic, &topic.name) {
+            authorized.push(topic);
         } else {
-            return true;
-        };
-        rejected.push(CreatableTopicResult { error_message: Some(message.into()), ..refused(&topic.name, error) });
-        false
-    });
-    (topics, rejected)
-}
-
-/// How many partitions the topic will have.
-fn partitions(topic: &CreatableTopic, default_count: i32) -> u32 {
-    match topic.assignments.len() {
-        0 if topic.num_partitions < 0 => default_count.unsigned_abs(),
-        0 => topic.num_partitions.unsigned_abs(),
-        assigned => u32::try_from(assigned).unwrap_or(u32::MAX),
+            rejected.push(error_result(&topic.name, ErrorCode::TopicAuthorizationFailed));
+        }
     }
+    authorized
 }
 
-fn new_topic(topic: CreatableTopic) -> NewTopic {
-    NewTopic {
-        name: topic.name.to_string(),
-        partition_count: topic.num_partitions,
-        replication_factor: topic.replication_factor,
-        assignments: topic
-            .assignments
-            .into_iter()
-            .map(|assigned| (assigned.partition_index, assigned.broker_ids))
-            .collect(),
-        configs: topic
-            .configs
-            .into_iter()
-            .map(|config| (config.name.to_string(), config.value.map(|value| value.to_string())))
-            .collect(),
-    }
-}
-
-fn result(
+/// Returns the topics whose name and dead-letter settings are allowed, and adds the others to `rejected`.
+fn check_names_and_dead_letters(
     broker: &Broker,
     session: &Session,
-    configs: &mut Configs,
-    (name, outcome): (String, Result<CreatedTopic, ApiError>),
-) -> CreatableTopicResult {
-    match outcome {
-        Ok(created) if !broker.would_let(session, Operation::DescribeConfigs, ResourceType::Topic, &name) => {
-            CreatableTopicResult {
-                name: name.into(),
-                topic_id: created.topic_id,
-                error_message: None,
-                topic_config_error_code: ErrorCode::TopicAuthorizationFailed.code(),
-                ..Default::default()
-            }
+    topics: Vec<CreatableTopic>,
+    rejected: &mut Vec<CreatableTopicResult>,
+) -> Vec<CreatableTopic> {
+    let mut allowed = Vec::new();
+    for topic in topics {
+        if let Err(message) = broker.check_new_topic(&topic.name) {
+            rejected.push(error_with_message(&topic.name, ErrorCode::PolicyViolation, message.into()));
+            continue;
         }
-        Ok(created) => CreatableTopicResult {
+
+        let configs = topic.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
+        if let Err(message) = broker.authorize_dead_letters(session, &topic.name, configs, OtherKeys::Removed) {
+            rejected.push(error_with_message(&topic.name, ErrorCode::TopicAuthorizationFailed, message.into()));
+            continue;
+        }
+
+        allowed.push(topic);
+    }
+    allowed
+}
+
+/// How many partitions the topic will have, which is its cost against the quota.
+fn partition_count(topic: &CreatableTopic, default_count: i32) -> u32 {
+    if !topic.assignments.is_empty() {
+        u32::try_from(topic.assignments.len()).unwrap_or(u32::MAX)
+    } else if topic.num_partitions < 0 {
+        default_count.unsigned_abs()
+    } else {
+        topic.num_partitions.unsigned_abs()
+    }
+}
+
+/// Converts to the controller's own type: state machines never see wire requests.
+fn new_topic(topic: CreatableTopic) -> NewTopic {
+    let mut new_topic = NewTopic::new(topic.name.to_string(), topic.num_partitions, topic.replication_factor);
+    for assignment in topic.assignments {
+        new_topic.assignments.push((assignment.partition_index, assignment.broker_ids));
+    }
+    for config in topic.configs {
+        new_topic.configs.push((config.name.to_string(), config.value.map(|value| value.to_string())));
+    }
+    new_topic
+}
+
+fn topic_result(
+    broker: &Broker,
+    session: &Session,
+    cache: &mut ConfigCache,
+    name: String,
+    created: Result<CreatedTopic, ApiError>,
+) -> CreatableTopicResult {
+    let created = match created {
+        Ok(created) => created,
+        Err(error) => return error_with_message(&name, error.code, error.message.into()),
+    };
+
+    // The creation has succeeded all the same, so this denial has its own field.
+    if !broker.would_let(session, Operation::DescribeConfigs, ResourceType::Topic, &name) {
+        return CreatableTopicResult {
             name: name.into(),
             topic_id: created.topic_id,
-            error_code: ErrorCode::None.code(),
             error_message: None,
-            num_partitions: created.partition_count,
-            replication_factor: created.replication_factor,
-            configs: Some(effective(broker, configs, created.configs)),
-            topic_config_error_code: 0,
-        },
-        Err(error) => CreatableTopicResult { error_message: Some(error.message.into()), ..refused(&name, error.code) },
+            topic_config_error_code: ErrorCode::TopicAuthorizationFailed.code(),
+            ..Default::default()
+        };
+    }
+
+    CreatableTopicResult {
+        name: name.into(),
+        topic_id: created.topic_id,
+        error_code: ErrorCode::None.code(),
+        error_message: None,
+        num_partitions: created.partition_count,
+        replication_factor: created.replication_factor,
+        configs: Some(effective_configs(broker, cache, created.configs)),
+        topic_config_error_code: 0,
     }
 }
 
-fn refused(name: &str, error: ErrorCode) -> CreatableTopicResult {
+fn error_result(name: &str, error: ErrorCode) -> CreatableTopicResult {
     CreatableTopicResult { name: name.into(), error_code: error.code(), error_message: None, ..Default::default() }
 }
 
-fn config(entry: ConfigEntry) -> CreatableTopicConfigs {
+fn error_with_message(name: &str, error: ErrorCode, message: Str) -> CreatableTopicResult {
+    CreatableTopicResult { error_message: Some(message), ..error_result(name, error) }
+}
+
+fn effective_configs(
+    broker: &Broker,
+    cache: &mut ConfigCache,
+    overrides: BTreeMap<String, String>,
+) -> Vec<CreatableTopicConfigs> {
+    let describe = |overrides: &BTreeMap<String, String>| {
+        let entries = config_def::describe_topic_values(&broker.image(), &broker.static_config, overrides);
+        entries.into_iter().map(config_result).collect()
+    };
+    cache.entry(overrides).or_insert_with_key(describe).clone()
+}
+
+fn config_result(entry: ConfigEntry) -> CreatableTopicConfigs {
     CreatableTopicConfigs {
         name: entry.name.into(),
         value: entry.value.map(Into::into),

@@ -23,6 +23,7 @@ mod redundant_credentials;
 mod register;
 mod relocate;
 mod remote_ranges;
+mod remove_logs;
 mod report_logs;
 mod serve;
 mod start;
