@@ -12,7 +12,9 @@ use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_log::{LogReader, LogSlice, ReadError, SlicePart};
 use stream_types::{ErrorCode, Offset};
 
-use super::{FetchPlan, Read, ReadFailure, RemoteWait};
+use super::FetchPlan;
+use super::read::{Read, ReadFailure};
+use super::remote::RemoteWait;
 use crate::broker::Broker;
 use crate::features::lag::Position;
 use crate::features::store::read_partition::{PartitionRead, PartitionReadError};

@@ -8,7 +8,7 @@ use stream_replica::{EpochEnd, FetchOrigin, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
 use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 
-use super::{FetchPlan, PartitionFetch, ReadPass, failed_data};
+use super::{FetchPlan, PartitionFetch, ReadPass};
 use crate::broker::Broker;
 use crate::handlers::request::Request;
 use crate::storage::partitions::Partition;
@@ -45,7 +45,11 @@ impl FetchPlan {
     /// Takes the records out of the response to an offline replica. Called after the read, so that any bound which this leader reports
     /// for the replica covers all that was sent.
     pub(super) fn withhold_from_offline(&self, broker: &Broker, pass: &mut ReadPass) {
-        let Some(follower) = self.follower.filter(|_| pass.bytes > 0) else { return };
+        let Some(follower) = self.follower else { return };
+        if pass.bytes == 0 {
+            return;
+        }
+
         let image = broker.image();
         for (fetch, data) in self.fetches.iter().zip(&mut pass.results) {
             let Ok(partition) = &fetch.partition else { continue };
@@ -55,18 +59,22 @@ impl FetchPlan {
             let state =
                 image.topics().by_id(partition.topic_id).and_then(|topic| topic.partition(partition.id.partition));
             if state.is_some_and(|state| !image.may_replicate_to(state, follower)) {
-                *data = failed_data(fetch, ErrorCode::ReplicaNotAvailable, Some(partition));
+                *data = fetch.error_response(ErrorCode::ReplicaNotAvailable);
             }
         }
     }
 
     /// Adds the append times of deduplicating partitions for a follower. Called after the read, so that they cover it.
     pub(super) fn add_append_times(&self, broker: &Broker, pass: &mut ReadPass) {
-        let Some(follower) = self.follower.filter(|_| broker.memory.budget().indexed() > 0) else { return };
+        let Some(follower) = self.follower else { return };
+        if broker.memory.budget().indexed() == 0 {
+            return;
+        }
+
         let now = broker.clock.monotonic();
         for (fetch, data) in self.fetches.iter().zip(&mut pass.results) {
             let Ok(partition) = &fetch.partition else { continue };
-            let samples = partition.samples_for(now, follower, Offset(fetch.requested.partition.fetch_offset));
+            let samples = partition.samples_for(now, follower, fetch.offset());
             data.append_times = samples
                 .iter()
                 .map(|sample| AppendTime { offset: sample.offset.get(), age_ms: sample.age_ms })
@@ -82,12 +90,12 @@ impl FetchPlan {
 
     /// Whether a follower that serves consumers has an outdated high watermark.
     fn has_committed_more(&self) -> bool {
-        if !self.is_spread || self.follower.is_none() {
+        if !self.reads_closest || self.follower.is_none() {
             return false;
         }
         let Some(mut session) = self.session.lock() else { return false };
         self.fetches.iter().any(|fetch| {
-            let reader = fetch.partition.as_ref().ok().and_then(|partition| partition.reader());
+            let reader = fetch.reader();
             reader.is_some_and(|reader| session.has_sent_less(&fetch.requested, reader.high_watermark().get()))
         })
     }
@@ -96,7 +104,7 @@ impl FetchPlan {
 impl PartitionFetch {
     /// Whether the follower has yet to store the leader's log start, for which DeleteRecords waits.
     fn has_old_log_start(&self) -> bool {
-        let reader = self.partition.as_ref().ok().and_then(|partition| partition.reader());
+        let reader = self.reader();
         let reported = self.requested.partition.log_start_offset;
         !self.is_over_quota && reader.is_some_and(|reader| (0..reader.log_start().get()).contains(&reported))
     }

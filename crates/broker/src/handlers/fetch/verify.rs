@@ -8,7 +8,8 @@ use stream_codec::{RecordPart, Records};
 use stream_log::EmptyControlBatches;
 use stream_types::{ErrorCode, Offset};
 
-use super::{FetchPlan, ReadPass, failed_data, file_part};
+use super::read::file_part;
+use super::{FetchPlan, ReadPass};
 use crate::features::store::read_partition::is_trusted_range;
 use crate::handlers::request::FileRange;
 use crate::storage::partitions::Partition;
@@ -16,12 +17,12 @@ use crate::storage::partitions::Partition;
 impl FetchPlan {
     /// Verifies the untrusted file ranges. A partition whose range is damaged gets an error.
     pub(super) fn verify_files(&self, pass: &mut ReadPass) {
-        let ReadPass { results, files, failed, .. } = pass;
+        let ReadPass { results, files, is_urgent, .. } = pass;
         for (fetch, data) in self.fetches.iter().zip(results) {
             let (Ok(partition), Some(records)) = (&fetch.partition, &mut data.records) else { continue };
-            if !self.verify_records(partition, Offset(fetch.requested.partition.fetch_offset), records, files) {
-                *failed = true;
-                *data = failed_data(fetch, ErrorCode::KafkaStorageError, Some(partition));
+            if !self.verify_records(partition, fetch.offset(), records, files) {
+                *is_urgent = true;
+                *data = fetch.error_response(ErrorCode::KafkaStorageError);
             }
         }
     }

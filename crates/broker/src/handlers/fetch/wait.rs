@@ -1,121 +1,156 @@
-//! A Fetch that waits for `min_bytes` or `max_wait_ms`.
+//! Decides when a Fetch is complete, and waits for `min_bytes` or `max_wait_ms` until then. Kafka calls this a delayed fetch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use stream_types::Offset;
-
 use super::remote::RemoteWait;
-use super::{FetchPlan, PartitionFetch};
+use super::{FetchPlan, ReadPass};
 use crate::broker::Broker;
 use crate::net::ResponseAction;
-use crate::storage::partitions::{FetchWaiter, FetchWaiters, Partition, SYNC_WAIT_MAX};
+use crate::storage::partitions::{FetchWaiter, Partition, SYNC_WAIT_MAX};
 
 /// How often a large Fetch that waits for bytes checks whether other requests need its memory.
 const MEMORY_CHECK: Duration = Duration::from_secs(1);
 
 impl FetchPlan {
-    /// Waits until enough bytes are there or the time is over.
+    /// The final pass, if the Fetch can be completed without waiting for records or for the disk.
+    pub(super) fn try_complete(&self, broker: &Broker) -> Option<ReadPass> {
+        // Before the read: a sync may commit an acknowledged record just after the read has missed it.
+        let may_wait = self.may_wait();
+
+        let pass = self.read_cached(broker)?;
+        if self.is_complete(&pass) || !(may_wait || pass.awaits_download()) {
+            return Some(pass);
+        }
+        None
+    }
+
+    /// Responds when `min_bytes` are available or `deadline` has passed. Dropping the future removes its waiter.
     pub(super) async fn wait_for_bytes(
         mut self: Arc<FetchPlan>,
         broker: &Arc<Broker>,
         deadline: tokio::time::Instant,
     ) -> ResponseAction {
         let began = deadline - self.wait;
+
         loop {
             self.activate_changed(broker);
-            let waiter = Arc::new(FetchWaiter::with_min_bytes(self.bytes_min as u64));
-            // After the deadline any commit may be the one that is owed.
+
+            // Register before reading. A commit then either shows in the read or wakes the waiter, so none is missed.
+            // After the deadline the Fetch waits only for a sync, so every commit has to wake it, however small.
             let counts_bytes = self.follower.is_none() && self.bytes_min > 1 && !broker.clock.has_passed(deadline);
-            let registered = Registered::new(&self, &waiter, counts_bytes, &broker.metrics.waiting_fetches);
-            let is_owed = self.is_owed();
-            // Read again after registering, because an append since the last pass has woken no waiter.
-            let pass = self.pass_in_time(broker).await;
-            let (deadline, remote) = (pass.deadline(broker, began, deadline), pass.remote);
-            let is_in_the_way = self.is_large && broker.memory.is_full();
-            // What was acknowledged is worth a little more time: its sync wakes this.
-            let until = if is_owed { deadline + SYNC_WAIT_MAX } else { deadline };
-            let over = broker.clock.has_passed(until) || broker.stopping.is_requested() || is_in_the_way;
-            if self.is_complete(&pass) || over || self.has_news_for_follower() {
+            let registration = Registration::new(&self, counts_bytes, &broker.metrics.waiting_fetches);
+            let awaits_sync = self.awaits_sync();
+            let pass = match self.read_cached(broker) {
+                Some(pass) => pass,
+                None => self.read_from_disk(broker).await,
+            };
+
+            // A client expects to read a record that was acknowledged, so its sync gets a little more time.
+            let deadline = pass.deadline(broker, began, deadline);
+            let final_deadline = if awaits_sync { deadline + SYNC_WAIT_MAX } else { deadline };
+            if self.is_complete(&pass) || broker.clock.has_passed(final_deadline) || self.must_respond_early(broker) {
                 return self.respond(broker, pass);
             }
-            // With `min_bytes` 0, counting would wake this at once.
+
+            // With `min_bytes` 0, counting would wake the waiter at once.
             if pass.available_bytes < self.bytes_min {
-                waiter.count(pass.available_bytes as u64);
+                registration.waiter.count(pass.available_bytes as u64);
             }
+
+            // A waiting Fetch must not keep records in memory or files open.
+            let remote = pass.remote;
             drop(pass);
-            let until = if counts_bytes { deadline } else { until };
-            let until = if self.is_large { until.min(broker.clock.deadline(MEMORY_CHECK)) } else { until };
-            // Either way the next pass decides.
+
+            let mut wake_at = if counts_bytes { deadline } else { final_deadline };
+            if self.is_large {
+                wake_at = wake_at.min(broker.clock.deadline(MEMORY_CHECK));
+            }
+
+            // It does not matter which event ends the wait, because the next read decides.
             tokio::select! {
-                _ = tokio::time::timeout_at(until, waiter.woken()) => {}
+                _ = tokio::time::timeout_at(wake_at, registration.waiter.woken()) => {}
                 () = self.idle_change() => {}
                 () = broker.stopping.requested() => {}
                 () = RemoteWait::over(remote, broker) => {}
             }
-            drop(registered);
+            drop(registration);
         }
     }
 
-    /// Whether nothing is worth waiting for: the client does not want to, or it reads no partition, as when it leaves.
-    pub(super) fn has_no_time(&self) -> bool {
-        self.fetches.is_empty() && self.idle.is_none() || self.wait.is_zero() && !self.is_owed()
+    /// Whether a pass is the response, however much time is left.
+    fn is_complete(&self, pass: &ReadPass) -> bool {
+        pass.is_urgent || (pass.available_bytes >= self.bytes_min && !pass.awaits_download())
     }
 
-    /// Whether a requested record is acknowledged, and becomes readable with the next sync.
-    fn is_owed(&self) -> bool {
-        let owes = |fetch: &PartitionFetch| {
-            fetch
-                .partition
-                .as_ref()
-                .is_ok_and(|partition| partition.owes(Offset(fetch.requested.partition.fetch_offset)))
-        };
-        self.follower.is_none() && self.fetches.iter().any(owes)
+    fn must_respond_early(&self, broker: &Broker) -> bool {
+        let blocks_other_requests = self.is_large && broker.memory.is_full();
+        blocks_other_requests || broker.stopping.is_requested() || self.has_news_for_follower()
+    }
+
+    fn may_wait(&self) -> bool {
+        // A client closes its session with a Fetch that has no partitions.
+        if self.fetches.is_empty() && self.idle.is_none() {
+            return false;
+        }
+        !self.wait.is_zero() || self.awaits_sync()
+    }
+
+    /// Whether a consumer requests a record that is acknowledged, and becomes readable with the next sync.
+    fn awaits_sync(&self) -> bool {
+        if self.follower.is_some() {
+            return false;
+        }
+        self.fetches.iter().any(|fetch| fetch.partition.as_ref().is_ok_and(|partition| partition.owes(fetch.offset())))
+    }
+
+    /// Consumers wait for commits, and so do followers that serve consumers.
+    fn waits_for_commits(&self) -> bool {
+        self.follower.is_none() || self.reads_closest
     }
 
     fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
         self.fetches.iter().filter_map(|fetch| fetch.partition.as_ref().ok())
     }
-
-    /// The events that this Fetch waits for. Followers need appends, and those that serve consumers also need commits.
-    fn waiters(&self) -> impl Iterator<Item = &FetchWaiters> {
-        let (is_follower, is_spread) = (self.follower.is_some(), self.is_spread);
-        self.partitions().flat_map(move |partition| {
-            let records = is_follower.then_some(&partition.follower_waiters);
-            let committed = (!is_follower || is_spread).then_some(&partition.fetch_waiters);
-            records.into_iter().chain(committed)
-        })
-    }
 }
 
-/// Registers a waiting Fetch with its partitions, until it completes or its connection closes.
-struct Registered<'a> {
+/// Keeps a waiter registered with the partitions of a Fetch, until it is dropped.
+struct Registration<'a> {
     plan: &'a FetchPlan,
-    waiter: &'a Arc<FetchWaiter>,
-    count: &'a AtomicUsize,
+    waiter: Arc<FetchWaiter>,
+    waiting_fetches: &'a AtomicUsize,
 }
 
-impl<'a> Registered<'a> {
-    fn new(
-        plan: &'a FetchPlan,
-        waiter: &'a Arc<FetchWaiter>,
-        counts_bytes: bool,
-        count: &'a AtomicUsize,
-    ) -> Registered<'a> {
-        count.fetch_add(1, Ordering::Relaxed);
-        if counts_bytes {
-            plan.partitions().for_each(|partition| partition.fetch_waiters.add_counting(waiter, partition.progress()));
-        } else {
-            plan.waiters().for_each(|waiters| waiters.add(waiter));
+impl<'a> Registration<'a> {
+    fn new(plan: &'a FetchPlan, counts_bytes: bool, waiting_fetches: &'a AtomicUsize) -> Registration<'a> {
+        let waiter = Arc::new(FetchWaiter::with_min_bytes(plan.bytes_min as u64));
+        waiting_fetches.fetch_add(1, Ordering::Relaxed);
+
+        for partition in plan.partitions() {
+            if plan.follower.is_some() {
+                partition.follower_waiters.add(&waiter);
+            }
+            if plan.waits_for_commits() {
+                let progress = if counts_bytes { partition.progress() } else { None };
+                partition.fetch_waiters.add_counting(&waiter, progress);
+            }
         }
-        Registered { plan, waiter, count }
+        Registration { plan, waiter, waiting_fetches }
     }
 }
 
-impl Drop for Registered<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
-        self.count.fetch_sub(1, Ordering::Relaxed);
-        self.plan.waiters().for_each(|waiters| waiters.remove(self.waiter));
+        self.waiting_fetches.fetch_sub(1, Ordering::Relaxed);
+
+        for partition in self.plan.partitions() {
+            if self.plan.follower.is_some() {
+                partition.follower_waiters.remove(&self.waiter);
+            }
+            if self.plan.waits_for_commits() {
+                partition.fetch_waiters.remove(&self.waiter);
+            }
+        }
     }
 }

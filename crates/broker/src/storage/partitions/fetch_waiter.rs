@@ -36,7 +36,7 @@ impl ChangedPartitions {
         std::mem::take(&mut self.numbers.lock())
     }
 
-    /// Waits until there is one.
+    /// Waits until a partition has changed.
     pub(crate) async fn any(&self) {
         while self.numbers.lock().is_empty() {
             self.notify.notified().await;
@@ -55,19 +55,23 @@ impl FetchWaiter {
         FetchWaiter { session: Some((Arc::clone(changed), number)), ..FetchWaiter::default() }
     }
 
-    /// Waits until some registered partition has news.
+    /// Waits until a registered partition changes. Returns at once if one has changed since the registration.
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
     }
 
     /// Wakes the Fetch, because a partition has changed.
     pub(crate) fn wake(&self) {
-        let Some((changed, number)) = &self.session else { return self.notify.notify_one() };
-        changed.numbers.lock().push(*number);
-        changed.notify.notify_one();
+        if let Some((changed, number)) = &self.session {
+            // Push before notifying, or the Fetch could find an empty list and wait again.
+            changed.numbers.lock().push(*number);
+            changed.notify.notify_one();
+        } else {
+            self.notify.notify_one();
+        }
     }
 
-    /// Adds bytes that the Fetch could read.
+    /// Adds bytes that the Fetch could read, and wakes it at `min_bytes`.
     pub(crate) fn count(&self, bytes: u64) {
         if self.available_bytes.fetch_add(bytes, Ordering::AcqRel) + bytes >= self.min_bytes {
             self.wake();
@@ -105,26 +109,40 @@ impl FetchWaiters {
     /// Counts newly committed bytes. Wakes the waiters that do not count, and all of them if anything else has changed.
     pub(crate) fn advance(&self, progress: impl FnOnce() -> Progress) {
         let mut waiting = self.waiting.lock();
+
         // Read under the lock, so that concurrent commits are counted in order.
-        let now = if waiting.iter().any(|(_, counted)| counted.is_some()) { progress() } else { None };
-        if now.is_none() {
+        let is_counting = waiting.iter().any(|(_, counted)| counted.is_some());
+        let current = if is_counting { progress() } else { None };
+
+        if current.is_none() {
+            // Unlock first, because a woken Fetch takes this lock to remove its waiter.
             let woken = std::mem::take(&mut *waiting);
             drop(waiting);
-            woken.iter().for_each(|(waiter, _)| waiter.wake());
+            for (waiter, _) in woken {
+                waiter.wake();
+            }
             return;
         }
+
         waiting.retain_mut(|(waiter, counted)| {
-            let bytes = bytes_between(std::mem::replace(counted, now), now);
-            match bytes {
-                Some(bytes) => waiter.count(bytes),
-                None => waiter.wake(),
-            }
-            bytes.is_some()
+            let Some(bytes) = bytes_between(*counted, current) else {
+                waiter.wake();
+                return false;
+            };
+            *counted = current;
+            waiter.count(bytes);
+            true
         });
     }
 }
 
 fn bytes_between(earlier: Progress, later: Progress) -> Option<u64> {
-    let ((earlier_epoch, earlier), (later_epoch, later)) = earlier.zip(later)?;
-    later.bytes_since(earlier).filter(|_| earlier_epoch == later_epoch)
+    let (earlier_epoch, earlier) = earlier?;
+    let (later_epoch, later) = later?;
+
+    // The log may have been truncated between two epochs, so their positions cannot be compared.
+    if earlier_epoch != later_epoch {
+        return None;
+    }
+    later.bytes_since(earlier)
 }
