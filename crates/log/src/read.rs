@@ -1,8 +1,7 @@
 //! Reading: recent batches from memory, older ones as ranges of a file.
 //!
-//! A read begins with the whole batch that holds the offset asked for, and ends at the bound, at the
-//! end of a segment, or where enough bytes are together: at a batch if that is easily known, else
-//! in the middle of one, as Kafka's answers may.
+//! A read begins with the whole batch that holds the requested offset. It ends at its bound, at the end of a segment, or at the size
+//! limit. There it ends between two batches if the index has a boundary nearby, and otherwise inside a batch, as Kafka's responses may.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,7 +23,7 @@ const TAIL_PIECES_MAX: usize = 128;
 /// Sequential readers of one log whose next position is remembered.
 const HINTS_MAX: usize = 16;
 
-/// A run of stored batches, whole but perhaps for the last.
+/// Consecutive batches of a log. The last one may be partial.
 #[derive(Clone, Debug, Default)]
 pub struct LogSlice {
     /// The pieces, in order.
@@ -54,18 +53,18 @@ pub enum SlicePart {
     },
 }
 
-/// A batch boundary where a reader is expected to go on.
+/// A batch boundary where a reader is expected to continue.
 #[derive(Clone, Debug)]
 pub(crate) struct Hint {
-    /// Whose positions these are: another segment may have the same base offset after a compaction.
+    /// Compared by identity, because another segment may have the same base offset after a compaction.
     segment: Weak<Segment>,
     offset: Offset,
     position: u64,
-    /// Size of the batch there, if it was looked at (bytes).
+    /// Size of the batch there, if its header was read (bytes).
     batch_size: Option<usize>,
 }
 
-/// What a read found to do before it touches the disk.
+/// The result of a read from memory, or the segments to read and where to stop.
 enum Plan {
     Done(LogSlice),
     File(Vec<Arc<Segment>>, Mark),
@@ -82,6 +81,7 @@ impl LogSlice {
         if let [SlicePart::Bytes(bytes)] = self.parts.as_slice() {
             return Ok(bytes.clone());
         }
+
         let mut out = BytesMut::with_capacity(self.len);
         for part in &self.parts {
             match part {
@@ -118,23 +118,23 @@ impl LogReader {
         bound: ReadBound,
         min_one: bool,
     ) -> Result<LogSlice, ReadError> {
-        loop {
+        'retry: loop {
             let (segments, limit) = match self.plan(offset, max_bytes, bound, min_one)? {
                 Plan::Done(slice) => return Ok(slice),
                 Plan::File(segments, limit) => (segments, limit),
             };
-            let mut retired = false;
+
+            // The view is unlocked now, so a slow disk does not delay the writer.
             for (index, segment) in segments.iter().enumerate() {
                 match self.read_segment(segment, offset, max_bytes, limit, min_one) {
                     Ok(Some(mut slice)) => {
                         slice.has_more |= index + 1 < segments.len();
                         return Ok(slice);
                     }
+                    // Compaction leaves gaps, so the next record may be in a later segment.
                     Ok(None) => {}
-                    Err(error) if segment.is_retired() && error.kind() == io::ErrorKind::NotFound => {
-                        retired = true;
-                        break;
-                    }
+                    // The segment was deleted or replaced since the plan. The next plan no longer has it.
+                    Err(error) if segment.is_retired() && error.kind() == io::ErrorKind::NotFound => continue 'retry,
                     Err(error) => {
                         let error = ReadError::of_segment("read", &segment.log_path(), error);
                         if error.is_damage() {
@@ -144,22 +144,23 @@ impl LogReader {
                     }
                 }
             }
-            if !retired {
-                return Ok(LogSlice::default());
-            }
+            return Ok(LogSlice::default());
         }
     }
 
-    /// As [`LogReader::read`], with the bytes read and cut into whole batches. Their offsets are verified; a wrong checksum is left to the
+    /// As [`LogReader::read`], with the bytes read and split into whole batches. Their offsets are verified; a wrong checksum is left to the
     /// caller.
     pub fn read_batches(&self, offset: Offset, max_bytes: usize, bound: ReadBound) -> Result<Vec<Batch>, ReadError> {
         let slice = self.read(offset, max_bytes, bound, true)?;
+
+        // The checksum does not cover base offsets, so the caller could not detect a damaged one.
         if let [SlicePart::File { file, position, len }] = &slice.parts[..]
             && !file.trusted().is_some_and(|trusted| trusted.contains(*position..position + *len as u64))
             && let Err(error @ RangeError::WrongOffset { .. }) = self.verify(offset, file, *position, *len)
         {
             return Err(ReadError::Unverified { reason: error.to_string() });
         }
+
         let bytes = slice.to_bytes().context("read", &self.dir())?;
         let mut batches = Vec::new();
         for batch in BatchIter::new(bytes) {
@@ -188,6 +189,7 @@ impl LogReader {
         let path = path.with_extension("log");
         let segment = self.view.read().segments.iter().find(|segment| segment.log_path() == path).cloned();
         let Some(segment) = segment else { return Ok(()) };
+
         segment.file().and_then(|file| file.read_at(&mut [0], 0)).context("read", &path)?;
         segment.offset_index.last().context("read", segment.offset_index.path())?;
         segment.time_index.last().context("read", segment.time_index.path())?;
@@ -201,44 +203,32 @@ impl LogReader {
         ReadError::Corrupt { segment: path, position: 0, source }
     }
 
+    /// Serves a read from memory, or selects its segments. One lock covers it all, so the offsets and the segments agree.
     fn plan(&self, offset: Offset, max_bytes: usize, bound: ReadBound, min_one: bool) -> Result<Plan, ReadError> {
         let view = self.view.read();
         self.check_readable(&view)?;
-        if offset < view.log_start || offset > view.end.offset {
-            return Err(ReadError::OffsetOutOfRange { offset, log_start: view.log_start, log_end: view.end.offset });
-        }
-        if let Some(missing) = view.missing().find(|missing| missing.contains(&offset)) {
-            return Err(ReadError::Missing { offsets: missing.clone() });
-        }
-        let local_start = view.local_start();
-        if offset < local_start {
-            return Err(ReadError::Tiered { offset, local_start });
-        }
+        check_local(&view, offset)?;
+
+        // A reader at the log end counts too: the tail cache should keep what it will read next.
         view.tail.note_reader();
-        let mut limit = view.bound(bound);
-        // Without the marker in the hole, the records of an aborted transaction would pass for committed ones.
-        if bound == ReadBound::LastStable
-            && let later = view.holes().filter(|hole| hole.offsets.start > offset)
-            && let Some((undecided, hole)) =
-                later.filter_map(|hole| Some((hole.undecided_from?, hole))).min_by_key(|(undecided, _)| *undecided)
-            && undecided < limit.offset()
-        {
-            if offset >= undecided {
-                return Err(ReadError::Missing { offsets: hole.offsets.clone() });
-            }
-            limit = Mark::Offset(undecided);
-        }
+
+        let limit = read_limit(&view, offset, bound)?;
         if offset >= limit.offset() {
             return Ok(Plan::Done(LogSlice::default()));
         }
         if let Some(slice) = read_tail(&view, offset, max_bytes, limit.offset(), min_one) {
             return Ok(Plan::Done(slice));
         }
-        let first = view.segment_index(offset);
-        let segments = view.segments.get(first..).unwrap_or_default();
-        let end = view.missing().find(|missing| missing.start > offset).map_or(limit.offset(), |missing| missing.start);
-        let wanted = segments.iter().take_while(|segment| segment.base_offset < limit.offset().min(end));
-        Ok(Plan::File(wanted.cloned().collect(), limit))
+
+        // Stop before the next hole, or the reader would skip the missing records without an error.
+        let mut end = limit.offset();
+        if let Some(missing) = view.missing().find(|missing| missing.start > offset) {
+            end = end.min(missing.start);
+        }
+
+        let segments = view.segments.get(view.segment_index(offset)..).unwrap_or_default();
+        let segments = segments.iter().take_while(|segment| segment.base_offset < end);
+        Ok(Plan::File(segments.cloned().collect(), limit))
     }
 
     /// Reads from one segment; `None` if it has nothing at or after `offset`.
@@ -259,6 +249,7 @@ impl LogReader {
         if first_size > max_bytes && !min_one {
             return Ok(Some(LogSlice { has_more: true, ..LogSlice::default() }));
         }
+
         let wanted = max_bytes.max(first_size) as u64;
         if end - start <= wanted {
             if let Some(next) = end_offset {
@@ -266,9 +257,13 @@ impl LogReader {
             }
             return Ok(Some(LogSlice::of_file(file, start, (end - start) as usize, false, end_offset)));
         }
-        let cut = self.cut_at_batch(segment, &*file, start, first_size, wanted)?;
-        let (len, end_offset) = cut.unzip();
-        Ok(Some(LogSlice::of_file(file, start, len.unwrap_or(wanted) as usize, true, end_offset)))
+
+        let slice = match self.batch_boundary(segment, &*file, start, first_size, wanted)? {
+            Some((len, next_offset)) => LogSlice::of_file(file, start, len as usize, true, Some(next_offset)),
+            // Clients discard a partial last batch, and fetch it again.
+            None => LogSlice::of_file(file, start, wanted as usize, true, None),
+        };
+        Ok(Some(slice))
     }
 
     /// Where reading has to stop in `segment`, and the offset there if it is known.
@@ -284,6 +279,8 @@ impl LogReader {
     fn locate_end(&self, segment: &Arc<Segment>, offset: Offset) -> io::Result<(u64, Option<Offset>)> {
         let size = segment.size();
         let Some(located) = segment.locate(offset, size)? else { return Ok((size, None)) };
+
+        // Cache the high watermark's position, unless it has moved or the segment was replaced during the lookup.
         let mut view = self.view.write();
         let is_current = view.segments.iter().rev().any(|current| Arc::ptr_eq(current, segment));
         if view.high_watermark == Mark::Offset(offset) && located.header.base_offset == offset && is_current {
@@ -295,33 +292,27 @@ impl LogReader {
 
     /// Where the batch that holds `offset` begins, and its size.
     fn start_in(&self, segment: &Arc<Segment>, offset: Offset, end: u64) -> io::Result<Option<(u64, usize)>> {
-        let hint = {
-            let mut hints = self.hints.lock();
-            let is_wanted =
-                |hint: &Hint| hint.offset == offset && std::ptr::eq(hint.segment.as_ptr(), Arc::as_ptr(segment));
-            let found = hints.iter().position(is_wanted);
-            found.and_then(|index| hints.remove(index))
-        };
-        match hint {
-            Some(Hint { position, batch_size: Some(size), .. }) if position < end => {
-                return Ok(Some((position, size)));
+        // A sequential reader continues where its last read ended, which saves the index lookup.
+        if let Some(hint) = self.take_hint(segment, offset)
+            && hint.position < end
+        {
+            if let Some(size) = hint.batch_size {
+                return Ok(Some((hint.position, size)));
             }
-            Some(Hint { position, batch_size: None, .. }) if position < end => {
-                if let Some(header) = header_at(&*segment.file()?, position)?
-                    && header.base_offset == offset
-                {
-                    return Ok(Some((position, header.size())));
-                }
+            if let Some(header) = header_at(&*segment.file()?, hint.position)?
+                && header.base_offset == offset
+            {
+                return Ok(Some((hint.position, header.size())));
             }
-            _ => {}
         }
+
         let located: Option<Located> = segment.locate(offset, end)?;
         Ok(located.map(|located| (located.position, located.header.size())))
     }
 
-    /// Length of a range from `start` that ends with a whole batch, at most `wanted` bytes and not much
-    /// less, if the index knows one; and the offset after it. Remembers where the next reader will go on.
-    fn cut_at_batch(
+    /// Finds a batch boundary in the second half of the `wanted` bytes from `start`, without scanning the file. Returns the length up
+    /// to it and the offset there, and leaves a hint for the next read.
+    fn batch_boundary(
         &self,
         segment: &Arc<Segment>,
         file: &dyn DiskFile,
@@ -336,15 +327,24 @@ impl LogReader {
         if !(wanted / 2..=wanted).contains(&(position - start)) {
             return Ok(None);
         }
+
         let Some(header) = header_at(file, position)? else { return Ok(None) };
-        // An index has no checksum. Nor has the base offset, and a reader that went on at a wrong one would skip records.
+        // No checksum covers the index or the base offset, so they have to agree. A reader would skip records after a wrong offset.
         let indexed = entry.map(|entry| segment.base_offset.plus(entry.relative_offset.into()));
         if indexed.is_some_and(|indexed| indexed.0 - i64::from(header.last_offset_delta) != header.base_offset.0) {
             return Ok(None);
         }
+
         let batch_size = Some(header.size());
         self.remember(Hint { segment: Arc::downgrade(segment), offset: header.base_offset, position, batch_size });
         Ok(Some((position - start, header.base_offset)))
+    }
+
+    fn take_hint(&self, segment: &Arc<Segment>, offset: Offset) -> Option<Hint> {
+        let is_match = |hint: &Hint| hint.offset == offset && std::ptr::eq(hint.segment.as_ptr(), Arc::as_ptr(segment));
+        let mut hints = self.hints.lock();
+        let index = hints.iter().position(is_match)?;
+        hints.remove(index)
     }
 
     fn remember(&self, hint: Hint) {
@@ -355,7 +355,7 @@ impl LogReader {
         hints.push_back(hint);
     }
 
-    /// Drops hints and memory that nobody needs while the log is idle.
+    /// Frees the hints of an idle log.
     pub(crate) fn forget_hints(&self) {
         *self.hints.lock() = VecDeque::new();
     }
@@ -370,15 +370,60 @@ fn header_at(file: &dyn DiskFile, position: u64) -> io::Result<Option<BatchHeade
     }
 }
 
+/// Checks that `offset` is within the log, and on this disk.
+fn check_local(view: &View, offset: Offset) -> Result<(), ReadError> {
+    if offset < view.log_start || offset > view.end.offset {
+        return Err(ReadError::OffsetOutOfRange { offset, log_start: view.log_start, log_end: view.end.offset });
+    }
+    if let Some(missing) = view.missing().find(|missing| missing.contains(&offset)) {
+        return Err(ReadError::Missing { offsets: missing.clone() });
+    }
+
+    let local_start = view.local_start();
+    if offset < local_start {
+        return Err(ReadError::Tiered { offset, local_start });
+    }
+    Ok(())
+}
+
+/// Where a read from `offset` has to stop.
+fn read_limit(view: &View, offset: Offset, bound: ReadBound) -> Result<Mark, ReadError> {
+    let mut limit = view.bound(bound);
+    if bound != ReadBound::LastStable {
+        return Ok(limit);
+    }
+
+    // A later hole may have held an abort marker. Stop before that transaction, or its records would pass for committed ones.
+    let mut limiting_hole = None;
+    for hole in view.holes() {
+        if hole.offsets.start > offset
+            && let Some(undecided) = hole.undecided_from
+            && undecided < limit.offset()
+        {
+            limit = Mark::Offset(undecided);
+            limiting_hole = Some(hole);
+        }
+    }
+
+    if let Some(hole) = limiting_hole
+        && offset >= limit.offset()
+    {
+        return Err(ReadError::Missing { offsets: hole.offsets.clone() });
+    }
+    Ok(limit)
+}
+
+/// Reads whole batches through the tail cache. Returns `None` if that does not have `offset`.
 fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_one: bool) -> Option<LogSlice> {
     let batches = view.tail.from(offset)?;
+
     let mut slice_len = 0;
     let mut pieces = 0;
     let mut count = 0;
     let mut has_more = false;
     for batch in batches.clone().take_while(|batch| batch.next_offset <= limit) {
-        let is_wanted = slice_len + batch.len() <= max_bytes || (count == 0 && min_one);
-        if !is_wanted {
+        let fits = slice_len + batch.len() <= max_bytes || (count == 0 && min_one);
+        if !fits {
             has_more = true;
             break;
         }
@@ -386,6 +431,8 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
         pieces += batch.piece_count();
         count += 1;
     }
+
+    // The pieces are reference-counted, so nothing is copied and they outlive an eviction.
     if pieces <= TAIL_PIECES_MAX {
         let mut slice = LogSlice { parts: Vec::with_capacity(pieces), len: 0, has_more, end: None };
         for batch in batches.take(count) {
@@ -395,19 +442,16 @@ fn read_tail(view: &View, offset: Offset, max_bytes: usize, limit: Offset, min_o
         }
         return Some(slice);
     }
-    // Many small batches: a range of the file is one piece, and in the page cache.
+
+    // Many small batches are cheaper to send as one range of their file, which is in the page cache.
     let first = batches.clone().next()?;
     let last = batches.take(count).take_while(|batch| batch.segment == first.segment).last()?;
     let segment = view.segments.get(view.segment_index(first.segment))?;
     let file = segment.file().ok()?;
-    let len = last.position + last.len() as u64 - first.position;
-    Some(LogSlice::of_file(
-        file,
-        first.position,
-        len as usize,
-        has_more || len < slice_len as u64,
-        Some(last.next_offset),
-    ))
+
+    let len = (last.position + last.len() as u64 - first.position) as usize;
+    has_more |= len < slice_len;
+    Some(LogSlice::of_file(file, first.position, len, has_more, Some(last.next_offset)))
 }
 
 impl From<DiskError> for io::Error {
