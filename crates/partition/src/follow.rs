@@ -5,10 +5,8 @@
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
 use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SampleAge, SetAsideReason};
-use stream_replica::{
-    ClockCheck, EpochEnd, FetchOrigin, FetchPosition, FetchResult, FollowerAction, IsrDecision, NotAReplica, diverging,
-};
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Now, Offset};
+use stream_replica::{ClockCheck, EpochEnd, FetchPosition, FetchResult, FollowerAction};
+use stream_types::{LeaderEpoch, Now, Offset};
 
 use crate::replica::{Effects, Replica, Writer};
 use crate::role::{Role, end_of};
@@ -39,7 +37,7 @@ pub enum NextFetch {
 /// Why a follower cannot apply a response.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum FollowError {
-    /// The log does not take what the leader sent.
+    /// The log rejects the leader's batches.
     #[error("cannot append the leader's records: {0}")]
     Append(#[from] AppendError),
     /// The log cannot be truncated to where it diverges from the leader's.
@@ -93,184 +91,21 @@ impl<Token> Replica<Token> {
     /// What retention may delete here. A damaged log may start too late, and has to keep its start while another replica may be intact.
     pub fn retention_role(&self, is_damaged: bool, clock: ClockCheck) -> RetentionRole {
         let is_replicated = self.state.lock().assignment.replicas.len() > 1;
+
+        // A mirror deletes only below its source's log start.
+        if !self.is_leading() || (is_damaged && is_replicated) || self.is_mirror() {
+            return RetentionRole::Follower;
+        }
+
         match clock {
-            _ if !self.is_leading() || (is_damaged && is_replicated) => RetentionRole::Follower,
-            // A mirror deletes only below its source's log start.
-            _ if self.is_mirror() => RetentionRole::Follower,
             ClockCheck::Agrees => RetentionRole::Leader,
             ClockCheck::Unknown | ClockCheck::Ahead { .. } => RetentionRole::LeaderWithoutClock,
         }
     }
 
-    /// Whether this broker leads, and has in-sync followers of which none has fetched for so long.
-    pub fn has_lost_followers(&self, now: Monotonic, silence: std::time::Duration) -> bool {
-        self.state.lock().leader().is_some_and(|leader| leader.has_lost_followers(now, silence))
-    }
-
     /// Whether this replica follows a leader.
     pub fn is_following(&self) -> bool {
         matches!(self.state.lock().role, Role::Following(_))
-    }
-
-    /// A follower fetches at `position`: it holds everything below. This log begins at `log_start`.
-    fn fetched(
-        &self,
-        now: Monotonic,
-        origin: FetchOrigin,
-        position: FetchPosition,
-        log_start: Offset,
-    ) -> Result<Effects<Token>, NotAReplica> {
-        let mut has_new_start = false;
-        let mut fetched = Err(NotAReplica);
-        let mut effects = self.with_state(|state| {
-            let committed = state.leader().map(|leader| {
-                leader.set_log_start(log_start);
-                has_new_start = leader.record_follower_log_start(origin.node, position.log_start);
-                leader.check_completeness(origin, position);
-                leader.fetched(now, origin.node, origin.broker_epoch, position.fetch_offset)
-            });
-            match committed {
-                Some(Ok(committed)) => {
-                    fetched = Ok(());
-                    committed
-                }
-                Some(Err(NotAReplica)) | None => Vec::new(),
-            }
-        });
-        // DeleteRecords may wait for it.
-        effects.has_news |= has_new_start;
-        fetched.map(|()| effects)
-    }
-
-    /// Records a follower's Fetch, whose offset is its log end. Returns the diverging epoch, if its log diverges from this one.
-    ///
-    /// `origin` has the follower's broker epoch, and `registered` is the newest that this broker knows (KIP-903). A process from before a
-    /// restart may have held more records. If this broker does not know of the restart yet, it serves the Fetch and ignores its offset.
-    ///
-    /// # Errors
-    /// As [`Replica::check_leader_epoch`]; KAFKA_STORAGE_ERROR when the directory has failed; STALE_BROKER_EPOCH, and NOT_LEADER_OR_FOLLOWER to a broker that is no replica.
-    pub fn record_follower_fetch(
-        &self,
-        now: Monotonic,
-        origin: FetchOrigin,
-        registered: i64,
-        position: FetchPosition,
-    ) -> Result<(Option<EpochEnd>, Effects<Token>), ErrorCode> {
-        self.check_leader_epoch(position.current_leader_epoch)?;
-        if self.is_offline() {
-            return Err(ErrorCode::KafkaStorageError);
-        }
-        if origin.broker_epoch < registered {
-            return Err(ErrorCode::StaleBrokerEpoch);
-        }
-        let reader = self.reader().ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let last_epoch = position.last_fetched_epoch;
-        let log_start = reader.log_start();
-        if self.state.lock().must_restart(origin.node, position, log_start) {
-            return Ok((Some(EpochEnd { epoch: last_epoch, end_offset: log_start }), Effects::default()));
-        }
-        // An epoch that is newer than all of this log ends where this leader began.
-        let known = reader
-            .epoch_end_offset(last_epoch)
-            .unwrap_or_else(|| (reader.latest_epoch().unwrap_or(last_epoch), reader.log_end()));
-        let known = EpochEnd { epoch: known.0, end_offset: known.1 };
-        if let Some(diverging) = diverging(last_epoch, position.fetch_offset, Some(known)) {
-            return Ok((Some(diverging), Effects::default()));
-        }
-        // A fetch beyond the end gets OFFSET_OUT_OF_RANGE. It does not show that the follower has this log's records.
-        if origin.broker_epoch > registered || position.fetch_offset > reader.log_end() {
-            return Ok((None, Effects::default()));
-        }
-        let effects = self.fetched(now, origin, position, log_start);
-        Ok((None, effects.map_err(|_| ErrorCode::NotLeaderOrFollower)?))
-    }
-
-    /// OffsetForLeaderEpoch: the largest epoch with records that is at most `epoch`, and where it ends. An epoch counts from its
-    /// election on, so one without records ends where the next begins. `None` for an epoch that has not begun.
-    pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        let (reader, current) = (self.reader()?, self.leader_epoch());
-        // Read first: an append in between makes the lookup below succeed.
-        let (latest, log_end) = (reader.latest_epoch(), reader.log_end());
-        if epoch.get() < 0 || epoch > current {
-            return None;
-        }
-        if epoch == current {
-            return Some((epoch, log_end));
-        }
-        if let Some(end) = self.end_of_mirrored_epoch(epoch, reader) {
-            return Some((epoch, end));
-        }
-        reader.epoch_end_offset(epoch).or(Some((latest.unwrap_or(epoch), log_end)))
-    }
-
-    /// What there is to do about the in-sync replicas (see [`stream_replica::Leader::review_isr`]).
-    pub fn review_isr(
-        &self,
-        now: Monotonic,
-        lag_max: std::time::Duration,
-        registered: impl Fn(NodeId) -> Option<i64>,
-    ) -> IsrDecision {
-        let mut state = self.state.lock();
-        state.leader().map_or(IsrDecision::Keep, |leader| leader.review_isr(now, lag_max, registered))
-    }
-
-    /// Whether a follower's Fetch may have given [`Replica::review_isr`] something to do.
-    pub fn needs_isr_review(&self) -> bool {
-        self.state.lock().leader().is_some_and(|leader| leader.needs_isr_review())
-    }
-
-    /// Where the logs of in-sync followers end, if this broker leads.
-    pub fn in_sync_followers(&self) -> Vec<(NodeId, Offset)> {
-        self.state.lock().leader().map(|leader| leader.in_sync_followers().collect()).unwrap_or_default()
-    }
-
-    /// Whether a broker is one of the in-sync replicas, as far as this one knows.
-    pub fn is_in_sync(&self, node: NodeId) -> bool {
-        self.state.lock().is_in_sync(node)
-    }
-
-    /// Compares the epoch that a consumer believes in with that of the leader, whether this broker leads or follows.
-    ///
-    /// # Errors
-    /// As [`Replica::check_leader_epoch`].
-    pub fn check_epoch(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
-        let state = self.state.lock();
-        let following = match &state.role {
-            Role::Following(follower) if !state.may_be_stale() => follower.epoch(),
-            _ => LeaderEpoch::NONE,
-        };
-        drop(state);
-        match following {
-            LeaderEpoch::NONE => self.check_leader_epoch(epoch),
-            _ if epoch == LeaderEpoch::NONE || epoch == following => Ok(()),
-            _ if epoch < following => Err(ErrorCode::FencedLeaderEpoch),
-            _ => Err(ErrorCode::UnknownLeaderEpoch),
-        }
-    }
-
-    /// Whether this broker leads, and another has everything that is committed.
-    pub fn has_others_in_sync(&self) -> bool {
-        self.state.lock().leader().is_some_and(|leader| leader.has_others_in_sync())
-    }
-
-    /// Whether the high watermark is at least what it was when this leader was elected: until then clients would see it go back
-    /// (KIP-207).
-    pub fn is_settled(&self) -> bool {
-        self.state.lock().leader().is_some_and(|leader| leader.is_settled())
-    }
-}
-
-impl<Token> Replica<Token> {
-    /// Has an empty log begin where these records do, if that is before its start; whether it could be done now.
-    fn reset_to_first_batch(
-        &self,
-        log: &mut Log,
-        records: &Bytes,
-        now: Now,
-        note_end: impl FnOnce(Offset) -> Result<(), LogError>,
-    ) -> Result<bool, LogError> {
-        first_batch_before_start(&log.reader(), records)
-            .map_or(Ok(true), |first| self.reset_when_idle(log, first, None, now, note_end))
     }
 
     /// Empties the log, which then starts at `offset`. Returns whether that was possible now.
@@ -295,26 +130,26 @@ impl<Token> Writer<'_, Token> {
     /// possible now.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When a disk operation fails.
     pub fn discard_damaged(
         &mut self,
         now: Now,
         start: Offset,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<bool, LogError> {
-        match self.log.as_mut() {
-            Some(log) if self.replica.is_following() => {
-                self.replica.reset_when_idle(log, start, Some(SetAsideReason::Damaged), now, note_end)
-            }
-            _ => Ok(false),
+        let Some(log) = self.log.as_mut() else { return Ok(false) };
+        if !self.replica.is_following() {
+            return Ok(false);
         }
+
+        self.replica.reset_when_idle(log, start, Some(SetAsideReason::Damaged), now, note_end)
     }
 
     /// Appends committed batches of a staged copy, whose source had this tombstone horizon and these samples. `false` if the replica
     /// leads, or is closed.
     ///
     /// # Errors
-    /// When the log or the disk refuses.
+    /// When the log rejects the change, or a disk operation fails.
     pub fn append_staged(
         &mut self,
         now: Now,
@@ -322,7 +157,12 @@ impl<Token> Writer<'_, Token> {
         horizon: Offset,
         samples: &[SampleAge],
     ) -> Result<bool, FollowError> {
-        let Some(log) = self.log.as_mut().filter(|_| !self.replica.is_leading()) else { return Ok(false) };
+        let Some(log) = self.log.as_mut() else { return Ok(false) };
+        if self.replica.is_leading() {
+            return Ok(false);
+        }
+
+        // A failed append may have written some batches, so the follower takes the log end in either case.
         let appended = append(log, now, records, horizon, samples);
         if let Role::Following(follower) = &mut self.replica.state.lock().role {
             follower.truncated(end_of(&log.reader()));
@@ -334,7 +174,7 @@ impl<Token> Writer<'_, Token> {
     /// where this log is compacted.
     ///
     /// # Errors
-    /// When the log or the disk refuses.
+    /// When the log rejects the change, or a disk operation fails.
     pub fn follow(
         &mut self,
         now: Now,
@@ -342,75 +182,89 @@ impl<Token> Writer<'_, Token> {
         first_dirty: impl FnOnce() -> Offset,
         note_end: impl FnOnce(Offset) -> Result<(), LogError>,
     ) -> Result<(NextFetch, Effects<Token>), FollowError> {
-        let idle = || Ok((NextFetch::AfterBackoff, Effects::default()));
-        let Some(log) = self.log.as_mut() else { return idle() };
+        let back_off = || Ok((NextFetch::AfterBackoff, Effects::default()));
+        let Some(log) = self.log.as_mut() else { return back_off() };
         let reader = log.reader();
-        let local = match fetched.result {
-            FetchResult::Diverging { end, .. } => {
-                let local = reader.epoch_end_offset(end.epoch);
-                local.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset })
-            }
-            _ => None,
-        };
-        let action = {
-            let mut state = self.replica.state.lock();
-            let Role::Following(follower) = &mut state.role else { return idle() };
-            follower.process_response(fetched.position, fetched.result, local)
-        };
+
         let (leader_start, horizon) = match fetched.result {
             FetchResult::Records { log_start, tombstone_horizon, .. } => (log_start, tombstone_horizon),
             FetchResult::Diverging { log_start, .. } | FetchResult::OutOfRange { log_start, .. } => {
                 (log_start, Offset::ZERO)
             }
-            FetchResult::NotLeader => return idle(),
+            FetchResult::NotLeader => return back_off(),
         };
-        if let FollowerAction::TruncateTo(offset) = action
-            && !self.replica.state.lock().may_truncate(&reader, offset, leader_start)
-        {
-            return idle();
-        }
+
+        // A role changes only under the log's lock, which this writer holds. So the decision stays valid while it is carried out.
+        let mut action = self.replica.follower_action(&reader, fetched, leader_start);
         let set_aside = reason_to_copy_again(log, action, horizon, leader_start, first_dirty);
-        // An empty log may have no epoch by which to find the leader's start.
-        let starts_too_late = matches!(action, FollowerAction::TruncateTo(_))
-            && matches!(fetched.result, FetchResult::Diverging { end, .. } if end.end_offset <= leader_start)
-            && reader.log_start() == reader.log_end()
-            && leader_start < reader.log_start();
-        let action = if set_aside.is_some() || starts_too_late {
-            FollowerAction::RestartAt(leader_start.max(Offset::ZERO))
-        } else {
-            action
-        };
+        if set_aside.is_some() || starts_too_late(&reader, action, fetched.result) {
+            action = FollowerAction::RestartAt(leader_start.max(Offset::ZERO));
+        }
+
+        // A sync in flight would report offsets as durable that have other records after a truncation.
+        if action != FollowerAction::Append && log.is_syncing() {
+            return back_off();
+        }
+
+        let mut next_fetch = NextFetch::Now;
         match action {
+            FollowerAction::BackOff => return back_off(),
             FollowerAction::Append => {
                 let records = whole_batches(&fetched.records);
-                if !self.replica.reset_to_first_batch(log, &records, now, note_end)? {
-                    return idle();
+                if let Some(first) = first_batch_before_start(&reader, &records)
+                    && !self.replica.reset_when_idle(log, first, None, now, note_end)?
+                {
+                    return back_off();
                 }
+
                 self.replica.dedup.configure(now, log);
                 follow_purge(log, leader_start)?;
                 append(log, now, &records, horizon, &fetched.samples)?;
             }
-            FollowerAction::BackOff => return idle(),
-            // What a sync under way covers would no longer be known.
-            _ if log.is_syncing() => return idle(),
             FollowerAction::TruncateTo(offset) => {
                 let before = end_of(&reader);
                 let election_epoch = self.replica.state.lock().election_epoch();
                 log.truncate_after_election(offset, leader_start, election_epoch, now.wall, note_end)?;
+
+                // Nothing was truncated, so the leader may repeat this response. The follower is still updated below, because a
+                // repair may have given the log the last epoch that ends the repetition.
                 if end_of(&reader) == before {
-                    // A repair may have given the log its last epoch. Without that, the leader would repeat this response for ever.
-                    return Ok((NextFetch::AfterBackoff, self.replica.update_follower(log, action, fetched.result)?));
+                    next_fetch = NextFetch::AfterBackoff;
                 }
             }
             FollowerAction::RestartAt(offset) => {
                 self.replica.reset_log(log, |log| log.reset(offset, set_aside, now.wall, note_end))?;
             }
         }
-        Ok((NextFetch::Now, self.replica.update_follower(log, action, fetched.result)?))
+
+        // The fetch offset moves only now, so it never acknowledges a record that the log does not have.
+        let effects = self.replica.update_follower(log, action, fetched.result)?;
+        Ok((next_fetch, effects))
     }
 }
 
 impl<Token> Replica<Token> {
+    /// Decides what a response requires of the log.
+    fn follower_action(&self, reader: &LogReader, fetched: &FetchedPartition, leader_start: Offset) -> FollowerAction {
+        let mut local_end = None;
+        if let FetchResult::Diverging { end, .. } = fetched.result
+            && let Some((epoch, end_offset)) = reader.epoch_end_offset(end.epoch)
+        {
+            local_end = Some(EpochEnd { epoch, end_offset });
+        }
+
+        let mut state = self.state.lock();
+        let Role::Following(follower) = &mut state.role else { return FollowerAction::BackOff };
+        let action = follower.process_response(fetched.position, fetched.result, local_end);
+
+        if let FollowerAction::TruncateTo(offset) = action
+            && !state.may_truncate(reader, offset, leader_start)
+        {
+            return FollowerAction::BackOff;
+        }
+        action
+    }
+
     /// Updates the follower's state after `action` has changed the log.
     fn update_follower(
         &self,
@@ -422,6 +276,7 @@ impl<Token> Replica<Token> {
         let mut effects = Effects::default();
         let mut state = self.state.lock();
         let Role::Following(follower) = &mut state.role else { unreachable!("roles change while nobody writes") };
+
         match (action, result) {
             (FollowerAction::Append, FetchResult::Records { high_watermark, log_start, .. }) => {
                 follower.appended(end_of(&reader), high_watermark);
@@ -431,12 +286,24 @@ impl<Token> Replica<Token> {
             }
             _ => follower.truncated(end_of(&reader)),
         }
+
         (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
         Ok(effects)
     }
 }
 
-/// Why compaction keeps this log from ever having the same keys as the leader's.
+/// Whether an empty log starts after the leader's. It may have no epoch by which a truncation could find the leader's start.
+fn starts_too_late(reader: &LogReader, action: FollowerAction, result: FetchResult) -> bool {
+    let (FollowerAction::TruncateTo(_), FetchResult::Diverging { end, log_start: leader_start }) = (action, result)
+    else {
+        return false;
+    };
+
+    let is_empty = reader.log_start() == reader.log_end();
+    is_empty && end.end_offset <= leader_start && leader_start < reader.log_start()
+}
+
+/// Why a compacted log has to be replicated from the start: after `action` it would never have the same keys as the leader's.
 fn reason_to_copy_again(
     log: &Log,
     action: FollowerAction,
@@ -448,7 +315,7 @@ fn reason_to_copy_again(
         FollowerAction::Append => {
             log.has_missed_tombstones(horizon, leader_start).then_some(SetAsideReason::MissedTombstones)
         }
-        // After an unclean election. The records that go have replaced earlier values here, which the leader still serves.
+        // After an unclean election. The truncated records have replaced earlier values here, which the leader still serves.
         FollowerAction::TruncateTo(offset) if leader_start < offset && offset < log.reader().log_end() => {
             (offset < first_dirty()).then_some(SetAsideReason::Committed)
         }
@@ -463,7 +330,7 @@ fn append(log: &mut Log, now: Now, records: &Bytes, horizon: Offset, samples: &[
     Ok(log.append_replicated(now, records, samples)?)
 }
 
-/// Records that the leader has deleted go here too.
+/// Deletes the records that the leader has deleted.
 fn follow_log_start(log: &mut Log, log_start: Offset) -> Result<(), LogError> {
     if log_start > log.reader().log_start() {
         log.advance_log_start(log_start)?;

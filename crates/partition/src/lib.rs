@@ -18,6 +18,7 @@ mod delete_records;
 mod election;
 mod follow;
 mod gap;
+mod lead;
 mod mirror;
 mod open;
 mod recovery;

@@ -1,20 +1,21 @@
-//! A follower's view of its partition: from where it fetches, and what it makes of the answers.
+//! A follower's state for one partition: its fetch offset, and what each response requires of its log.
 //!
-//! Invariants: `high_watermark ≤ log_end`; the fetch offset is the end of what this replica may
-//! vouch for, which under `always` and while a reassignment adds it is what it has synced, otherwise all that it has written.
-//! A follower never cuts below its high watermark unless the leader's log ends there.
+//! - `high_watermark ≤ log_end`.
+//! - The fetch offset is the log end, and acknowledges every record below it. Under `always`, and while a reassignment adds the
+//!   replica, the follower therefore syncs before it fetches.
+//! - A follower never truncates below its high watermark, unless the leader's log ends there.
 
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
 use crate::epoch::{EpochEnd, truncation_offset};
 use crate::leader::FlushPolicy;
 
-/// What to ask the leader for.
+/// One partition of a follower's Fetch request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FetchPosition {
-    /// Whom.
+    /// The broker to fetch from.
     pub leader: NodeId,
-    /// The epoch this follower believes in.
+    /// The leader epoch in the follower's metadata.
     pub current_leader_epoch: LeaderEpoch,
     /// First offset wanted; everything below is in this replica's log.
     pub fetch_offset: Offset,
@@ -24,7 +25,7 @@ pub struct FetchPosition {
     pub log_start: Offset,
 }
 
-/// What a leader answered for this partition.
+/// The leader's response for one partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FetchResult {
     /// Records from the fetch offset on, perhaps none.
@@ -57,11 +58,11 @@ pub enum FetchResult {
 /// What a follower does next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FollowerAction {
-    /// Append what came, then tell [`Follower::appended`].
+    /// Append the records, then call [`Follower::appended`].
     Append,
-    /// Cut the log to this offset, then tell [`Follower::truncated`].
+    /// Truncate the log to this offset, then call [`Follower::truncated`].
     TruncateTo(Offset),
-    /// Drop the log and begin at this offset, then tell [`Follower::truncated`].
+    /// Empty the log and restart it at this offset, then call [`Follower::truncated`].
     RestartAt(Offset),
     /// Wait a little before the next fetch.
     BackOff,
@@ -94,6 +95,7 @@ impl Follower {
     ) -> Follower {
         let EpochEnd { epoch: last_epoch, end_offset: log_end } = log_end;
         assert!(synced <= log_end, "nothing is durable that was not written");
+
         let high_watermark = high_watermark.min(log_end);
         Follower {
             leader,
@@ -142,10 +144,11 @@ impl Follower {
 
     /// The next fetch, or none while what was written waits for its sync. The caller adds the log start.
     pub fn next_fetch(&self) -> Option<FetchPosition> {
-        // Fetching from an offset vouches for everything below it.
+        // Fetching from an offset acknowledges every record below it.
         if self.syncs_before_fetch() && self.synced < self.log_end {
             return None;
         }
+
         Some(FetchPosition {
             leader: self.leader,
             current_leader_epoch: self.epoch,
@@ -160,19 +163,21 @@ impl Follower {
         self.next_fetch() == Some(FetchPosition { log_start: Offset::NONE, ..position })
     }
 
-    /// Judges an answer to the fetch at `position`. `local` is this log's largest epoch not above
-    /// the one that the leader named, if it named one.
+    /// Decides what to do with the response to the Fetch at `position`. If the leader reports a diverging epoch, `local` is this log's
+    /// largest epoch that is not above it.
     pub fn process_response(
         &mut self,
         position: FetchPosition,
-        answer: FetchResult,
+        response: FetchResult,
         local: Option<EpochEnd>,
     ) -> FollowerAction {
         if !self.is_at(position) {
-            // The leader or the log has changed since; the answer is about another situation.
+            // The leader or the log has changed since the request. Applying a stale response could truncate committed records.
             return FollowerAction::BackOff;
         }
-        match answer {
+
+        match response {
+            // The leader has deleted the records that would continue this log.
             FetchResult::Records { log_start, .. } if log_start > self.log_end => FollowerAction::RestartAt(log_start),
             FetchResult::Records { high_watermark, .. } => {
                 self.leader_committed(high_watermark);
@@ -189,10 +194,10 @@ impl Follower {
         }
     }
 
-    /// The log now ends at `log_end`, the last record being of `log_end.epoch`; `leader_high_watermark`
-    /// came with the records.
+    /// Records the log's new end and last epoch, and the high watermark that came with the records.
     pub fn appended(&mut self, log_end: EpochEnd, leader_high_watermark: Offset) {
         assert!(log_end.end_offset >= self.log_end, "an append makes a log longer");
+
         self.log_end = log_end.end_offset;
         self.last_epoch = log_end.epoch;
         self.has_matched_leader = true;
@@ -204,7 +209,7 @@ impl Follower {
         self.synced = self.synced.max(offset.min(self.log_end));
     }
 
-    /// The log was cut, or dropped and begun anew, and now ends at `log_end`.
+    /// Records that the log was truncated or reset, and now ends at `log_end`.
     pub fn truncated(&mut self, log_end: EpochEnd) {
         self.log_end = log_end.end_offset;
         self.last_epoch = log_end.epoch;
@@ -212,6 +217,7 @@ impl Follower {
         self.high_watermark = self.high_watermark.min(self.log_end);
     }
 
+    /// The leader's high watermark may be beyond this log's end, and a new leader's may be behind this follower's.
     fn leader_committed(&mut self, high_watermark: Offset) {
         self.high_watermark = self.high_watermark.max(high_watermark.min(self.log_end));
     }

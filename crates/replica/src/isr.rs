@@ -1,8 +1,7 @@
-//! Who is in sync: followers that catch up join, followers that lag leave, by leave of the controller.
+//! The in-sync replicas (ISR): a follower joins when it has caught up, and leaves when it lags.
 //!
-//! A change is proposed to the controller with the partition epoch (KIP-497) and takes effect with a
-//! newer one. Until then the leader counts with the stricter of both sets, also when it is refused:
-//! whoever may be in sync has to have what is committed.
+//! The leader proposes a change to the controller (KIP-497), and it takes effect with a newer partition epoch. Until then the high
+//! watermark waits for the members of both sets, even after a rejection: any replica that may be elected needs every committed record.
 
 use std::time::Duration;
 
@@ -11,12 +10,12 @@ use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
 use crate::leader::{FlushPolicy, Leader};
 use crate::progress::Progress;
 
-/// What the leader asks of the controller (AlterPartition).
+/// An ISR change that the leader proposes to the controller (AlterPartition).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct IsrProposal {
-    /// The in-sync replicas to be.
+    /// The new ISR.
     pub isr: Vec<NodeId>,
-    /// Those of them that join, each with the registration in which it has caught up (KIP-903).
+    /// The followers that join, each with the broker epoch in which it has caught up (KIP-903).
     pub joining: Vec<(NodeId, i64)>,
     /// Followers that leave because they have not caught up in time.
     pub lagging: Vec<NodeId>,
@@ -28,13 +27,12 @@ pub struct IsrProposal {
     pub partition_epoch: PartitionEpoch,
 }
 
-/// What is to be done about the in-sync set.
+/// The result of an ISR review.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum IsrDecision {
-    /// Nothing, or an earlier proposal is still out.
+    /// No change is needed, or an earlier proposal is pending.
     Keep,
-    /// Sync the log up to here, then ask again: who is about to be the only one in sync must have
-    /// everything on stable storage first.
+    /// Sync the log up to here, then review again: the leader is about to be the only in-sync replica.
     SyncFirst(Offset),
     /// Propose this to the controller.
     Propose(IsrProposal),
@@ -51,13 +49,12 @@ pub struct FollowerStatus {
     pub last_caught_up: Monotonic,
 }
 
-/// A fetch that is not a follower's to make.
+/// The fetching broker is not a replica of the partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NotAReplica;
 
 impl<Token> Leader<Token> {
-    /// Takes over who is assigned, in sync, and in which partition epoch, as the metadata image has
-    /// it. Older epochs are ignored. Those whose append is committed by that.
+    /// Applies the replicas and the ISR from the metadata, unless their partition epoch is outdated. Returns the appends that this commits.
     pub fn assigned(
         &mut self,
         now: Monotonic,
@@ -69,16 +66,20 @@ impl<Token> Leader<Token> {
             return Vec::new();
         }
         assert!(isr.contains(&self.node), "a leader is in its own in-sync set");
+
+        // The controller accepts a proposal only in its own partition epoch, so a newer epoch settles it.
         if partition_epoch > self.partition_epoch {
             self.proposed = None;
         }
         self.partition_epoch = partition_epoch;
-        // Whoever has left may have lost what it held, with its power or its disk: it has to say anew how far it is.
-        for (_, progress) in
-            self.followers.iter_mut().filter(|(node, _)| self.isr.contains(node) && !isr.contains(node))
-        {
-            progress.log_end = None;
+
+        // A follower that has left may have lost records in a crash. It can rejoin only after another Fetch.
+        for (node, progress) in &mut self.followers {
+            if self.isr.contains(node) && !isr.contains(node) {
+                progress.log_end = None;
+            }
         }
+
         self.isr = isr.to_vec();
         self.followers.retain(|node, _| replicas.contains(node));
         for node in replicas.iter().chain(isr).filter(|node| **node != self.node) {
@@ -87,8 +88,7 @@ impl<Token> Leader<Token> {
         self.advance()
     }
 
-    /// A follower fetches from `offset`: it holds everything below, as long as it is registered with `broker_epoch`. Those whose append
-    /// is committed by that.
+    /// Records that the follower, in `broker_epoch`, has every record below `offset`. Returns the appends that this commits.
     ///
     /// # Errors
     /// When the partition is not assigned to `node`.
@@ -105,9 +105,8 @@ impl<Token> Leader<Token> {
         Ok(self.advance())
     }
 
-    /// What is to be done about the in-sync set: call it after a fetch, after a sync that was asked
-    /// for, and every half `replica_lag_max` (`replica.lag.time.max.ms`). `registered` has the epoch of an active broker's registration:
-    /// nobody else joins, and nobody who has not fetched since it registered.
+    /// Decides whether to shrink or expand the ISR. Call it after a Fetch, after a requested sync, and every half `replica_lag_max`
+    /// (`replica.lag.time.max.ms`). `registered` returns the broker epoch of an active broker; no other broker can join.
     pub fn review_isr(
         &mut self,
         now: Monotonic,
@@ -115,6 +114,7 @@ impl<Token> Leader<Token> {
         registered: impl Fn(NodeId) -> Option<i64>,
     ) -> IsrDecision {
         self.syncs_first = false;
+
         // This waits for no other proposal and no sync: until the controller knows, it can elect the follower.
         if let Some(report) = self.take_incomplete_report() {
             return IsrDecision::Propose(report);
@@ -122,26 +122,37 @@ impl<Token> Leader<Token> {
         if self.proposed.is_some() {
             return IsrDecision::Keep;
         }
+
         let (lagging, mut isr): (Vec<NodeId>, Vec<NodeId>) =
             self.isr.iter().partition(|node| self.lags(**node, now, replica_lag_max));
-        let joins = |(node, progress): (&NodeId, &Progress)| {
-            let epoch = registered(*node).filter(|epoch| *epoch == progress.broker_epoch)?;
+
+        let mut joining = Vec::new();
+        for (&node, progress) in &self.followers {
+            // A broker that has restarted since its last Fetch may have lost the records that it reported (KIP-903).
+            if registered(node) != Some(progress.broker_epoch) {
+                continue;
+            }
             // Under min ISR the high watermark stands still. A follower that is stuck there would join and leave at every review.
-            (self.may_join(*node) && !self.lags(*node, now, replica_lag_max)).then_some((*node, epoch))
-        };
-        let joining: Vec<(NodeId, i64)> = self.followers.iter().filter_map(joins).collect();
-        isr.extend(joining.iter().map(|(node, _)| node));
+            if self.may_join(node) && !self.lags(node, now, replica_lag_max) {
+                joining.push((node, progress.broker_epoch));
+                isr.push(node);
+            }
+        }
+
         isr.sort_unstable();
         let mut current = self.isr.clone();
         current.sort_unstable();
         if isr == current {
             return IsrDecision::Keep;
         }
+
+        // Records were acknowledged because followers had them. Sync them before this becomes the only replica that counts.
         let alone = isr == [self.node] && self.flush_policy != FlushPolicy::Never;
         if alone && self.synced < self.log_end {
             self.syncs_first = true;
             return IsrDecision::SyncFirst(self.log_end);
         }
+
         self.proposed = Some(isr.clone());
         IsrDecision::Propose(IsrProposal {
             isr,
@@ -153,10 +164,10 @@ impl<Token> Leader<Token> {
         })
     }
 
-    /// Whether enough replicas are in sync to commit anything (`min.insync.replicas`, as far as there are so many replicas): if not,
-    /// produce with acks=all is refused, with NOT_ENOUGH_REPLICAS before the append and NOT_ENOUGH_REPLICAS_AFTER_APPEND after it.
+    /// Whether the ISR has `min.insync.replicas` members, or all replicas if there are fewer. If not, a Produce with acks=all fails with
+    /// NOT_ENOUGH_REPLICAS before the append, and with NOT_ENOUGH_REPLICAS_AFTER_APPEND after it.
     pub fn has_enough_replicas(&self) -> bool {
-        // Where this broker is configured otherwise than the controller, the stricter of both counts.
+        // Eligible replicas show that the ISR is below the controller's minimum, which may be higher than this broker's.
         let counted = self.followers.len().saturating_sub(self.unproven) + 1;
         self.isr.len() >= self.min_insync_replicas.min(counted) && !self.has_eligible
     }
@@ -171,7 +182,7 @@ impl<Token> Leader<Token> {
         self.isr.iter().filter_map(|node| Some((*node, self.followers.get(node)?.log_end?)))
     }
 
-    /// Whether there are in-sync followers, and none has fetched for so long.
+    /// Whether there are in-sync followers, and none has fetched within `silence`.
     pub fn has_lost_followers(&self, now: Monotonic, silence: Duration) -> bool {
         let mut fetches = self.isr.iter().filter_map(|node| self.followers.get(node)?.last_fetch);
         self.has_others_in_sync() && fetches.all(|at| now.since(at) >= silence)
@@ -182,12 +193,12 @@ impl<Token> Leader<Token> {
         self.isr.len() > 1
     }
 
-    /// Replicas that are assigned but not in sync.
+    /// Whether an assigned replica is outside the ISR.
     pub fn is_under_replicated(&self) -> bool {
         self.isr.len() < self.followers.len() + 1
     }
 
-    /// How far a follower is; none for a node that is not one.
+    /// A follower's progress, or `None` if `node` is not a follower.
     pub fn follower(&self, node: NodeId) -> Option<FollowerStatus> {
         let Progress { log_end, last_fetch, last_caught_up, .. } = *self.followers.get(&node)?;
         Some(FollowerStatus { log_end, last_fetch, last_caught_up })
@@ -197,14 +208,15 @@ impl<Token> Leader<Token> {
         if node == self.node {
             return false;
         }
-        // One that holds everything is not late, however long ago it said so.
+
+        // A follower that has the whole log does not lag, however old its last Fetch is.
         self.followers.get(&node).is_none_or(|progress| {
             progress.log_end != Some(self.log_end) && now.since(progress.last_caught_up) > replica_lag_max
         })
     }
 
-    /// A follower joins when it has everything that is committed, and everything that leaders before
-    /// this epoch left: it could otherwise be elected without.
+    /// A follower needs every committed record to join. That includes all records of earlier epochs, because a former leader may have
+    /// committed them beyond the high watermark that this one knows.
     fn may_join(&self, node: NodeId) -> bool {
         let Some(progress) = self.followers.get(&node) else { return false };
         !self.isr.contains(&node)
@@ -212,7 +224,7 @@ impl<Token> Leader<Token> {
             && progress.log_end.is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start)
     }
 
-    /// The largest offset below which everybody who may be in sync has everything.
+    /// The offset below which every member of the current and the proposed ISR has all records.
     pub(crate) fn replicated(&self) -> Offset {
         let proposed = self.proposed.as_deref().unwrap_or_default();
         let mut committed = self.own_offset();
@@ -229,8 +241,7 @@ impl<Token> Leader<Token> {
         self.isr.len() == 1 || self.proposed.as_ref().is_some_and(|isr| isr.len() == 1)
     }
 
-    /// What this replica itself vouches for: what it has synced while it is, or is about to be, the
-    /// only one in sync.
+    /// How far the leader's own log counts towards the high watermark. Without a second copy, only a sync makes a record durable.
     fn own_offset(&self) -> Offset {
         match self.flush_policy {
             FlushPolicy::Never if self.owes_sync(self.log_end) => self.synced,

@@ -1,10 +1,12 @@
-//! A leader's view of its partition.
+//! A leader's state for one partition: the high watermark, and the appends that wait for it.
 //!
-//! Invariants: `high_watermark ≤ log_end`, `synced ≤ log_end`, and neither `high_watermark` nor
-//! `log_end` ever goes back. With one in-sync replica under `auto` or `always` the high watermark
-//! is the synced offset; under `never` it is the end of the log, as long as less than `flush.messages`
-//! records wait for a sync. With several it is what all of them have (see `isr`). With fewer in-sync replicas than
-//! `min.insync.replicas` nothing more is committed: so whoever left them has everything that is (KIP-966).
+//! ```text
+//! high_watermark ≤ log_end        synced ≤ log_end        none of them decreases
+//! ```
+//!
+//! - With several in-sync replicas, the high watermark is the lowest of their log ends (see `isr`).
+//! - With one, it is the synced offset. Under `never` it is the log end, while fewer than `flush.messages` records are unsynced.
+//! - Below `min.insync.replicas` it stands still. So a replica that leaves the ISR then has every committed record (KIP-966).
 
 use std::collections::BTreeMap;
 
@@ -24,28 +26,27 @@ pub enum FlushPolicy {
     Never,
 }
 
-/// When what is written is to be synced.
+/// How soon a log has to be synced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SyncNeed {
-    /// At once: an answer may wait for it.
+    /// At once: a response may wait for it.
     Now,
-    /// Soon: other replicas have it, and nobody waits.
+    /// Soon: other replicas have the records, and no response waits.
     Soon,
     /// Whenever the operating system does it.
     Never,
 }
 
-/// The leader of one partition. `Token` is whatever the shell wants back when an append is
-/// committed.
+/// The leader of one partition. `Token` identifies an append, and is returned to the caller when that is committed.
 #[derive(Debug)]
 pub struct Leader<Token> {
     pub(crate) node: NodeId,
     pub(crate) epoch: LeaderEpoch,
     /// Where the log ended when this epoch began.
     pub(crate) epoch_start: Offset,
-    /// The in-sync set that the controller committed.
+    /// The ISR that the controller committed.
     pub(crate) isr: Vec<NodeId>,
-    /// The in-sync set that the controller was asked for.
+    /// The ISR of a pending AlterPartition request.
     pub(crate) proposed: Option<Vec<NodeId>>,
     /// A follower that lacks committed records, until that is reported (see `incomplete`).
     pub(crate) incomplete: Option<NodeId>,
@@ -53,11 +54,11 @@ pub struct Leader<Token> {
     /// Every other assigned replica.
     pub(crate) followers: BTreeMap<NodeId, Progress>,
     pub(crate) flush_policy: FlushPolicy,
-    /// `flush.messages`: so many records are never acknowledged before a sync.
+    /// `flush.messages`: with this many unsynced records, an acknowledgement waits for a sync.
     pub(crate) flush_messages: i64,
     /// `min.insync.replicas`.
     pub(crate) min_insync_replicas: usize,
-    /// Followers that do not count for it yet.
+    /// The number of followers that have never been in sync.
     pub(crate) unproven: usize,
     /// Whether the controller counts on replicas outside `isr` to have everything that is committed.
     pub(crate) has_eligible: bool,
@@ -66,14 +67,14 @@ pub struct Leader<Token> {
     pub(crate) log_end: Offset,
     pub(crate) synced: Offset,
     pub(crate) high_watermark: Offset,
-    /// Whether this replica is to be the only one in sync once everything is synced.
+    /// Whether shrinking the ISR to this replica waits for a sync.
     pub(crate) syncs_first: bool,
     purgatory: Purgatory<Token>,
 }
 
 impl<Token> Leader<Token> {
-    /// Begins to lead with `isr` in sync, over a log that ends at `log_end` and is durable up to `synced`. What is committed it
-    /// knows once it is [`assigned`](Self::assigned).
+    /// A leader whose log ends at `log_end` and is durable up to `synced`. Call [`assigned`](Self::assigned) next, which computes the
+    /// high watermark.
     pub fn new(
         node: NodeId,
         epoch: LeaderEpoch,
@@ -114,14 +115,14 @@ impl<Token> Leader<Token> {
         self
     }
 
-    /// Begins with these `flush.messages`.
+    /// Sets the initial `flush.messages`.
     #[must_use]
     pub fn with_flush_messages(mut self, flush_messages: i64) -> Self {
         self.flush_messages = flush_messages.max(1);
         self
     }
 
-    /// Changes `flush.messages`, which is at least 1; those whose append is committed by that.
+    /// Changes `flush.messages`, which is at least 1. Returns the appends that this commits.
     pub fn set_flush_messages(&mut self, flush_messages: i64) -> Vec<Token> {
         self.flush_messages = flush_messages.max(1);
         self.advance()
@@ -132,25 +133,28 @@ impl<Token> Leader<Token> {
         self.min_insync_replicas = min_insync_replicas;
     }
 
-    /// So many followers do not count for `min.insync.replicas` before they have been in sync.
+    /// Sets the number of followers that have never been in sync, and so do not count for `min.insync.replicas`.
     pub fn set_unproven(&mut self, unproven: usize) {
         self.unproven = unproven;
     }
 
-    /// Whether the controller counts on others to have everything that is committed (KIP-966).
+    /// Sets whether the partition has eligible leader replicas (KIP-966).
     pub fn set_eligible(&mut self, has_eligible: bool) {
         self.has_eligible = has_eligible;
     }
 
-    /// Whether `flush.messages` wants a sync before anybody hears that the log reaches to `offset`.
+    /// Whether `flush.messages` requires a sync before the records below `offset` are acknowledged.
     pub fn owes_sync(&self, offset: Offset) -> bool {
         offset.0 - self.synced.0 >= self.flush_messages
     }
 
-    /// When what is written is to be synced.
+    /// How soon the log has to be synced.
     pub fn sync_need(&self) -> SyncNeed {
+        if self.owes_sync(self.log_end) {
+            return SyncNeed::Now;
+        }
+
         match self.flush_policy {
-            _ if self.owes_sync(self.log_end) => SyncNeed::Now,
             FlushPolicy::Always => SyncNeed::Now,
             FlushPolicy::Auto if self.is_alone() || self.syncs_first => SyncNeed::Now,
             FlushPolicy::Auto => SyncNeed::Soon,
@@ -163,15 +167,17 @@ impl<Token> Leader<Token> {
         self.epoch
     }
 
-    /// Leads on in a newer epoch: the controller elected this node again.
+    /// Starts a newer leader epoch, after the controller has elected this node again.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         assert!(epoch > self.epoch, "leader epochs only grow");
+
         self.epoch = epoch;
         self.epoch_start = self.log_end;
         self.proposed = None;
         self.incomplete = None;
+
         for progress in self.followers.values_mut() {
-            // What a follower held is known again once it fetches in this epoch.
+            // The follower may have truncated its log, so only a Fetch in this epoch counts.
             progress.log_end = None;
         }
     }
@@ -201,21 +207,21 @@ impl<Token> Leader<Token> {
         self.purgatory.len()
     }
 
-    /// The log now ends at `log_end`; those whose append is committed by that.
+    /// Records the new log end. Returns the appends that this commits.
     pub fn appended(&mut self, log_end: Offset) -> Vec<Token> {
         assert!(log_end >= self.log_end, "a leader's log never goes back");
         self.log_end = log_end;
         self.advance()
     }
 
-    /// Everything below `offset` is durable here; those whose append is committed by that.
+    /// Records that the log is durable below `offset`. Returns the appends that this commits.
     pub fn synced(&mut self, offset: Offset) -> Vec<Token> {
         assert!(offset <= self.log_end, "nothing is durable that was not written");
         self.synced = self.synced.max(offset);
         self.advance()
     }
 
-    /// Waits until everything below `offset` is committed; the token comes back at once if it is.
+    /// Parks `token` until the high watermark reaches `offset`. Returns it at once if that has happened.
     pub fn wait(&mut self, offset: Offset, token: Token) -> Option<Token> {
         if offset <= self.high_watermark {
             return Some(token);
@@ -224,24 +230,29 @@ impl<Token> Leader<Token> {
         None
     }
 
-    /// Gives up on everybody who waits: the log failed.
+    /// Removes and returns all waiting appends, after the log has failed.
     pub fn drain_waiting(&mut self) -> Vec<Token> {
         self.purgatory.drain()
     }
 
-    /// Stops leading; everybody who waited.
+    /// Ends the leadership, and returns the appends that were still waiting.
     pub fn into_waiting(mut self) -> Vec<Token> {
         self.purgatory.drain()
     }
 
+    /// Advances the high watermark as far as the ISR allows. Returns the appends that this commits.
     pub(crate) fn advance(&mut self) -> Vec<Token> {
+        // The controller may elect an eligible replica outside the ISR, which would lack anything committed now.
         if !self.has_enough_replicas() {
             return Vec::new();
         }
+
+        // The result can be lower, as when the ISR shrinks to an unsynced leader. Consumers have read further, so never go back.
         let committed = self.replicated();
         if committed <= self.high_watermark {
             return Vec::new();
         }
+
         self.high_watermark = committed;
         assert!(self.high_watermark <= self.log_end, "only what was written is committed");
         self.purgatory.release(committed)

@@ -1,4 +1,4 @@
-//! Fetching from one leader everything that this broker follows there.
+//! The replica fetcher: replicates all partitions that one broker leads, with one connection and one Fetch in flight.
 //!
 //! A leader that gets no Fetch steps aside (`node/unserved`). So a follower that cannot replicate for reasons of its own sends empty ones.
 
@@ -22,7 +22,7 @@ use super::{FetchSettings, Key};
 use crate::clock::Clock;
 use crate::storage::partitions::{LogDirs, Partition, WorkerEvent};
 
-/// Fetch with topic ids, and with the follower's id beside the others' fields.
+/// A version of Fetch with topic ids and the follower's broker epoch.
 const VERSION: i16 = 17;
 /// How long a leader may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,6 +34,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// The backoff of a partition whose response could not be applied.
 const PARTITION_BACKOFF: Duration = Duration::from_millis(100);
+/// The range of the backoff while no partition can be fetched.
+const IDLE_BACKOFF_MIN: Duration = Duration::from_millis(1);
+const IDLE_BACKOFF_MAX: Duration = Duration::from_millis(50);
 /// The time between two empty Fetch requests.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 /// Their `max_wait_ms`. The leader responds at once, and expects the next within this time.
@@ -45,17 +48,17 @@ type Partitions = Arc<BTreeMap<Key, Arc<Partition>>>;
 #[derive(Debug, Default)]
 struct FetcherState {
     partitions: Partitions,
-    /// Grows with every change.
+    /// Incremented with every change of `partitions`.
     version: u64,
-    /// Partitions were added since the last check.
-    has_new: bool,
+    /// A change, such as a new partition or address, cannot wait for the Fetch in flight.
+    must_reconnect: bool,
     address: Option<String>,
     /// The broker is to get a Fetch even if it leads none of this broker's partitions.
     is_probing: bool,
     is_stopped: bool,
 }
 
-/// The follower of one broker.
+/// The replica fetcher for one leader.
 #[derive(Debug)]
 pub(super) struct Fetcher {
     leader: NodeId,
@@ -63,7 +66,7 @@ pub(super) struct Fetcher {
     settings: Arc<FetchSettings>,
     log_dirs: Arc<LogDirs>,
     state: Mutex<FetcherState>,
-    /// There are new partitions, another address, or it is over.
+    /// Wakes the fetcher after a change of `state`.
     changed: Notify,
 }
 
@@ -76,10 +79,10 @@ impl Fetcher {
     pub(super) fn add_partition(&self, key: Key, partition: Arc<Partition>) {
         let mut state = self.state.lock();
         state.version += 1;
-        state.has_new |= Arc::make_mut(&mut state.partitions).insert(key, partition).is_none();
+        state.must_reconnect |= Arc::make_mut(&mut state.partitions).insert(key, partition).is_none();
     }
 
-    /// The leader leads this partition no more.
+    /// Stops replicating a partition from this leader.
     pub(super) fn remove_partition(&self, key: Key) {
         let mut state = self.state.lock();
         state.version += 1;
@@ -90,7 +93,7 @@ impl Fetcher {
         let mut state = self.state.lock();
         if state.address != address {
             state.address = address;
-            state.has_new = true;
+            state.must_reconnect = true;
         }
     }
 
@@ -101,13 +104,13 @@ impl Fetcher {
     /// Wakes the fetcher for changes that cannot wait for the leader's next response.
     pub(super) fn wake(&self) {
         let state = self.state.lock();
-        if state.has_new || (state.is_probing && state.partitions.is_empty()) {
+        if state.must_reconnect || (state.is_probing && state.partitions.is_empty()) {
             self.changed.notify_one();
         }
     }
 
     pub(super) fn reconnect(&self) {
-        self.state.lock().has_new = true;
+        self.state.lock().must_reconnect = true;
         self.changed.notify_one();
     }
 
@@ -119,29 +122,39 @@ impl Fetcher {
     /// Fetches until the broker stops.
     pub(super) async fn run(self: Arc<Fetcher>) {
         let mut failures = 0_u32;
+
         loop {
-            let address = {
+            let (address, has_work) = {
                 let mut state = self.state.lock();
                 if state.is_stopped {
                     return;
                 }
-                state.has_new = false;
-                let is_registered = self.settings.broker_epoch.load(Ordering::Acquire) >= 0;
-                state.address.clone().filter(|_| is_registered && (state.is_probing || !state.partitions.is_empty()))
+                // Cleared before the partitions and the broker epoch are read, so that a later change sets it again.
+                state.must_reconnect = false;
+                (state.address.clone(), state.is_probing || !state.partitions.is_empty())
             };
-            let Some(address) = address else {
-                self.changed.notified().await;
-                continue;
+
+            // The leader rejects a Fetch without this broker's current epoch (KIP-903).
+            let is_registered = self.settings.broker_epoch.load(Ordering::Acquire) >= 0;
+            let address = match address {
+                Some(address) if has_work && is_registered => address,
+                _ => {
+                    self.changed.notified().await;
+                    continue;
+                }
             };
+
             if self.state.lock().partitions.is_empty() {
                 self.probe(&address).await;
                 continue;
             }
+
             match self.fetch_from(&address).await {
                 Ok(()) => {
-                    if std::mem::take(&mut failures) >= FAILURES_BEFORE_WARNING {
+                    if failures >= FAILURES_BEFORE_WARNING {
                         tracing::info!("replication from broker {} has resumed", self.leader);
                     }
+                    failures = 0;
                 }
                 Err(error) => {
                     failures = failures.saturating_add(1);
@@ -165,6 +178,7 @@ impl Fetcher {
                 self.set_probing(false);
             }
         });
+
         while !self.must_reconnect() {
             tokio::select! {
                 () = &mut attempt => return,
@@ -187,11 +201,12 @@ impl Fetcher {
             replica_state: ReplicaState { replica_id: self.settings.node_id.get(), replica_epoch },
             ..FetchRequest::default()
         };
+
         let response = connection.call(&request, VERSION, KEEP_ALIVE_TIMEOUT).await?;
         ClientError::check("following", response.error_code, None)
     }
 
-    /// Completes work that may wait for this broker's disk.
+    /// Awaits `work` and sends empty Fetch requests meanwhile, so that a slow disk here does not make the leader step aside.
     async fn with_keep_alives(&self, connection: &Connection, work: impl Future<Output = ()>) {
         let mut work = std::pin::pin!(work);
         while tokio::time::timeout(KEEP_ALIVE_INTERVAL, &mut work).await.is_err() {
@@ -206,19 +221,23 @@ impl Fetcher {
         let mut last_keep_alive = self.clock.monotonic();
         let (mut partitions, mut version) = self.partitions();
         let mut session = FetchSession::begin(&partitions);
+
         loop {
             // On a full disk, an idle replica can run out of room at any time. It then stays due until it has room again.
             if self.settings.disk_space.is_any_full() {
                 session.mark_all_due(&partitions);
             }
+
             let (newest, newest_version) = self.partitions();
             if newest_version != version {
-                (partitions, version) = (newest, newest_version);
+                partitions = newest;
+                version = newest_version;
                 session.mark_all_due(&partitions);
             }
             if partitions.is_empty() {
                 return Ok(());
             }
+
             let request = session.next(self.clock.monotonic(), self.leader, &self.settings, &partitions);
             if session.is_empty() {
                 // Every partition is in a backoff, or not ready to follow.
@@ -227,43 +246,49 @@ impl Fetcher {
                     self.keep_alive(&connection).await?;
                     last_keep_alive = self.clock.monotonic();
                 }
-                tokio::time::sleep(Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0).clamp(1, 50)))
-                    .await;
+
+                tokio::time::sleep(max_wait(&request).clamp(IDLE_BACKOFF_MIN, IDLE_BACKOFF_MAX)).await;
                 if self.must_reconnect() {
                     return Ok(());
                 }
                 continue;
             }
-            let mut in_flight = std::pin::pin!(call(&connection, &request));
-            let response = loop {
-                tokio::select! {
-                    response = &mut in_flight => break response?,
-                    () = self.changed.notified() => {
-                        if self.must_reconnect() {
-                            return Ok(());
-                        }
-                    }
-                }
-            };
-            match ErrorCode::from_code(response.error_code) {
-                Some(ErrorCode::None) => {}
-                Some(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {
-                    session = FetchSession::begin(&partitions);
-                    continue;
-                }
-                _ => {
-                    return Err(ClientError::check("following", response.error_code, None).err().unwrap_or_else(
-                        || ClientError::Disconnected {
-                            address: address.to_owned(),
-                            reason: "an unknown error".to_owned(),
-                        },
-                    ));
-                }
+
+            let Some(response) = self.send(&connection, &request).await? else { return Ok(()) };
+            let error = ErrorCode::from_code(response.error_code);
+            if matches!(error, Some(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch)) {
+                session = FetchSession::begin(&partitions);
+                continue;
             }
+            ClientError::check("following", response.error_code, None)?;
             planted::panic_at("panic-in-a-fetcher");
+
+            // The next Fetch acknowledges these records, so it is built only after they are appended.
             let session_id = response.session_id;
             self.with_keep_alives(&connection, self.process_response(&mut session, &partitions, response)).await;
             session.record_response(session_id, &partitions);
+        }
+    }
+
+    /// Sends a Fetch. Returns `None` if the fetcher has to reconnect before the response arrives.
+    async fn send(
+        &self,
+        connection: &Connection,
+        request: &FetchRequest,
+    ) -> Result<Option<FetchResponse>, ClientError> {
+        let timeout = max_wait(request) + RESPONSE_TIMEOUT;
+        let mut in_flight = std::pin::pin!(connection.call(request, VERSION, timeout));
+
+        loop {
+            tokio::select! {
+                response = &mut in_flight => return response.map(Some),
+                () = self.changed.notified() => {}
+            }
+
+            // Abandoning the response loses nothing: the next session starts at each log's end.
+            if self.must_reconnect() {
+                return Ok(None);
+            }
         }
     }
 
@@ -274,50 +299,75 @@ impl Fetcher {
 
     fn must_reconnect(&self) -> bool {
         let state = self.state.lock();
-        state.has_new || state.is_stopped
+        state.must_reconnect || state.is_stopped
     }
 
     /// Applies each partition's part of the response, concurrently.
     async fn process_response(&self, session: &mut FetchSession, partitions: &Partitions, response: FetchResponse) {
-        let mut under_way = Vec::new();
+        let mut pending = Vec::new();
         for topic in response.responses {
             for data in topic.partitions {
                 let key = (topic.topic_id, PartitionIndex(data.partition_index));
                 let (Some(partition), Some(position)) = (partitions.get(&key), session.position(key)) else { continue };
                 if data.error_code == ErrorCode::OffsetMovedToTieredStorage.code() {
                     self.request_remote_start(partition, position, &data);
-                    session.schedule(key, Some(self.clock.monotonic().plus(PARTITION_BACKOFF)));
+                    self.back_off(session, key);
                     continue;
                 }
-                let (result, samples) = (fetch_result(&data), samples(&data));
-                let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
-                if self.settings.is_throttled(partition) {
-                    self.settings.throttle.copied(self.clock.monotonic(), records.len());
-                }
-                self.settings.disk_space.record_replicated(partition, records.len());
-                let fetched = Box::new(FetchedPartition { position, result, records, samples });
-                let (reply, done) = oneshot::channel();
-                let (partition, log_dirs) = (Arc::clone(partition), Arc::clone(&self.log_dirs));
-                let worker = partition.worker.clone();
-                // A stopping worker drops the reply.
-                let _ = worker.send(WorkerEvent::Follow { partition, fetched, log_dirs, reply });
-                under_way.push((key, done));
+
+                pending.push((key, partition, self.send_to_worker(partition, position, data)));
             }
         }
+
         let mut unsaved = Vec::new();
-        for (key, done) in under_way {
-            let backoff = match done.await {
-                Ok(NextFetch::Now) => None,
-                Ok(NextFetch::AfterBackoff) | Err(_) => Some(self.clock.monotonic().plus(PARTITION_BACKOFF)),
-            };
-            session.schedule(key, backoff);
-            unsaved.extend(partitions.get(&key).filter(|partition| partition.has_unsaved_log_start()).cloned());
+        for (key, partition, done) in pending {
+            match done.await {
+                Ok(NextFetch::Now) => session.schedule(key, None),
+                Ok(NextFetch::AfterBackoff) | Err(_) => self.back_off(session, key),
+            }
+            if partition.has_unsaved_log_start() {
+                unsaved.push(Arc::clone(partition));
+            }
         }
+
+        // A Fetch reports only a checkpointed log start, and DeleteRecords waits for that report.
         if !unsaved.is_empty() {
             self.save_log_starts(session, unsaved).await;
         }
     }
 
+    /// Passes one partition's response to the thread that writes its log.
+    fn send_to_worker(
+        &self,
+        partition: &Arc<Partition>,
+        position: FetchPosition,
+        data: PartitionData,
+    ) -> oneshot::Receiver<NextFetch> {
+        let result = fetch_result(&data);
+        let samples = samples(&data);
+        let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
+
+        if self.settings.is_throttled(partition) {
+            self.settings.throttle.copied(self.clock.monotonic(), records.len());
+        }
+        self.settings.disk_space.record_replicated(partition, records.len());
+
+        // A stopping worker drops the reply, which the caller treats as a backoff.
+        let (reply, done) = oneshot::channel();
+        let _ = partition.worker.send(WorkerEvent::Follow {
+            partition: Arc::clone(partition),
+            fetched: Box::new(FetchedPartition { position, result, records, samples }),
+            log_dirs: Arc::clone(&self.log_dirs),
+            reply,
+        });
+        done
+    }
+
+    fn back_off(&self, session: &mut FetchSession, key: Key) {
+        session.schedule(key, Some(self.clock.monotonic().plus(PARTITION_BACKOFF)));
+    }
+
+    /// Has the log restarted behind the records that the leader has moved to tiered storage (KIP-405).
     fn request_remote_start(&self, partition: &Arc<Partition>, position: FetchPosition, data: &PartitionData) {
         let window_start = data.append_times.first().map(|first| Offset(first.offset));
         match &self.settings.remote_starts {
@@ -328,26 +378,25 @@ impl Fetcher {
 
     /// Checkpoints the log starts that one response has moved, all with one write.
     async fn save_log_starts(&self, session: &mut FetchSession, partitions: Vec<Arc<Partition>>) {
-        let (log_dirs, saving) = (Arc::clone(&self.log_dirs), partitions.clone());
+        let log_dirs = Arc::clone(&self.log_dirs);
+        let saving = partitions.clone();
         let save = move || log_dirs.save_log_starts(saving.iter().map(|partition| &***partition));
         let Ok(Err(error)) = tokio::task::spawn_blocking(save).await else { return };
+
         // A directory that is full or offline is reported elsewhere.
         if !error.is_no_space() && !matches!(error, LogError::Offline { .. }) {
             tracing::error!("cannot checkpoint the log start offsets of followers: {error}");
         }
+
         for partition in partitions.iter().filter(|partition| partition.has_unsaved_log_start()) {
             // After a backoff the leader's response names the partition again.
-            session.schedule(
-                (partition.topic_id, partition.id.partition),
-                Some(self.clock.monotonic().plus(PARTITION_BACKOFF)),
-            );
+            self.back_off(session, (partition.topic_id, partition.id.partition));
         }
     }
 }
 
-async fn call(connection: &Connection, request: &FetchRequest) -> Result<FetchResponse, ClientError> {
-    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    connection.call(request, VERSION, wait + RESPONSE_TIMEOUT).await
+fn max_wait(request: &FetchRequest) -> Duration {
+    Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0))
 }
 
 fn samples(data: &PartitionData) -> Vec<SampleAge> {
@@ -355,8 +404,10 @@ fn samples(data: &PartitionData) -> Vec<SampleAge> {
 }
 
 fn fetch_result(data: &PartitionData) -> FetchResult {
-    let (high_watermark, log_start) = (Offset(data.high_watermark), Offset(data.log_start_offset));
+    let high_watermark = Offset(data.high_watermark);
+    let log_start = Offset(data.log_start_offset);
     let diverging = &data.diverging_epoch;
+
     match ErrorCode::from_code(data.error_code) {
         Some(ErrorCode::None) if diverging.end_offset >= 0 => FetchResult::Diverging {
             log_start,
