@@ -85,7 +85,7 @@ pub use open_files::{is_for_logs, limit_descriptors};
 pub use partition_metadata::read_topic_id;
 pub use producer::{ActiveProducer, VerificationGuard};
 pub use read::{LogSlice, SlicePart};
-pub use reader::{CommitPosition, LogReader, LogSize, ReadBound};
+pub use reader::{CommitPosition, LogOffsets, LogReader, LogSize, ReadBound};
 pub use repair::{
     Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, StagedLog, TransactionFate, WrongEpoch,
 };

@@ -148,6 +148,12 @@ impl LogReader {
         }
     }
 
+    /// Whether `offset` has reached `bound`, so that [`LogReader::read`] would return neither records nor an error.
+    pub fn reads_nothing(&self, offset: Offset, bound: ReadBound) -> bool {
+        let view = self.view.read();
+        self.begin_read(&view, offset, bound).is_ok_and(|limit| offset >= limit.offset())
+    }
+
     /// As [`LogReader::read`], with the bytes read and split into whole batches. Their offsets are verified; a wrong checksum is left to the
     /// caller.
     pub fn read_batches(&self, offset: Offset, max_bytes: usize, bound: ReadBound) -> Result<Vec<Batch>, ReadError> {
@@ -203,16 +209,21 @@ impl LogReader {
         ReadError::Corrupt { segment: path, position: 0, source }
     }
 
-    /// Serves a read from memory, or selects its segments. One lock covers it all, so the offsets and the segments agree.
-    fn plan(&self, offset: Offset, max_bytes: usize, bound: ReadBound, min_one: bool) -> Result<Plan, ReadError> {
-        let view = self.view.read();
-        self.check_readable(&view)?;
-        check_local(&view, offset)?;
+    /// Checks that `offset` can be read, and returns where the read has to stop.
+    fn begin_read(&self, view: &View, offset: Offset, bound: ReadBound) -> Result<Mark, ReadError> {
+        self.check_readable(view)?;
+        check_local(view, offset)?;
 
         // A reader at the log end counts too: the tail cache should keep what it will read next.
         view.tail.note_reader();
+        read_limit(view, offset, bound)
+    }
 
-        let limit = read_limit(&view, offset, bound)?;
+    /// Serves a read from memory, or selects its segments. One lock covers it all, so the offsets and the segments agree.
+    fn plan(&self, offset: Offset, max_bytes: usize, bound: ReadBound, min_one: bool) -> Result<Plan, ReadError> {
+        let view = self.view.read();
+        let limit = self.begin_read(&view, offset, bound)?;
+
         if offset >= limit.offset() {
             return Ok(Plan::Done(LogSlice::default()));
         }

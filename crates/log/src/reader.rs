@@ -117,6 +117,17 @@ impl CommitPosition {
     }
 }
 
+/// The offsets of a log at one moment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LogOffsets {
+    /// See [`LogReader::log_start`].
+    pub log_start: Offset,
+    /// See [`LogReader::last_stable_offset`].
+    pub last_stable: Offset,
+    /// See [`LogReader::high_watermark`].
+    pub high_watermark: Offset,
+}
+
 /// Sizes for DescribeLogDirs and metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogSize {
@@ -250,6 +261,16 @@ impl LogReader {
     /// The offset up to which the log is committed.
     pub fn high_watermark(&self) -> Offset {
         self.view.read().high_watermark.offset()
+    }
+
+    /// The offsets that a Fetch reports. They are read under one lock, so the last stable offset is never above the high watermark.
+    pub fn offsets(&self) -> LogOffsets {
+        let view = self.view.read();
+        LogOffsets {
+            log_start: view.log_start,
+            last_stable: view.last_stable().offset(),
+            high_watermark: view.high_watermark.offset(),
+        }
     }
 
     /// Where consumers' reads end. `None` if only the disk can tell, a transaction is open, or the log cannot be read.

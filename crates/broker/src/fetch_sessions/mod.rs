@@ -13,7 +13,7 @@
 
 mod idle;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -45,11 +45,22 @@ pub(crate) struct RequestedPartition {
     pub(crate) partition: FetchPartition,
 }
 
+impl RequestedPartition {
+    pub(crate) fn has_topic_of(&self, other: &RequestedPartition) -> bool {
+        self.topic_id == other.topic_id && self.topic == other.topic
+    }
+
+    /// Identifies the partition. The index comes first, because it is the cheapest to compare.
+    fn key(&self) -> (i32, &Uuid, &Str) {
+        (self.partition.partition, &self.topic_id, &self.topic)
+    }
+}
+
 /// A topic as clients name it.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Topic {
-    name: Str,
     id: Uuid,
+    name: Str,
 }
 
 #[derive(Debug)]
@@ -80,7 +91,7 @@ pub(crate) struct FetchSession {
     order: BTreeMap<u64, CachedPartition>,
     idle: IdlePartitions,
     /// Where in `order` or `idle` each partition is.
-    places: HashMap<Arc<Topic>, HashMap<i32, u64>>,
+    places: BTreeMap<Arc<Topic>, BTreeMap<i32, u64>>,
     next_place: u64,
 }
 
@@ -288,7 +299,7 @@ impl FetchSessions {
             by_topic_id: version >= TOPIC_ID_VERSION,
             order: BTreeMap::new(),
             idle: IdlePartitions::default(),
-            places: HashMap::new(),
+            places: BTreeMap::new(),
             next_place: 0,
         };
         requested.iter().for_each(|requested| session.cache(requested));
@@ -341,7 +352,7 @@ impl FetchSession {
         if !self.places.contains_key(&topic) {
             // A copy that does not keep the request's buffer in memory.
             topic.name = topic.name.detached();
-            self.places.insert(Arc::new(topic), HashMap::new());
+            self.places.insert(Arc::new(topic), BTreeMap::new());
             return self.cache(requested);
         }
         let (topic, _) = self.places.get_key_value(&topic).expect("it was just found");
@@ -391,22 +402,26 @@ fn topic(requested: &RequestedPartition) -> Topic {
 }
 
 fn requested(request: FetchRequest) -> Vec<RequestedPartition> {
-    let names_twice = names_twice(&request.topics);
-    let topics = request.topics.into_iter();
-    let requested = topics.flat_map(|topic| {
-        let (name, topic_id) = (topic.topic, topic.topic_id);
-        let partitions = topic.partitions.into_iter();
-        partitions.map(move |partition| RequestedPartition { topic: name.clone(), topic_id, partition })
-    });
-    if names_twice { each_once(requested) } else { requested.collect() }
+    let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    let mut requested = Vec::with_capacity(count);
+    for FetchTopic { topic, topic_id, partitions } in request.topics {
+        for partition in partitions {
+            requested.push(RequestedPartition { topic: topic.clone(), topic_id, partition });
+        }
+    }
+
+    if has_duplicates(&requested) { each_once(requested.into_iter()) } else { requested }
 }
 
-/// Whether a partition may be there more than once. Clients mostly name partitions in order, and then this looks at topics only.
-fn names_twice(topics: &[FetchTopic]) -> bool {
-    let mut seen = HashSet::with_capacity(topics.len());
-    let is_new = |topic: &FetchTopic| topics.len() == 1 || seen.insert((topic.topic.clone(), topic.topic_id));
-    let is_sorted = |topic: &FetchTopic| topic.partitions.is_sorted_by(|one, next| one.partition < next.partition);
-    !topics.iter().all(is_new) || !topics.iter().all(is_sorted)
+/// Whether a partition is named twice. Clients rotate their partitions for fairness, and sorting them is cheaper than hashing them.
+fn has_duplicates(requested: &[RequestedPartition]) -> bool {
+    if requested.is_sorted_by(|one, next| one.key() < next.key()) {
+        return false;
+    }
+
+    let mut sorted: Vec<&RequestedPartition> = requested.iter().collect();
+    sorted.sort_unstable_by_key(|requested| requested.key());
+    sorted.windows(2).any(|pair| pair[0].key() == pair[1].key())
 }
 
 /// Each partition at its first place, as it was asked for last: Kafka's order and choice. A client that got one twice would have its

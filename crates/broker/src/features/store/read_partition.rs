@@ -37,6 +37,7 @@ pub(crate) enum PartitionReadError {
 
 impl StoreState {
     /// Never waits for the object store: a miss starts a download, which a later read finds.
+    #[inline]
     pub(crate) fn read_partition(
         &self,
         partition: &Partition,
@@ -85,6 +86,7 @@ pub(crate) fn is_trusted_range(file: &dyn DiskFile, position: u64, len: usize) -
         && file.trusted().is_some_and(|trusted| trusted.contains(position..position + len as u64))
 }
 
+#[inline]
 fn read_local(
     log: &LogReader,
     PartitionRead { offset, bound, bytes_max, min_one }: PartitionRead,

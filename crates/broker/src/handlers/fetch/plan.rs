@@ -59,7 +59,7 @@ impl FetchPlan {
         let (session, mut requested) = broker.fetch_sessions.open(now, version, replica, random, body)?;
         let idle = idle::activate_due(broker, now, &session, broker_epoch, &mut requested);
 
-        let mut resolver = Resolver { broker, image: &image, readable, by_id, is_consumer: follower.is_none() };
+        let resolver = Resolver { broker, image: &image, readable, by_id, is_consumer: follower.is_none() };
         let mut fetches = resolver.partitions(requested);
 
         if let Some(follower) = follower {
@@ -113,17 +113,23 @@ struct Resolver<'a> {
 }
 
 impl<'a> Resolver<'a> {
-    fn partitions(&mut self, requested: Vec<RequestedPartition>) -> Vec<PartitionFetch> {
-        let mut fetches = Vec::with_capacity(requested.len());
+    fn partitions(&self, requested: Vec<RequestedPartition>) -> Vec<PartitionFetch> {
+        let mut fetches: Vec<PartitionFetch> = Vec::with_capacity(requested.len());
+        let mut topic = Err(ErrorCode::UnknownTopicOrPartition);
+
         for requested in requested {
-            let topic = self.topic(&requested);
+            // Consecutive partitions of a topic share one lookup and one authorization.
+            if fetches.last().is_none_or(|previous| !previous.requested.has_topic_of(&requested)) {
+                topic = self.topic(&requested);
+            }
+
             let partition = topic.and_then(|topic| self.broker.partition(topic, requested.partition.partition));
             fetches.push(PartitionFetch::new(requested, partition));
         }
         fetches
     }
 
-    fn topic(&mut self, requested: &RequestedPartition) -> Result<&'a TopicImage, ErrorCode> {
+    fn topic(&self, requested: &RequestedPartition) -> Result<&'a TopicImage, ErrorCode> {
         let image = self.image;
         let topic = if self.by_id { image.topics().by_id(requested.topic_id) } else { image.topic(&requested.topic) };
 
@@ -139,7 +145,7 @@ impl<'a> Resolver<'a> {
             return Err(ErrorCode::UnknownTopicOrPartition);
         };
 
-        if !self.readable.may_known(topic) {
+        if !self.readable.may(&topic.name) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
         // Consumers retry this error, so they wait until the restore is complete.

@@ -70,12 +70,32 @@ impl FetchPlan {
         read.await.unwrap_or_else(|_| self.read_all(broker))
     }
 
-    fn read_all(&self, broker: &Broker) -> ReadPass {
-        let mut pass = ReadPass { results: Vec::with_capacity(self.fetches.len()), ..ReadPass::default() };
-
+    /// Whether a pass would find neither records nor anything urgent. It makes the same checks, but builds no response.
+    pub(super) fn reads_nothing(&self) -> bool {
         for fetch in &self.fetches {
-            let mut data = PartitionData::default();
+            let (Ok(partition), Some(reader)) = (&fetch.partition, fetch.reader()) else { return false };
 
+            if fetch.diverging.is_some() || fetch.closest.is_some() || self.check_epoch(fetch, partition).is_err() {
+                return false;
+            }
+            if !reader.reads_nothing(fetch.offset(), self.bound) {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn check_epoch(&self, fetch: &PartitionFetch, partition: &Partition) -> Result<(), ErrorCode> {
+        let epoch = LeaderEpoch(fetch.requested.partition.current_leader_epoch);
+        if self.allows_follower { partition.check_epoch(epoch) } else { partition.check_leader_epoch(epoch) }
+    }
+
+    fn read_all(&self, broker: &Broker) -> ReadPass {
+        let mut pass = ReadPass::default();
+        let mut results = Vec::new();
+        results.resize_with(self.fetches.len(), PartitionData::default);
+
+        for (fetch, data) in self.fetches.iter().zip(&mut results) {
             if let Some(end) = fetch.diverging {
                 data.diverging_epoch = EpochEndOffset { epoch: end.epoch.get(), end_offset: end.end_offset.get() };
                 pass.is_urgent = true;
@@ -83,7 +103,7 @@ impl FetchPlan {
                 data.preferred_read_replica = closest.get();
                 pass.is_urgent = true;
             } else if !fetch.is_over_quota
-                && let Err(failure) = self.read_partition(broker, fetch, &mut pass, &mut data)
+                && let Err(failure) = self.read_partition(broker, fetch, &mut pass, data)
             {
                 data.error_code = pass.record_failure(failure).code();
             }
@@ -92,9 +112,10 @@ impl FetchPlan {
             }
 
             // After the read, so that a consumer gets no record above the high watermark of its response.
-            fetch.describe(&mut data);
-            pass.results.push(data);
+            fetch.describe(data);
         }
+
+        pass.results = results;
         pass
     }
 
@@ -110,12 +131,7 @@ impl FetchPlan {
         let reader = partition.reader().ok_or_else(|| ReadFailure::Error(partition.not_open()))?;
 
         // Checked in every pass, because leadership can move while the Fetch waits.
-        let epoch = LeaderEpoch(fetch.requested.partition.current_leader_epoch);
-        if self.allows_follower {
-            partition.check_epoch(epoch).map_err(ReadFailure::Error)?;
-        } else {
-            partition.check_leader_epoch(epoch).map_err(ReadFailure::Error)?;
-        }
+        self.check_epoch(fetch, partition).map_err(ReadFailure::Error)?;
 
         // The first batch of a response may exceed both limits. Otherwise the client could never get past it (KIP-74).
         let partition_bytes_max = usize::try_from(fetch.requested.partition.partition_max_bytes).unwrap_or(0);
@@ -130,7 +146,9 @@ impl FetchPlan {
             pass.available_bytes = pass.available_bytes.saturating_add(available);
         }
 
-        data.records = Some(to_records(slice, &mut pass.files));
+        if !slice.is_empty() {
+            data.records = Some(to_records(slice, &mut pass.files));
+        }
         data.aborted_transactions = aborted.map(|aborted| aborted.into_iter().map(to_wire).collect());
         if self.bound == ReadBound::LogEnd {
             data.tombstone_horizon = reader.tombstone_horizon().get();
@@ -175,14 +193,15 @@ impl PartitionFetch {
             return;
         };
 
-        // In this order the last stable offset is never above the high watermark.
-        data.last_stable_offset = reader.last_stable_offset().get();
-        data.high_watermark = reader.high_watermark().get();
-        data.log_start_offset = reader.log_start().get();
+        let offsets = reader.offsets();
+        data.last_stable_offset = offsets.last_stable.get();
+        data.high_watermark = offsets.high_watermark.get();
+        data.log_start_offset = offsets.log_start.get();
     }
 }
 
 impl From<ReadRecords> for Read {
+    #[inline]
     fn from(ReadRecords { mut slice, aborted, is_remote }: ReadRecords) -> Read {
         // Local batches get their placeholders when their file range is verified.
         if is_remote {
@@ -215,14 +234,14 @@ pub(super) fn file_part(files: &mut Vec<FileRange>, range: FileRange) -> RecordP
 }
 
 fn to_records(slice: LogSlice, files: &mut Vec<FileRange>) -> Records {
-    let mut records = Records::empty();
+    let mut parts = Vec::with_capacity(slice.parts.len());
     for part in slice.parts {
-        records.parts.push(match part {
+        parts.push(match part {
             SlicePart::Bytes(bytes) => RecordPart::Bytes(bytes),
             SlicePart::File { file, position, len } => file_part(files, FileRange { file, position, len }),
         });
     }
-    records
+    Records { parts }
 }
 
 fn to_wire(aborted: stream_log::AbortedTransaction) -> AbortedTransaction {

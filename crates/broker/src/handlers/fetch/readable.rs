@@ -1,8 +1,7 @@
 //! Which topics a Fetch may read.
 
-use stream_metadata::TopicImage;
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::{ErrorCode, Uuid};
+use stream_types::ErrorCode;
 use stream_wire::fetch::FetchRequest;
 
 use super::follower;
@@ -15,8 +14,6 @@ pub(super) struct Readable<'a> {
     broker: &'a Broker,
     session: &'a Session,
     as_follower: Option<bool>,
-    /// The last known topic and whether it may be read: partitions of a topic mostly follow each other.
-    last: Option<(Uuid, bool)>,
 }
 
 impl<'a> Readable<'a> {
@@ -31,7 +28,7 @@ impl<'a> Readable<'a> {
         }
         let as_follower =
             follower(request.version(), body).map(|_| broker.may_on_cluster(session, Operation::ClusterAction));
-        Ok(Readable { broker, session, as_follower, last: None })
+        Ok(Readable { broker, session, as_follower })
     }
 
     pub(super) fn may_replicate(&self) -> bool {
@@ -46,16 +43,5 @@ impl<'a> Readable<'a> {
             return may;
         }
         self.broker.may(self.session, Operation::Read, ResourceType::Topic, topic)
-    }
-
-    pub(super) fn may_known(&mut self, topic: &TopicImage) -> bool {
-        if let Some((last, may)) = self.last
-            && last == topic.id
-        {
-            return may;
-        }
-        let may = self.may(&topic.name);
-        self.last = Some((topic.id, may));
-        may
     }
 }

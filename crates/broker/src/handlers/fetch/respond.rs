@@ -117,21 +117,30 @@ impl FetchPlan {
         results: Vec<PartitionData>,
     ) -> Vec<FetchableTopicResponse> {
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
-        for (fetch, data) in self.fetches.iter().zip(drain_and_free(results)) {
-            if let Some(session) = &mut session
-                && !self.update_session(session, fetch, &data)
-            {
+        let mut results = drain_and_free(results);
+
+        for fetches in self.fetches.chunk_by(|one, next| one.requested.has_topic_of(&next.requested)) {
+            // An incremental response leaves out most partitions.
+            let capacity = if self.is_incremental() { 0 } else { fetches.len().min(SPARE_CAPACITY_MAX) };
+            let mut partitions = Vec::with_capacity(capacity);
+            for (fetch, data) in fetches.iter().zip(&mut results) {
+                if let Some(session) = &mut session
+                    && !self.update_session(session, fetch, &data)
+                {
+                    continue;
+                }
+                partitions.push(data);
+            }
+            if partitions.is_empty() {
                 continue;
             }
 
-            let RequestedPartition { topic, topic_id, .. } = &fetch.requested;
+            let RequestedPartition { topic, topic_id, .. } = &fetches[0].requested;
             match responses.last_mut() {
-                Some(last) if last.topic == *topic && last.topic_id == *topic_id => last.partitions.push(data),
-                _ => responses.push(FetchableTopicResponse {
-                    topic: topic.clone(),
-                    topic_id: *topic_id,
-                    partitions: vec![data],
-                }),
+                Some(last) if last.topic == *topic && last.topic_id == *topic_id => {
+                    last.partitions.append(&mut partitions)
+                }
+                _ => responses.push(FetchableTopicResponse { topic: topic.clone(), topic_id: *topic_id, partitions }),
             }
         }
         responses

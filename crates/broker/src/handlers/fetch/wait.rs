@@ -18,6 +18,9 @@ impl FetchPlan {
     pub(super) fn try_complete(&self, broker: &Broker) -> Option<ReadPass> {
         // Before the read: a sync may commit an acknowledged record just after the read has missed it.
         let may_wait = self.may_wait();
+        if may_wait && self.is_caught_up() {
+            return None;
+        }
 
         let pass = self.read_cached(broker)?;
         if self.is_complete(&pass) || !(may_wait || pass.awaits_download()) {
@@ -33,49 +36,60 @@ impl FetchPlan {
         deadline: tokio::time::Instant,
     ) -> ResponseAction {
         let began = deadline - self.wait;
+        self.activate_changed(broker);
 
         loop {
-            self.activate_changed(broker);
-
             // Register before reading. A commit then either shows in the read or wakes the waiter, so none is missed.
             // After the deadline the Fetch waits only for a sync, so every commit has to wake it, however small.
             let counts_bytes = self.follower.is_none() && self.bytes_min > 1 && !broker.clock.has_passed(deadline);
             let registration = Registration::new(&self, counts_bytes, &broker.metrics.waiting_fetches);
-            let awaits_sync = self.awaits_sync();
-            let pass = match self.read_cached(broker) {
-                Some(pass) => pass,
-                None => self.read_from_disk(broker).await,
-            };
 
             // A client expects to read a record that was acknowledged, so its sync gets a little more time.
-            let deadline = pass.deadline(broker, began, deadline);
-            let final_deadline = if awaits_sync { deadline + SYNC_WAIT_MAX } else { deadline };
-            if self.is_complete(&pass) || broker.clock.has_passed(final_deadline) || self.must_respond_early(broker) {
-                return self.respond(broker, pass);
+            let sync_wait = if self.awaits_sync() { SYNC_WAIT_MAX } else { Duration::ZERO };
+            let mut deadline = deadline;
+            let mut remote = None;
+
+            // The pass ends with this block, so a waiting Fetch keeps no records in memory and no files open.
+            if !self.is_caught_up() || self.is_due(broker, deadline + sync_wait) {
+                let pass = match self.read_cached(broker) {
+                    Some(pass) => pass,
+                    None => self.read_from_disk(broker).await,
+                };
+
+                deadline = pass.deadline(broker, began, deadline);
+                remote = pass.remote;
+                if self.is_complete(&pass) || self.is_due(broker, deadline + sync_wait) {
+                    return self.respond(broker, pass);
+                }
+
+                // With `min_bytes` 0, counting would wake the waiter at once.
+                if pass.available_bytes < self.bytes_min {
+                    registration.waiter.count(pass.available_bytes as u64);
+                }
             }
 
-            // With `min_bytes` 0, counting would wake the waiter at once.
-            if pass.available_bytes < self.bytes_min {
-                registration.waiter.count(pass.available_bytes as u64);
-            }
-
-            // A waiting Fetch must not keep records in memory or files open.
-            let remote = pass.remote;
-            drop(pass);
-
-            let mut wake_at = if counts_bytes { deadline } else { final_deadline };
+            let mut wake_at = if counts_bytes { deadline } else { deadline + sync_wait };
             if self.is_large {
                 wake_at = wake_at.min(broker.clock.deadline(MEMORY_CHECK));
             }
 
             // It does not matter which event ends the wait, because the next read decides.
             tokio::select! {
+                biased;
                 _ = tokio::time::timeout_at(wake_at, registration.waiter.woken()) => {}
                 () = self.idle_change() => {}
                 () = broker.stopping.requested() => {}
                 () = RemoteWait::over(remote, broker) => {}
             }
             drop(registration);
+            self.activate_changed(broker);
+
+            // Where one record is enough, the event has most likely completed the Fetch, which then need not register again.
+            if self.bytes_min <= 1
+                && let Some(pass) = self.try_complete(broker)
+            {
+                return self.respond(broker, pass);
+            }
         }
     }
 
@@ -84,9 +98,18 @@ impl FetchPlan {
         pass.is_urgent || (pass.available_bytes >= self.bytes_min && !pass.awaits_download())
     }
 
-    fn must_respond_early(&self, broker: &Broker) -> bool {
+    /// Whether the Fetch needs records, and no partition has any for it.
+    fn is_caught_up(&self) -> bool {
+        self.bytes_min > 0 && self.reads_nothing()
+    }
+
+    /// Whether the Fetch has to respond now, even with less than `min_bytes`.
+    fn is_due(&self, broker: &Broker, deadline: tokio::time::Instant) -> bool {
         let blocks_other_requests = self.is_large && broker.memory.is_full();
-        blocks_other_requests || broker.stopping.is_requested() || self.has_news_for_follower()
+        broker.clock.has_passed(deadline)
+            || blocks_other_requests
+            || broker.stopping.is_requested()
+            || self.has_news_for_follower()
     }
 
     fn may_wait(&self) -> bool {
