@@ -68,6 +68,10 @@ fn reads_stop_at_the_high_watermark() {
         assert_eq!(read.len(), 3);
         assert!(reader.read(Offset(6), 1000, ReadBound::HighWatermark, true).expect("reads").is_empty());
         assert!(reader.read(Offset(8), 1000, ReadBound::HighWatermark, true).expect("reads").is_empty());
+        for offset in -1..=21 {
+            let reads_nothing = reader.reads_nothing(Offset(offset), ReadBound::HighWatermark);
+            assert_eq!(reads_nothing, (6..=20).contains(&offset), "at {offset}");
+        }
         assert_eq!(reader.set_high_watermark(Offset(99)), Offset(20));
         assert_eq!(read_all(&reader, Offset(0), 1 << 20, ReadBound::LastStable).len(), 10);
         for offset in [-1, 21] {

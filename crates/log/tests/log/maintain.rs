@@ -262,6 +262,7 @@ fn a_deleted_log_gives_its_name_free_and_ends_every_read() {
     assert!(!dir.exists() && marked.is_dir());
     let deleted = reader.read(Offset(0), 100, ReadBound::LogEnd, true);
     assert!(matches!(deleted, Err(stream_log::ReadError::Deleted)));
+    assert!(!reader.reads_nothing(reader.log_end(), ReadBound::LogEnd), "a waiting Fetch has to get the error");
     stream_log::delete::remove_marked(&FileDisk, scratch.path(), &[marked]).expect("removes");
     assert_eq!(std::fs::read_dir(scratch.path()).expect("lists").count(), 0);
 }
