@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 pub(crate) use stream_client::client_properties::TIMEOUT;
+use stream_client::client_properties::bootstrap_servers;
 use stream_client::{Client, ClientConfig, parse_bootstrap};
 
 use crate::error::CliError;
 use crate::output::Format;
-use crate::properties::{ClientProperties, read_properties};
+use crate::properties::{self, ClientProperties, read_properties};
 use crate::{profile, time};
 
 /// Where the cluster is and how long to try.
@@ -63,10 +64,7 @@ impl ConnectionArguments {
     /// What the file says that this command names, or the profile of this command, or that of every command.
     fn properties(&self) -> Result<ClientProperties, CliError> {
         let file = profile::properties_file(self.command_config.as_deref(), self.profile.as_deref())?;
-        file.map_or_else(
-            || Ok(ClientProperties::default()),
-            |path| ClientProperties::load(&path).map_err(CliError::usage),
-        )
+        file.map_or_else(|| Ok(ClientProperties::default()), |path| properties::load(&path))
     }
 
     /// Where the cluster is, and who says so. A file that is named for this command counts more than the variable of every command.
@@ -84,8 +82,7 @@ impl ConnectionArguments {
     pub(crate) fn names_cluster(&self) -> Result<bool, CliError> {
         // Not as `ClientProperties`: a file for a registry alone need not be valid for brokers.
         let file = profile::properties_file(self.command_config.as_deref(), self.profile.as_deref())?;
-        let in_file =
-            file.as_deref().map(read_properties).transpose()?.and_then(|mut all| all.remove("bootstrap.servers"));
+        let in_file = file.as_deref().map(read_properties).transpose()?.and_then(|all| bootstrap_servers(&all));
         let given = [self.bootstrap_server.clone(), in_file, std::env::var(BOOTSTRAP_VARIABLE).ok()];
         Ok(given.iter().flatten().any(|servers| !servers.trim().is_empty()))
     }
@@ -104,7 +101,7 @@ pub(crate) fn client(
     timeout: Option<Duration>,
 ) -> Result<Client, CliError> {
     let properties = match properties {
-        Some(path) => ClientProperties::load(path).map_err(CliError::usage)?,
+        Some(path) => properties::load(path)?,
         None => ClientProperties::default(),
     };
     client_with(bootstrap_server, properties, timeout)

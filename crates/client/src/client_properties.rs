@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::placeholders::{Outside, Providers};
-use crate::{ClientConfig, Security, parse_bootstrap, properties};
+use crate::{ClientConfig, Security, librdkafka, parse_bootstrap, properties};
 
 /// How long an operation may take if nothing else is configured.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,12 +37,19 @@ impl ClientProperties {
                 Err(_) => Err(format!("{key}={value} is not a number of milliseconds")),
             },
         };
+
+        let mut security = Security::from_properties(&librdkafka::to_java(properties)?)
+            .map_err(|error| format!("{}: {}", librdkafka::written_as(properties, &error.key), error.problem))?;
+        if security.tls.is_some() {
+            security.warnings.extend(librdkafka::verification_warning(properties));
+        }
+
         Ok(ClientProperties {
-            bootstrap_servers: properties.get("bootstrap.servers").cloned(),
+            bootstrap_servers: bootstrap_servers(properties),
             client_id: properties.get("client.id").cloned(),
             timeout: millis("default.api.timeout.ms")?,
             request_timeout: millis("request.timeout.ms")?,
-            security: Security::from_properties(properties).map_err(|error| error.to_string())?,
+            security,
         })
     }
 
@@ -55,6 +62,19 @@ impl ClientProperties {
         config.security = self.security;
         config
     }
+}
+
+/// `bootstrap.servers`, or librdkafka's other name for it.
+pub fn bootstrap_servers(properties: &BTreeMap<String, String>) -> Option<String> {
+    let servers = properties.get("bootstrap.servers").or_else(|| properties.get("metadata.broker.list"))?;
+    let protocol = properties.get("security.protocol").map_or("PLAINTEXT", |protocol| protocol.trim());
+
+    // An address may repeat the protocol, as in SASL_SSL://host:9093. Any other scheme stays, and is refused later.
+    let addresses = servers.split(',').map(|address| match address.trim().split_once("://") {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case(protocol) => rest,
+        _ => address,
+    });
+    Some(addresses.collect::<Vec<_>>().join(","))
 }
 
 /// The client configuration in a properties file, which must have `bootstrap.servers`.
@@ -99,7 +119,8 @@ pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, String> 
 }
 
 fn pairs(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let properties = properties::parse(text).map_err(|error| format!("line {}: {}", error.line, error.problem))?;
+    let properties = properties::parse(&librdkafka::escape_credentials(text))
+        .map_err(|error| format!("line {}: {}", error.line, error.problem))?;
     Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
 }
 

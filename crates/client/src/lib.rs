@@ -17,6 +17,8 @@ mod error;
 mod group;
 pub mod http;
 mod leader;
+pub mod librdkafka;
+pub mod login_file;
 mod metadata;
 mod negotiation;
 mod new_topics;

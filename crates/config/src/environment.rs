@@ -151,7 +151,7 @@ pub(crate) fn read(
         } else if name == "KAFKA_CREATE_TOPICS" {
             environment.names_topics = !text.trim().is_empty();
         } else if name == login_file::VARIABLE {
-            environment.login_file = login_file::named_in(&text);
+            environment.login_file = stream_client::login_file::named_in(&text);
         } else if let Some(rest) = name.strip_prefix("KAFKA_CFG_") {
             environment.bitnami = true;
             bitnami.push(EnvironmentSetting { key: bitnami_key_of(rest), text, source, certain: true });

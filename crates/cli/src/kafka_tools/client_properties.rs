@@ -9,7 +9,7 @@ use stream_client::Client;
 
 use super::error::ToolError;
 use crate::connection;
-use crate::properties::{ClientProperties, read_properties};
+use crate::properties::{ClientProperties, add_jaas_login, read_properties};
 
 /// Where properties come from; each option under the name that it has and under those that it had.
 #[derive(Debug, Args)]
@@ -57,6 +57,7 @@ impl Properties {
     pub(super) fn client(&self, servers: &str, name: &str, timeout: Option<Duration>) -> Result<Client, ToolError> {
         let mut properties = self.0.clone();
         properties.entry("client.id".to_owned()).or_insert_with(|| name.to_owned());
+        add_jaas_login(&mut properties)?;
         let properties = ClientProperties::of(&properties).map_err(ToolError::Usage)?;
         Ok(connection::client_with(servers, properties, timeout)?)
     }
