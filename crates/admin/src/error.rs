@@ -168,7 +168,9 @@ fn one_line(text: &str) -> String {
 /// What to do about an error.
 fn advice(error: &ClientError) -> &'static str {
     use ErrorCode::*;
+    const THROTTLED: &str = "use a longer --timeout, or raise the quota with 'hanzo-stream configs alter'";
     match error {
+        ClientError::NoAnswer { is_throttled: true, .. } => THROTTLED,
         ClientError::Connect { reason, .. } if reason.contains("TLS") => "",
         ClientError::Connect { .. } => "is a broker running there? --bootstrap-server HOST:PORT names another",
         ClientError::NoAnswer { .. } => {
@@ -187,6 +189,7 @@ fn advice(error: &ClientError) -> &'static str {
             Some(UnknownTopicOrPartition | UnknownTopicId) => {
                 "'hanzo-stream topics list' lists topics, and 'hanzo-stream topics create NAME' creates one"
             }
+            Some(ThrottlingQuotaExceeded) => THROTTLED,
             Some(TopicAlreadyExists) => "--if-not-exists ignores this error",
             Some(SecurityDisabled) => "the broker has no authorizer: set authorizer.class.name there",
             Some(ResourceNotFound) => "'hanzo-stream users list' lists users",

@@ -16,6 +16,7 @@ use stream_codec::{DecodeError, Decoder, EncodeError, Message, Segment, Str};
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use stream_wire::header::{RequestHeader, decode_response_header};
+use stream_wire::throttle::{self, Place};
 use stream_wire::{ApiKey, Request, frame};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -92,6 +93,8 @@ struct State {
     waiting: VecDeque<Waiter>,
     answers: usize,
     closed: Option<Closed>,
+    /// The broker reads no request before then (KIP-219).
+    throttled_until: Option<Instant>,
 }
 
 /// Why a connection ended.
@@ -208,6 +211,7 @@ impl Connection {
             body = self.exchange(ApiKey::ApiVersions, version, &encode, wait).await?;
         }
         let response = self.decode::<ApiVersionsRequest>(&mut body, version)?;
+        self.note_throttle(response.throttle_time_ms);
         if let Some(expected) = expected.filter(|_| response.error_code == ErrorCode::RebootstrapRequired.code()) {
             return Err(ClientError::WrongNode { address: self.address.clone(), expected: expected.clone() });
         }
@@ -296,12 +300,15 @@ impl Connection {
             let bytes = match timeout(wait, answer).await {
                 Ok(Ok(bytes)) => bytes,
                 Ok(Err(_)) => return Err(self.disconnected()),
-                Err(_) => {
-                    return Err(ClientError::NoAnswer { address: self.address.clone(), api: key.name(), waited: wait });
-                }
+                Err(_) => return Err(self.timed_out(key, wait)),
             };
             let mut decoder = Decoder::new(bytes);
             decode_response_header(&mut decoder, key, version).map_err(|source| self.malformed(key, source))?;
+            if let Some(Place::AfterStart(offset)) = throttle::place(key, version)
+                && let Some(field) = decoder.rest().get(offset..).and_then(|rest| rest.first_chunk::<4>())
+            {
+                self.note_throttle(i32::from_be_bytes(*field));
+            }
             Ok(decoder)
         })
     }
@@ -336,6 +343,18 @@ impl Connection {
 
     pub(crate) fn decode<R: Request>(&self, body: &mut Decoder, version: i16) -> Result<R::Response, ClientError> {
         R::Response::decode(body, version).map_err(|source| self.malformed(R::KEY, source))
+    }
+
+    /// Remembers a response's throttle time, to explain a later timeout. Callers do this if the field has no fixed position.
+    pub(crate) fn note_throttle(&self, throttle_time_ms: i32) {
+        if let Ok(millis @ 1..) = u64::try_from(throttle_time_ms) {
+            self.shared.state.lock().throttled_until = Some(Instant::now() + Duration::from_millis(millis));
+        }
+    }
+
+    fn timed_out(&self, key: ApiKey, waited: Duration) -> ClientError {
+        let is_throttled = self.shared.state.lock().throttled_until.is_some_and(|until| until > Instant::now());
+        ClientError::NoAnswer { address: self.address.clone(), api: key.name(), waited, is_throttled }
     }
 
     fn disconnected(&self) -> ClientError {

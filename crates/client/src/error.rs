@@ -68,7 +68,7 @@ pub enum ClientError {
         reason: String,
     },
     /// No answer in time.
-    #[error("{address} did not respond to {api} within {} ms", .waited.as_millis())]
+    #[error("{address} {}", timeout_text(api, *waited, *is_throttled))]
     NoAnswer {
         /// The broker's address.
         address: String,
@@ -76,6 +76,8 @@ pub enum ClientError {
         api: &'static str,
         /// How long.
         waited: Duration,
+        /// Whether a quota holds the request back. It may still take effect, so this is no refusal.
+        is_throttled: bool,
     },
     /// An address that cannot be one.
     #[error("'{address}' is not an address: write HOST:PORT")]
@@ -137,6 +139,15 @@ pub enum ClientError {
         /// What is wrong with them.
         reason: String,
     },
+}
+
+fn timeout_text(api: &str, waited: Duration, is_throttled: bool) -> String {
+    let millis = waited.as_millis();
+    if is_throttled {
+        format!("throttled {api} for more than {millis} ms: THROTTLING_QUOTA_EXCEEDED")
+    } else {
+        format!("did not respond to {api} within {millis} ms")
+    }
 }
 
 /// Kafka's name for an error code; its number, if it is a new one.

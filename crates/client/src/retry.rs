@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use stream_types::ErrorCode;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::error::ClientError;
 
@@ -37,12 +38,35 @@ impl Retry {
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
         Ok(())
     }
+
+    /// As [`Retry::after`], for a change that `controller_mutation_rate` may have refused (KIP-599).
+    pub(crate) async fn after_mutation(
+        &mut self,
+        mut error: ClientError,
+        throttle_time_ms: i32,
+        request_timeout: Duration,
+    ) -> Result<(), ClientError> {
+        if error.code() != Some(ErrorCode::ThrottlingQuotaExceeded) {
+            return self.after(error).await;
+        }
+
+        if let ClientError::Refused { message, .. } = &mut error {
+            *message = Some(format!("controller_mutation_rate allows the next change in {throttle_time_ms} ms"));
+        }
+        let throttle = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap_or(0));
+        if throttle >= self.left().max(request_timeout) {
+            return Err(error);
+        }
+
+        // A retry that waited at the broker instead could take effect after the client has given up.
+        self.after(error).await?;
+        sleep(throttle).await;
+        Ok(())
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use stream_types::ErrorCode;
-
     use super::*;
 
     #[tokio::test(flavor = "current_thread")]

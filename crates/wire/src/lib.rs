@@ -6,6 +6,7 @@
 pub mod api;
 pub mod frame;
 pub mod header;
+pub mod throttle;
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;

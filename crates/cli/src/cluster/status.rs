@@ -127,6 +127,7 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         address: client.config().bootstrap.join(","),
         api: "DescribeCluster and Metadata",
         waited: within,
+        is_throttled: false,
     };
     let (cluster, topics) = timeout_at(deadline, asked).await.unwrap_or_else(|_| Err(silent())).tried(tried)?;
     let (quorum, mut brokers, of_fenced) = tokio::join!(

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use stream_client::ClientError;
+use stream_types::ErrorCode;
 
 use crate::error::CliError;
 
@@ -36,6 +37,7 @@ impl fmt::Display for ToolError {
         match self {
             ToolError::Usage(message) | ToolError::Failed(message) => f.write_str(message),
             ToolError::Cluster(error) => match &**error {
+                error if error.code() == Some(ErrorCode::ThrottlingQuotaExceeded) => write!(f, "{error}"),
                 // The broker's explanation is what Kafka's tools print.
                 ClientError::Refused { message: Some(message), .. } => f.write_str(message),
                 error => write!(f, "{error}"),

@@ -42,7 +42,9 @@ impl Client {
             let result = response.results.into_iter().next().unwrap_or_default();
             match ClientError::check(what.as_str(), result.error_code, result.error_message.as_deref()) {
                 Ok(()) => return Ok(()),
-                Err(error) => retry.after(error).await?,
+                Err(error) => {
+                    retry.after_mutation(error, response.throttle_time_ms, self.config().request_timeout).await?;
+                }
             }
         }
     }

@@ -80,7 +80,9 @@ impl Client {
                         replication_factor: result.replication_factor,
                     });
                 }
-                Err(error) => retry.after(error).await?,
+                Err(error) => {
+                    retry.after_mutation(error, response.throttle_time_ms, self.config().request_timeout).await?;
+                }
             }
         }
     }

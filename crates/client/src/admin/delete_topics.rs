@@ -34,7 +34,9 @@ impl Client {
                     self.note_deleted(name);
                     return Ok(());
                 }
-                Err(error) => retry.after(error).await?,
+                Err(error) => {
+                    retry.after_mutation(error, response.throttle_time_ms, self.config().request_timeout).await?;
+                }
             }
         }
     }

@@ -121,6 +121,7 @@ async fn send(
         return Ok(None);
     }
     let response = connection.call(&request, version, shared.client.config().request_timeout).await?;
+    connection.note_throttle(response.throttle_time_ms);
     Ok(Some((response, ids)))
 }
 

@@ -69,7 +69,12 @@ impl Connections {
         };
         let address = connection.address().clone();
         let request = self.request(&address, method, path, body);
-        let late = |_| ClientError::NoAnswer { address: address.authority(), api: "the request", waited: self.timeout };
+        let late = |_| ClientError::NoAnswer {
+            address: address.authority(),
+            api: "the request",
+            waited: self.timeout,
+            is_throttled: false,
+        };
         let (status, answer) =
             timeout(self.timeout, connection.ask(request, ANSWER_BYTES_MAX)).await.map_err(late)??;
         self.resting.lock().push((connection, Instant::now()));

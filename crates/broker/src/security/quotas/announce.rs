@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use stream_wire::api::ApiKey;
 use stream_wire::header;
+use stream_wire::throttle::{Place, place};
 
 use crate::net::{OutputSegment, Response};
 
@@ -13,17 +14,6 @@ const THROTTLE_BYTES: usize = 4;
 const ERROR_CODE_BYTES: usize = 2;
 /// A key and two versions.
 const API_BYTES: usize = 6;
-
-/// Where `throttle_time_ms` stands in a body.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Place {
-    /// So many bytes after its start.
-    AfterStart(usize),
-    /// Behind the list of APIs, which comes behind the error code.
-    AfterApis,
-    /// Last, before the tagged fields of flexible versions.
-    Last,
-}
 
 /// Sets `throttle_time_ms` to at least `millis`, where the answer has the field.
 pub(super) fn throttle_time(response: &mut Response, api: ApiKey, version: i16, millis: i32) {
@@ -80,35 +70,6 @@ fn apis_bytes(bytes: &[u8], is_flexible: bool) -> Option<usize> {
         }
     }
     None
-}
-
-fn place(api: ApiKey, version: i16) -> Option<Place> {
-    let since = match api {
-        ApiKey::ApiVersions => return (version >= 1).then_some(Place::AfterApis),
-        ApiKey::Produce | ApiKey::CreateDelegationToken | ApiKey::DescribeDelegationToken => return Some(Place::Last),
-        ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => return Some(Place::AfterStart(2 + 8)),
-        ApiKey::OffsetDelete => return Some(Place::AfterStart(2)),
-        // They have no such field.
-        ApiKey::SaslHandshake
-        | ApiKey::SaslAuthenticate
-        | ApiKey::DescribeQuorum
-        | ApiKey::WriteTxnMarkers
-        | ApiKey::InitializeShareGroupState
-        | ApiKey::ReadShareGroupState
-        | ApiKey::WriteShareGroupState
-        | ApiKey::DeleteShareGroupState
-        | ApiKey::ReadShareGroupStateSummary => return None,
-        ApiKey::Metadata | ApiKey::OffsetCommit | ApiKey::OffsetFetch => 3,
-        ApiKey::ListOffsets | ApiKey::JoinGroup => 2,
-        ApiKey::FindCoordinator
-        | ApiKey::Heartbeat
-        | ApiKey::LeaveGroup
-        | ApiKey::SyncGroup
-        | ApiKey::DescribeGroups
-        | ApiKey::ListGroups => 1,
-        _ => 0,
-    };
-    (version >= since && api.api().listeners.broker).then_some(Place::AfterStart(0))
 }
 
 #[cfg(test)]
