@@ -85,11 +85,29 @@ def test_filters_compare_exactly(node, topic_name):
         (f"amount>{LARGE}", [LARGER]),
         ("amount=c58=", ["295.99"]),
         ("$[?@ > 100]", AMOUNTS[4:]),
+        (f"$[?@ > {LARGE}]", [LARGER]),
+        (f"$[?{LARGE} == @]", [LARGE]),
+        ("$[?@ > -0.0500000000000000000001 && @ < 1e-400]", ["-0.05", "0.00"]),
+        ("$[?@ > 99.9999999999999999999 && @ < 295.9900000000000000001]", ["100.00", "295.99"]),
+        ("$[?@ == 'c58=']", ["295.99"]),
+        ("$[?@ > 100]=c58=", ["295.99"]),
     ]:
         assert consume(node, topic, "--decimals", "--where", where) == payments(*expected), where
         found = console_of(node).api().get(f"/topics/{topic}/messages?" + urlencode({"where": where, "order": "oldest"}))
         assert [AMOUNTS[message["offset"]] for message in found["records"]] == expected, where
     assert consume(node, topic, "--decode", "--where", "amount=295.99") == payments('"c58="')
+
+
+def test_selectors_compare_fields_exactly_and_keep_indexes_and_lengths(node, topic_name):
+    topic = topic_with(node, topic_name(), record(v2={"type": "array", "items": MONEY}))
+    lines = [f'{{"v2":[{LARGE},{last}]}}' for last in (LARGE, LARGER)]
+    produce(node, topic, *lines)
+
+    for where, expected in [
+        ("$[?@[0] == @[-1]]", lines[:1]),
+        ("$[?length($.v2) == 2 && count(@[0,-1]) > 1.5 && @[0] < @[-1]]", lines[1:]),
+    ]:
+        assert consume(node, topic, "--decimals", "--where", where) == expected, where
 
 
 def test_input_is_never_rounded_and_a_string_is_base64(node, topic_name):

@@ -36,6 +36,11 @@ impl ExactJson {
         self.literals.get(&address(field)).map(String::as_str)
     }
 
+    /// The texts of all numbers, in no particular order.
+    pub(crate) fn literals(&self) -> impl Iterator<Item = &str> {
+        self.literals.values().map(String::as_str)
+    }
+
     /// A field within [`ExactJson::root`] as JSON text.
     pub(crate) fn print(&self, field: &Value) -> String {
         match field {

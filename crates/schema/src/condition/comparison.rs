@@ -86,8 +86,8 @@ impl Comparison {
 
     pub(super) fn holds(&self, value: &RecordJson) -> bool {
         let is_numeric = matches!(&self.test, Some((_, Operand { json: Some(Value::Number(_)), .. })));
-        let json = value.form(is_numeric || self.path.compares_numbers);
-        let fields = self.path.select(json.root());
+        let json = value.form(is_numeric);
+        let fields = value.select(&self.path, is_numeric);
         let Some((operator, operand)) = &self.test else { return !fields.is_empty() };
 
         fields.iter().any(|field| {

@@ -8,6 +8,7 @@
 //! `path=text` also matches a field that is exactly `text`, whatever quotes, spaces or operators that contains.
 
 mod comparison;
+mod exact_selector;
 mod path;
 mod record_json;
 mod syntax;
@@ -69,8 +70,8 @@ impl Where {
     /// Whether a value matches.
     #[must_use]
     pub fn finds(&self, value: &RecordJson) -> bool {
-        let plain = value.form(false).root();
-        let is_verbatim = |(path, text): &(FieldPath, String)| path.select(plain).iter().any(|field| *field == text);
+        let is_verbatim =
+            |(path, text): &(FieldPath, String)| value.select(path, false).iter().any(|field| *field == text);
         self.alternatives.iter().any(|all| all.iter().all(|comparison| comparison.holds(value)))
             || self.verbatim.as_ref().is_some_and(is_verbatim)
     }
@@ -110,7 +111,7 @@ impl MissHint {
             *held = *held || comparison.holds(value);
             if example.is_none() {
                 let json = value.form(true);
-                let field = comparison.path.select(json.root()).first().map(|field| json.print(field));
+                let field = value.select(&comparison.path, true).first().map(|field| json.print(field));
                 *example = field.map(|field| crate::text::shortened(field, Self::EXAMPLE_BYTES_MAX));
             }
         }

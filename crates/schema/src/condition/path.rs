@@ -6,7 +6,9 @@ use std::str::FromStr;
 use serde_json::Value;
 use serde_json_path::JsonPath;
 
+use super::exact_selector::{compares_only_text, with_short_numbers};
 use super::{FILTER_BYTES_MAX, syntax};
+use crate::exact_json::ExactJson;
 
 /// `$.a.b`, `a.b`, `a.$b`, `a."b c"`, `items[0].price`, `items.0.price`, `items[].price` or `/items/0/price`.
 #[derive(Clone, Debug)]
@@ -16,8 +18,8 @@ pub struct FieldPath {
     text: String,
     /// How often the path may walk through the whole value for each part of it.
     inner_walks: u32,
-    /// Whether it has a selector such as `[?@.price > 3]`.
-    pub(super) compares_numbers: bool,
+    /// The path in RFC 9535, if it has a selector such as `[?@.price > 3]`.
+    with_selector: Option<String>,
 }
 
 impl FromStr for FieldPath {
@@ -37,13 +39,11 @@ impl FromStr for FieldPath {
         // The first `..` is one walk, and so is the first `$`.
         let bare: String = syntax::unquoted(&standard).map(|(_, c, _)| c).collect();
         let walks = bare.matches("..").count().saturating_sub(1) + bare.matches('$').count().saturating_sub(1);
-        let compares_numbers =
-            bare.split_once('?').is_some_and(|(_, test)| test.contains(|c: char| matches!(c, '0'..='9' | '<' | '>')));
         Ok(FieldPath {
             path,
             text: text.to_owned(),
             inner_walks: u32::try_from(walks).unwrap_or(u32::MAX),
-            compares_numbers,
+            with_selector: bare.contains('?').then_some(standard),
         })
     }
 }
@@ -61,6 +61,18 @@ impl FieldPath {
         self.path.query(value).all()
     }
 
+    /// JSON Pointers to the fields that its selectors choose; none if it has no selector.
+    pub(super) fn locate(&self, plain: &Value, with_decimals: &ExactJson) -> Option<Vec<String>> {
+        let standard = self.with_selector.as_deref()?;
+        if compares_only_text(standard) {
+            return Some(pointers(&self.path, plain));
+        }
+        Some(match with_short_numbers(standard, with_decimals) {
+            Some((path, value)) => pointers(&path, &value),
+            None => pointers(&self.path, with_decimals.root()),
+        })
+    }
+
     /// An upper bound of the steps for a value of this size.
     #[must_use]
     pub fn steps(&self, bytes: usize) -> usize {
@@ -72,6 +84,10 @@ impl FieldPath {
     pub fn split_list(list: &str) -> Vec<&str> {
         syntax::split(list, [","]).into_iter().map(str::trim).filter(|path| !path.is_empty()).collect()
     }
+}
+
+fn pointers(path: &JsonPath, value: &Value) -> Vec<String> {
+    path.query_located(value).locations().map(|location| location.to_json_pointer()).collect()
 }
 
 /// Rewrites a short spelling in RFC 9535.

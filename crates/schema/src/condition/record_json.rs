@@ -25,8 +25,17 @@ impl RecordJson {
     /// The fields at a path: strings as they are, anything else as JSON.
     pub fn texts<'a>(&'a self, path: &FieldPath, shows_decimals: bool) -> impl Iterator<Item = String> + use<'a> {
         let json = self.form(shows_decimals);
-        let fields = path.select(json.root()).into_iter();
+        let fields = self.select(path, shows_decimals).into_iter();
         fields.map(move |field| field.as_str().map_or_else(|| json.print(field), str::to_owned))
+    }
+
+    /// The fields at a path, within one form. A selector chooses the same fields in both.
+    pub(super) fn select(&self, path: &FieldPath, shows_decimals: bool) -> Vec<&Value> {
+        let root = self.form(shows_decimals).root();
+        match self.with_decimals.as_ref().and_then(|json| path.locate(self.plain.root(), json)) {
+            Some(pointers) => pointers.iter().filter_map(|pointer| root.pointer(pointer)).collect(),
+            None => path.select(root),
+        }
     }
 
     pub(super) fn form(&self, shows_decimals: bool) -> &ExactJson {
