@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use clap_complete::ArgValueCandidates;
-use stream_admin::record::records;
+use stream_admin::record::{offsets, records};
 use stream_client::{
     Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, OffsetSpec, StartAt,
     Topic,
@@ -242,7 +242,11 @@ impl ConsumeArguments {
     }
 
     fn has_end(&self) -> bool {
-        self.exit_at_end || self.until.is_some() || self.until_offset.is_some()
+        self.exit_at_end || self.has_until()
+    }
+
+    fn has_until(&self) -> bool {
+        self.until.is_some() || self.until_offset.is_some()
     }
 
     fn end(&self) -> OffsetSpec {
@@ -263,7 +267,7 @@ impl Silence {
     fn new(topics: &[Topic], arguments: &ConsumeArguments) -> Silence {
         let is_new_only = arguments.group.is_none() && arguments.offset.is_none() && !arguments.from_beginning;
         let advice = if is_new_only { "--from-beginning also prints older ones, " } else { "" };
-        Silence { is_over: arguments.has_end() || !io::stderr().is_terminal(), topics: what(topics), advice }
+        Silence { is_over: arguments.has_until() || !io::stderr().is_terminal(), topics: what(topics), advice }
     }
 
     fn explain(&mut self, printed: u64) {
@@ -341,7 +345,17 @@ async fn alone(
     let arguments = printer.arguments;
     let tried = || format!("consuming {}", what(topics));
     let partitions = partitions(topics, &arguments.partition)?;
-    printer.ends = Ends::find(client, arguments, &partitions).await?;
+    let log_ends = if arguments.has_end() { Some(offsets(client, &partitions, arguments.end()).await?) } else { None };
+    if let Some(log_ends) = &log_ends
+        && arguments.has_until()
+    {
+        printer.ends = Ends::new(arguments, log_ends)?;
+    }
+    let is_at_end = |consumer: &Consumer| {
+        let Some(ends) = &log_ends else { return false };
+        consumer.positions().iter().all(|(partition, at)| ends.get(partition).is_none_or(|end| at >= end))
+    };
+
     let options = ConsumerOptions { read_committed: arguments.read_committed, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
     let starts = match arguments.tail {
@@ -353,15 +367,18 @@ async fn alone(
     let mut silence = Silence::new(topics, arguments);
     let silent_until = tokio::time::Instant::now() + Silence::PATIENCE;
     loop {
-        let is_at_end = arguments.has_end() && printer.ends.unassign_finished(&mut consumer);
-        if printer.is_done() || is_at_end {
+        if arguments.has_until() {
+            printer.ends.unassign_finished(&mut consumer);
+        }
+        if printer.is_done() || is_at_end(&consumer) {
             return Ok(());
         }
         // Batches may end in records that nobody sees: the end is looked for again after a while.
         let pause = tokio::time::sleep(Duration::from_millis(100));
         tokio::select! {
             batch = consumer.next() => {
-                let added = printer.add_ready(&batch.tried(tried)?, || consumer.next_ready()).await;
+                let next_ready = || if is_at_end(&consumer) { None } else { consumer.next_ready() };
+                let added = printer.add_ready(&batch.tried(tried)?, next_ready).await;
                 printer.write().await.and(added)?;
             }
             () = &mut stop => return Ok(()),

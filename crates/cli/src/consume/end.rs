@@ -1,9 +1,8 @@
-//! Where reading ends: `--exit-at-end`, `--until` and `--until-offset`.
+//! Where reading ends: `--until` and `--until-offset`.
 
 use std::collections::BTreeMap;
 
-use stream_admin::record::offsets;
-use stream_client::{Client, Consumer, wall_millis};
+use stream_client::{Consumer, wall_millis};
 
 use super::ConsumeArguments;
 use super::start::{Partition, Start};
@@ -15,7 +14,7 @@ use crate::time::parse_moment;
 const LATER_RECORDS_MAX: u32 = 1000;
 const DISORDER_MS: i64 = 60_000;
 
-/// Empty if reading never ends.
+/// Empty without those options.
 #[derive(Default)]
 pub(super) struct Ends(BTreeMap<Partition, End>);
 
@@ -29,25 +28,17 @@ pub(super) struct End {
 }
 
 impl Ends {
-    pub(super) async fn find(
-        client: &Client,
-        arguments: &ConsumeArguments,
-        partitions: &[Partition],
-    ) -> Result<Ends, CliError> {
-        let mut ends = Ends::default();
-        if !arguments.has_end() {
-            return Ok(ends);
-        }
-
+    pub(super) fn new(arguments: &ConsumeArguments, log_ends: &BTreeMap<Partition, i64>) -> Result<Ends, CliError> {
         let until = last_timestamp(arguments)?;
         let last_offset = arguments.until_offset.unwrap_or(i64::MAX);
         if matches!(arguments.offset, Some(Start::Offset(first)) if first > last_offset) {
             return Err(CliError::usage("--until-offset is lower than --offset: swap them"));
         }
 
-        for (partition, log_end) in offsets(client, partitions, arguments.end()).await? {
+        let mut ends = Ends::default();
+        for (partition, &log_end) in log_ends {
             let offset = log_end.min(last_offset.saturating_add(1));
-            ends.0.insert(partition, End { offset, until, later_records: 0 });
+            ends.0.insert(partition.clone(), End { offset, until, later_records: 0 });
         }
         Ok(ends)
     }
@@ -56,17 +47,13 @@ impl Ends {
         self.0.get_mut(partition)
     }
 
-    /// Stops fetching the partitions that have reached their ends. Returns whether all have.
-    pub(super) fn unassign_finished(&self, consumer: &mut Consumer) -> bool {
-        let mut are_all_finished = true;
+    /// Stops fetching the partitions that have reached their ends.
+    pub(super) fn unassign_finished(&self, consumer: &mut Consumer) {
         for (partition, position) in consumer.positions() {
             if self.0.get(&partition).is_none_or(|end| position >= end.offset) {
                 consumer.unassign(&partition);
-            } else {
-                are_all_finished = false;
             }
         }
-        are_all_finished
     }
 }
 
