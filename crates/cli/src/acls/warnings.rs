@@ -1,19 +1,33 @@
-//! Warns of new ACLs whose principal names nobody. They are still added, as in Kafka: the brokers may be configured for them later.
+//! Warns of new ACLs whose principal or resource matches nothing. They are still added, as in Kafka: the brokers may be configured for them later.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use stream_client::{Client, ConfigResource};
+use stream_client::{Acl, Client, ConfigResource};
 use stream_security::Principal;
 use tokio::time::timeout;
 
+use super::plan::{looks_like_pattern, probable_prefix};
 use crate::output::escaped;
 
 const GROUPS_CLAIM_KEY: &str = "hanzo.oauth.groups.claim.name";
 /// How long a warning may delay the command.
 const CONFIG_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Prints one line for each such principal.
+/// Prints one line for each resource name such as `app.*`, with the options of `kafka-acls` that were probably meant.
+pub(crate) fn warn_of_patterns(acls: &[Acl]) {
+    let names: BTreeSet<&str> =
+        acls.iter().filter(|acl| looks_like_pattern(acl)).map(|acl| acl.name.as_str()).collect();
+    for name in names {
+        let advice = match probable_prefix(name) {
+            "" | "." => "the only wildcard is '*' alone".to_owned(),
+            prefix => format!("to match a prefix, give '{}' with --resource-pattern-type prefixed", escaped(prefix)),
+        };
+        eprintln!("WARN '{}' is a literal name, not a pattern; {advice}", escaped(name));
+    }
+}
+
+/// Prints one line for each principal that names nobody.
 pub(crate) async fn warn_of_unmatched(client: &Client, principals: BTreeSet<&str>) {
     for warning in unmatched(client, principals).await {
         eprintln!("WARN {}", escaped(&warning));

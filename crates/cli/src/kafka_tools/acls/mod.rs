@@ -12,7 +12,7 @@ use self::entries::{Entry, Pattern};
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
-use crate::acls::warnings::warn_of_unmatched;
+use crate::acls::warnings::{warn_of_patterns, warn_of_unmatched};
 use crate::output::print_raw;
 
 /// Arguments of `kafka-acls`.
@@ -186,6 +186,7 @@ impl Acls {
                 added.extend(new);
             }
         }
+        warn_of_patterns(&added);
         warn_of_unmatched(client, added.iter().map(|acl| acl.principal.as_str()).collect()).await;
         Ok(())
     }
