@@ -33,8 +33,8 @@ def node(shared_one_node):
 def commands(*path: str) -> Iterator[tuple[str, str]]:
     """Each command below `path`, with its help."""
     text = subprocess.run([release_binary(), *path, "--help"], capture_output=True, text=True, timeout=SECONDS, check=True).stdout
-    if listed := re.search(r"^Commands:\n(.*?)\n\n", text, re.DOTALL | re.MULTILINE):
-        for name in re.findall(r"^  (?!help\b)(\S+)", listed[1], re.MULTILINE):
+    if listed := re.findall(r"^(?:Commands|[\w ]+ commands):\n(.*?)\n\n", text, re.DOTALL | re.MULTILINE):
+        for name in re.findall(r"^  (?!help\b)(\S+)", "\n".join(listed), re.MULTILINE):
             yield from commands(*path, name)
     else:
         yield " ".join(path), text

@@ -99,7 +99,7 @@ def alerts() -> set[str]:
 def leaves(*command: str) -> list[tuple[str, ...]]:
     """The commands that have none below them."""
     text = subprocess.run([release_binary(), *command, "--help"], capture_output=True, text=True, timeout=30).stdout
-    below = text.partition("\nCommands:\n")[2].partition("\n\n")[0]
+    below = "\n".join(re.findall(r"^(?:Commands|[\w ]+ commands):\n(.*?)\n\n", text, re.DOTALL | re.MULTILINE))
     names = [name for name in re.findall(r"^  ([a-z][a-z-]*)", below, re.MULTILINE) if name != "help"]
     return [leaf for name in names for leaf in leaves(*command, name)] or [command]
 

@@ -2,6 +2,7 @@
 
 pub mod adopt;
 pub mod ephemeral;
+pub mod help;
 pub mod offline;
 mod platform;
 pub mod process;

@@ -11,7 +11,7 @@ use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions};
-use stream_server::process;
+use stream_server::{help, process};
 use stream_types::WallMillis;
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
@@ -319,7 +319,7 @@ fn main() -> ExitCode {
         return status;
     }
     stream_cli::answer_shell(CommandLine::command);
-    let command = numbers_are_values(CommandLine::command());
+    let command = help::with_groups(numbers_are_values(CommandLine::command()));
     let words = connection_options_last(&command, std::env::args_os());
     let parsed = command.try_get_matches_from(words);
     let parsed = parsed.and_then(|mut matches| CommandLine::from_arg_matches_mut(&mut matches));
