@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::links::SIDEBAR;
 use crate::repository::{File, Offence, Repository};
 use crate::source::Rust;
 
@@ -14,10 +15,10 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
     offences
 }
 
-/// A markdown file begins with its one title.
+/// A markdown file begins with its one title. The sidebar has one for each part of the book.
 fn titles(repository: &Repository) -> Vec<Offence> {
     let mut offences = Vec::new();
-    for file in repository.files.iter().filter(|file| file.path.ends_with(".md")) {
+    for file in repository.files.iter().filter(|file| file.path.ends_with(".md") && file.path != SIDEBAR) {
         let mut in_code = false;
         let mut titles = 0;
         for line in file.text.lines() {

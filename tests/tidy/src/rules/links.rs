@@ -5,6 +5,8 @@ use std::path::Path;
 use crate::repository::{File, Offence, Repository, root};
 
 const INDEX: &str = "docs/README.md";
+/// mdBook's sidebar, which is not a page itself. `tests/manual` checks that it is complete.
+pub(super) const SIDEBAR: &str = "docs/SUMMARY.md";
 
 /// Broken links, and pages that the index lacks.
 pub fn check(repository: &Repository) -> Vec<Offence> {
@@ -17,7 +19,10 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
             offences.extend(broken.map(|target| Offence::new(&file.path, number, format!("broken link to {target}"))));
         }
         let is_manual = |page: &str| !page.contains('/') || page.starts_with("reference/");
-        let page = file.path.strip_prefix("docs/").filter(|page| is_manual(page) && file.path != INDEX);
+        let page = file
+            .path
+            .strip_prefix("docs/")
+            .filter(|page| is_manual(page) && file.path != INDEX && file.path != SIDEBAR);
         if page.is_some_and(|page| !index.contains(&format!("]({page})"))) {
             offences.push(Offence::new(INDEX, 0, format!("{} is not listed", file.path)));
         }
