@@ -3,6 +3,7 @@
 //! What was written is published to readers at once; that it is committed is for others to say.
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use stream_codec::batch::{Batch, BatchHeader, HEADER_BYTES, Marker, TimestampType, check_checksum};
 use stream_types::{LeaderEpoch, Now, Offset, ProducerId, WallMillis, planted};
 
@@ -60,7 +61,10 @@ impl Placed {
 }
 
 /// Producers as they were before a group of batches.
-pub(crate) type Undo = Vec<(ProducerId, Option<Entry>)>;
+pub(crate) type Undo = SmallVec<[(ProducerId, Option<Entry>); 1]>;
+
+/// One result for each batch, in their order.
+type AppendResults = SmallVec<[Result<Appended, AppendError>; 1]>;
 
 impl Log {
     /// As [`Log::append_each`], for batches of one origin.
@@ -71,7 +75,7 @@ impl Log {
         batches: Vec<CheckedBatch>,
         origin: AppendOrigin,
     ) -> Vec<Result<Appended, AppendError>> {
-        self.append_each(now, epoch, batches.into_iter().map(|batch| (batch, origin)))
+        self.append_each(now, epoch, batches.into_iter().map(|batch| (batch, origin))).into_vec()
     }
 
     /// Appends batches as the leader of epoch `epoch`, in order, each independently of the others: one
@@ -81,9 +85,9 @@ impl Log {
         now: Now,
         epoch: LeaderEpoch,
         batches: impl ExactSizeIterator<Item = (CheckedBatch, AppendOrigin)>,
-    ) -> Vec<Result<Appended, AppendError>> {
+    ) -> AppendResults {
         self.prepare_dedup(now);
-        let mut answers = Vec::with_capacity(batches.len());
+        let mut answers = AppendResults::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
         let mut failure = None;
         for (batch, origin) in batches {
@@ -95,7 +99,8 @@ impl Log {
             }
             let last_offset = group.next_offset.plus(i64::from(batch.header.last_offset_delta));
             if !group.has_room(size, last_offset, self.config.segment_bytes_max) {
-                failure = self.append_group(&mut group, now.wall, &mut answers).or(failure);
+                failure = self.append_group(&group, now.wall, &mut answers).or(failure);
+                group = Group::new(self.log_end(), group.log_start);
             }
             if let Some(error) = failure.as_ref().filter(|_| batch.header.has_producer_id()) {
                 // It must not overtake a batch of its producer that could not be written.
@@ -113,7 +118,7 @@ impl Log {
             }
             answers.push(answer);
         }
-        self.append_group(&mut group, now.wall, &mut answers);
+        self.append_group(&group, now.wall, &mut answers);
         self.publish_dedup(now);
         answers
     }
@@ -247,10 +252,10 @@ impl Log {
         }
     }
 
-    /// Writes a group and empties it; if that fails, the error is the answer to all of its batches, and to those that were judged by them.
+    /// Writes a group; if that fails, the error is the answer to all of its batches, and to those that were judged by them.
     fn append_group(
         &mut self,
-        group: &mut Group,
+        group: &Group,
         now: WallMillis,
         answers: &mut [Result<Appended, AppendError>],
     ) -> Option<AppendError> {
@@ -258,10 +263,9 @@ impl Log {
         if let Some(dedup) = &mut self.dedup {
             dedup.finish_write(written.is_ok(), self.reader.log_end());
         }
-        let done = std::mem::replace(group, Group::new(self.log_end(), group.log_start));
         if let Err(error) = &written {
-            let placed = done.batches.iter().map(|placed| placed.index);
-            for index in placed.chain(done.judged) {
+            let placed = group.batches.iter().map(|placed| placed.index);
+            for index in placed.chain(group.judged.iter().copied()) {
                 if let Some(answer) = answers.get_mut(index) {
                     *answer = Err(error.clone());
                 }
@@ -274,7 +278,7 @@ impl Log {
 /// Batches that will be written together.
 #[derive(Debug)]
 pub(crate) struct Group {
-    pub(crate) batches: Vec<Placed>,
+    pub(crate) batches: SmallVec<[Placed; 1]>,
     pub(crate) next_offset: Offset,
     pub(crate) bytes: u64,
     pub(crate) undo: Undo,
@@ -284,17 +288,17 @@ pub(crate) struct Group {
     pub(crate) as_it_came: Option<Bytes>,
     /// Which of the call's batches were answered by the state that this group leaves behind.
     judged: Vec<usize>,
-    log_start: Offset,
+    pub(crate) log_start: Offset,
 }
 
 impl Group {
     fn new(next_offset: Offset, log_start: Offset) -> Group {
         Group {
-            batches: Vec::new(),
+            batches: SmallVec::new(),
             next_offset,
             log_start,
             bytes: 0,
-            undo: Vec::new(),
+            undo: Undo::new(),
             ended: Vec::new(),
             as_it_came: None,
             judged: Vec::new(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_types::{Offset, WallMillis, planted};
 
-use crate::append::Undo;
+use crate::append::{Group, Undo};
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
 use crate::index::Entry as _;
@@ -17,28 +17,27 @@ use crate::segment::Segment;
 use crate::transaction::{IndexEntry, save_index};
 
 impl Log {
-    /// Whether the active segment has to be closed before `bytes` more bytes, up to `next_offset`, are
-    /// written to it.
-    pub(crate) fn must_roll(&self, bytes: u64, max_timestamp: i64, next_offset: Offset, now: WallMillis) -> bool {
+    /// Whether `group` needs a new segment, if the log ends at `log_end`.
+    pub(crate) fn must_roll(&self, group: &Group, log_end: Offset, now: WallMillis) -> bool {
         let segment = &self.active.segment;
-        if next_offset.0 - 1 - segment.base_offset.0 > i64::from(i32::MAX) {
+
+        // The indexes store offsets relative to the segment's base, in 31 bits.
+        if group.next_offset.0 - 1 - segment.base_offset.0 > i64::from(i32::MAX) {
             return true;
         }
         if segment.size() == 0 {
             return false;
         }
-        let limit = self.config.segment_bytes_max.min(i32::MAX as u64);
-        segment.size() + bytes > limit
-            || self.is_too_old(max_timestamp, now)
-            || self.is_index_full()
-            || self.is_purged()
-    }
 
-    /// Whether the log start has reached the log end. One more record in the active segment would keep all of it on the disk.
-    /// The snapshot that a roll writes keeps the producers' state when retention removes that segment.
-    fn is_purged(&self) -> bool {
-        let view = self.reader.view.read();
-        view.log_start >= view.end.offset
+        // All of the segment's records are deleted, and one more would keep them on the disk. The snapshot that a roll writes keeps the
+        // producers' state when retention removes the segment.
+        if group.log_start >= log_end {
+            return true;
+        }
+
+        let bytes_max = self.config.segment_bytes_max.min(i32::MAX as u64);
+        let max_timestamp = group.batches.iter().map(|placed| placed.header.max_timestamp).max().unwrap_or(-1);
+        segment.size() + group.bytes > bytes_max || self.is_too_old(max_timestamp, now) || self.is_index_full()
     }
 
     /// `segment.ms` counts from the first batch's timestamp to that of what comes, if both are known.
@@ -78,7 +77,8 @@ impl Log {
             return Ok(false);
         }
         self.activate().map_err(|error| self.storage_failed(error))?;
-        let is_due = self.is_purged() || self.is_too_old(now.0, now) || self.is_past_local_retention(now)?;
+        let is_purged = self.reader.log_start() >= self.log_end();
+        let is_due = is_purged || self.is_too_old(now.0, now) || self.is_past_local_retention(now)?;
         if is_due {
             self.roll_now(now)?;
         }

@@ -7,6 +7,7 @@ use std::io::{self, IoSlice};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
 use stream_types::{Offset, WallMillis};
 
@@ -28,6 +29,8 @@ struct Piece {
     head: Bytes,
     body: Bytes,
 }
+
+type Pieces = SmallVec<[Piece; 1]>;
 
 impl Log {
     /// Writes and publishes a group, all of it or nothing.
@@ -52,8 +55,8 @@ impl Log {
         }
         self.activate().map_err(|error| self.write_failed(error))?;
         let first = group.batches.first().map_or(group.next_offset, |placed| placed.header.base_offset);
-        let max_timestamp = group.batches.iter().map(|placed| placed.header.max_timestamp).max();
-        if self.must_roll(group.bytes, max_timestamp.unwrap_or(-1), group.next_offset, now) {
+        let log_end = self.log_end();
+        if self.must_roll(group, log_end, now) {
             // A gap of more than 31 bits cannot be inside a segment; every other is, so that a segment
             // that does not begin where the one before it ended is known to have lost its neighbour.
             let is_far = group.next_offset.0 - self.log_end().0 > i64::from(i32::MAX);
@@ -64,12 +67,12 @@ impl Log {
             self.roll(base_offset, &group.undo, now).map_err(|error| self.write_failed(error))?;
             self.activate().map_err(|error| self.write_failed(error))?;
         }
-        assert!(first >= self.log_end(), "a batch is placed at or after the log's end");
+        assert!(first >= log_end, "a batch is placed at or after the log's end");
         if let Some(records) = &group.as_it_came {
             // A read finds empty control batches only where it verifies.
             let is_trusted = !group.batches.iter().any(|placed| placed.header.is_empty_control());
             self.write(&[Piece { head: records.clone(), body: Bytes::new() }], is_trusted)?;
-            self.publish(group, Vec::new());
+            self.publish(group, Pieces::new());
         } else {
             // A replica that was elected before it had caught up reuses offsets below its tombstone horizon.
             let lowered = self.reader.tombstone_horizon.lower_to(&**self.disk(), self.dir(), first);
@@ -122,7 +125,7 @@ impl Log {
     }
 
     /// Copies and patches headers, and with them the bodies of batches that are small in their buffer.
-    fn pieces(&self, batches: &[Placed]) -> Vec<Piece> {
+    fn pieces(&self, batches: &[Placed]) -> Pieces {
         let is_cached = self.config.tail_cache_bytes_max > 0;
         let is_copied = |placed: &Placed| is_cached && placed.size() * BUFFER_FACTOR_MAX < placed.buffer_bytes;
         let sizes = batches.iter().map(|placed| if is_copied(placed) { placed.size() } else { HEADER_BYTES });
@@ -134,7 +137,7 @@ impl Log {
             }
         }
         let mut buffer = Bytes::from(buffer);
-        let mut pieces = Vec::with_capacity(batches.len());
+        let mut pieces = Pieces::with_capacity(batches.len());
         for (placed, size) in batches.iter().zip(sizes) {
             let body = if is_copied(placed) { Bytes::new() } else { placed.body.clone() };
             pieces.push(Piece { head: buffer.split_to(size), body });
@@ -150,7 +153,7 @@ impl Log {
             synced.map_err(|error| self.sync_failed(&error))?;
             self.sync_before_write = false;
         }
-        let mut slices = Vec::with_capacity(2 * pieces.len());
+        let mut slices: SmallVec<[IoSlice<'_>; 2]> = SmallVec::with_capacity(2 * pieces.len());
         for piece in pieces {
             slices.push(IoSlice::new(&piece.head));
             if !piece.body.is_empty() {
@@ -182,11 +185,11 @@ impl Log {
     }
 
     /// Tells readers and indexes what was written. `pieces`: what of it readers may find in memory, all or nothing.
-    fn publish(&mut self, group: &Group, pieces: Vec<Piece>) {
+    fn publish(&mut self, group: &Group, pieces: Pieces) {
         let segment = Arc::clone(&self.active.segment);
         let mut position = segment.size();
         self.mark_unsynced(group, position);
-        let mut recent = Vec::with_capacity(pieces.len());
+        let mut recent: SmallVec<[Recent; 1]> = SmallVec::with_capacity(pieces.len());
         let mut pieces = pieces.into_iter();
         for placed in &group.batches {
             self.active.index(&placed.header, position, self.config.index_interval_bytes);
@@ -224,7 +227,7 @@ impl Log {
                 // It holds the newest batches, or none.
                 view.tail.clear();
             }
-            let evicted = if view.tail.is_enabled() { view.tail.extend(recent.into_iter()) } else { recent };
+            let evicted = view.tail.is_enabled().then(|| view.tail.extend(recent.drain(..)));
             (evicted, view.tail.becomes_keeper())
         };
         drop(evicted);

@@ -1,5 +1,6 @@
 //! Appending batches: each partition's with one write.
 
+use smallvec::SmallVec;
 use stream_codec::batch::BatchHeader;
 use stream_log::{AppendError, AppendOrigin, Appended, CheckedBatch, LogReader};
 use stream_types::{ErrorCode, LeaderEpoch, Now, planted};
@@ -115,14 +116,18 @@ impl<Token> Append<Token> {
 
 impl<Token: Appender> Writer<'_, Token> {
     /// Appends batches, in this order, with one write.
-    pub fn append(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
+    pub fn append(&mut self, now: Now, appends: impl IntoIterator<Item = Append<Token>>) -> Effects<Token> {
+        if !self.replica.dedup.is_used() {
+            return self.append_now(now, appends);
+        }
+
         match self.park_while_loading(now, appends) {
             Some(appends) => self.append_now(now, appends),
             None => Effects { loads_ids: true, ..Effects::default() },
         }
     }
 
-    fn append_now(&mut self, now: Now, appends: Vec<Append<Token>>) -> Effects<Token> {
+    fn append_now(&mut self, now: Now, appends: impl IntoIterator<Item = Append<Token>>) -> Effects<Token> {
         let mut effects = Effects::default();
         let leading = self.replica.state.lock().leader().map(|leader| (leader.epoch(), leader.has_enough_replicas()));
         let (Some(log), Some((epoch, has_enough_replicas))) = (self.log.as_mut(), leading) else {
@@ -130,7 +135,8 @@ impl<Token: Appender> Writer<'_, Token> {
             return self.reject_all(now, appends, &refusal);
         };
         let mut gaps = self.replica.gaps.lock();
-        let (mut batches, mut waiting) = (Vec::with_capacity(appends.len()), Vec::with_capacity(appends.len()));
+        let mut batches: SmallVec<[(CheckedBatch, AppendOrigin); 1]> = SmallVec::new();
+        let mut waiting: SmallVec<[(Acks, Token, BatchHeader); 1]> = SmallVec::new();
         let reader = log.reader();
         for append in appends {
             if let Some(refusal) = self.replica.mirror_refusal(append.batch.header().attributes.is_control()) {
@@ -188,11 +194,19 @@ impl<Token: Appender> Writer<'_, Token> {
         effects
     }
 
-    fn reject_all(&self, now: Now, appends: Vec<Append<Token>>, refusal: &Refusal) -> Effects<Token> {
+    fn reject_all(
+        &self,
+        now: Now,
+        appends: impl IntoIterator<Item = Append<Token>>,
+        refusal: &Refusal,
+    ) -> Effects<Token> {
+        let mut effects = Effects::default();
         let mut gaps = self.replica.gaps.lock();
-        appends.iter().for_each(|append| gaps.note(now.monotonic, append.batch.header(), refusal));
-        let replies = appends.into_iter().map(|append| (append.token, Err(refusal.clone()))).collect();
-        Effects { replies, ..Effects::default() }
+        for append in appends {
+            gaps.note(now.monotonic, append.batch.header(), refusal);
+            effects.replies.push((append.token, Err(refusal.clone())));
+        }
+        effects
     }
 }
 

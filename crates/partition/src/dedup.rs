@@ -33,7 +33,7 @@ impl<Token> DedupState<Token> {
         std::mem::take(&mut self.parked.lock())
     }
 
-    fn is_used(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         self.is_used.load(Ordering::Acquire)
     }
 }
@@ -66,11 +66,12 @@ impl<Token: Appender> Writer<'_, Token> {
     }
 
     /// The appends that have waited, and then these. `None` if all of them have to wait.
-    pub(crate) fn park_while_loading(&mut self, now: Now, appends: Vec<Append<Token>>) -> Option<Vec<Append<Token>>> {
+    pub(crate) fn park_while_loading(
+        &mut self,
+        now: Now,
+        appends: impl IntoIterator<Item = Append<Token>>,
+    ) -> Option<Vec<Append<Token>>> {
         let dedup = &self.replica.dedup;
-        if !dedup.is_used() {
-            return Some(appends);
-        }
         dedup.parked.lock().extend(appends);
         let is_loading = self.log.as_mut().is_some_and(|log| {
             dedup.configure(now, log);

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI8, AtomicI32, AtomicI64, Ordering as 
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
+use smallvec::SmallVec;
 use stream_log::{Log, LogReader, SyncWork};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset, TopicPartition, Uuid};
 
@@ -42,7 +43,7 @@ pub struct Replica<Token> {
 #[must_use]
 pub struct Effects<Token> {
     /// Send these responses.
-    pub replies: Vec<(Token, Outcome)>,
+    pub replies: SmallVec<[(Token, Outcome); 1]>,
     /// Wake the requests that wait for records, or for the log.
     pub has_news: bool,
     /// Wake the followers that wait for records.
@@ -60,7 +61,7 @@ pub struct Effects<Token> {
 impl<Token> Default for Effects<Token> {
     fn default() -> Effects<Token> {
         Effects {
-            replies: Vec::new(),
+            replies: SmallVec::new(),
             has_news: false,
             has_appended: false,
             sync: None,
@@ -231,7 +232,7 @@ impl<Token> Replica<Token> {
     ) -> Effects<Token> {
         let mut state = self.state.lock();
         let committed = work(&mut state);
-        let replies = acknowledgements(committed);
+        let replies = acknowledgements(committed).collect();
         Effects { replies, has_news: self.publish_high_watermark(&mut state), ..Effects::default() }
     }
 

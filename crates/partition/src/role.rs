@@ -265,8 +265,10 @@ impl<Token> ReplicaState<Token> {
 }
 
 /// The responses to committed appends.
-pub(crate) fn acknowledgements<Token>(committed: Vec<PendingAppend<Token>>) -> Vec<(Token, crate::Outcome)> {
-    committed.into_iter().map(|waiting| (waiting.token, Ok(waiting.appended))).collect()
+pub(crate) fn acknowledgements<Token>(
+    committed: Vec<PendingAppend<Token>>,
+) -> impl Iterator<Item = (Token, crate::Outcome)> {
+    committed.into_iter().map(|waiting| (waiting.token, Ok(waiting.appended)))
 }
 
 /// Where a log ends, and the epoch of its last record.

@@ -13,11 +13,12 @@ use tokio::task::JoinError;
 use super::submission::{Large, Submission};
 use crate::features::registry::Freshness;
 use crate::features::validation::{Sender, Verdict};
-use crate::storage::partitions::{OtherReplicas, error_map};
+use crate::net::Pending;
+use crate::storage::partitions::error_map;
 
 impl Submission {
-    /// Runs the steps, and appends. Returns whether acks is 0, the replicas that the response waits for, and the time spent on validation.
-    pub(super) async fn complete(mut self, sender: Sender) -> Result<(bool, OtherReplicas, Duration), JoinError> {
+    /// Runs the steps, and appends. Returns the response, and the time spent on validation.
+    pub(super) async fn complete(mut self, sender: Sender) -> Result<(Pending, Duration), JoinError> {
         let mut spent = Duration::ZERO;
         if !self.large.is_empty() {
             (self, spent) = self.off_thread(Submission::check_large).await?;
@@ -35,7 +36,7 @@ impl Submission {
         self.verify().await;
         // One partition may be named twice: its batches keep their order.
         self.appends.sort_by_key(|append| append.reply.slot());
-        Ok((self.is_acks_zero(), self.append(), spent))
+        Ok((self.append(), spent))
     }
 
     /// Runs a step on a blocking thread, and returns how long it took.

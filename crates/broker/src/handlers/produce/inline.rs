@@ -11,7 +11,6 @@ use stream_types::{ErrorCode, Monotonic, PartitionIndex, limits};
 use stream_wire::produce::ProduceRequest;
 
 use super::peek::{idempotent_header, is_intact, is_zstd};
-use super::response::TopicSlots;
 use super::submission::{Large, Submission};
 use crate::broker::Broker;
 use crate::coordinators::internal_topics::{InternalTopic, Writers};
@@ -35,10 +34,8 @@ enum InlineValidation {
 
 impl Submission {
     /// Validates, defers or rejects each batch. The slots follow the order of the request.
-    pub(super) fn fill(&mut self, request: &Request, body: ProduceRequest) -> Vec<TopicSlots> {
-        let broker = Arc::clone(&self.broker);
-        let (image, now) = (broker.image(), broker.clock.monotonic());
-        let mut topics = Vec::with_capacity(body.topic_data.len());
+    pub(super) fn fill(&mut self, request: &Request, body: ProduceRequest) {
+        let (image, now) = (self.broker.image(), self.broker.clock.monotonic());
         let mut slot = 0;
         let mut budget = InlineBudget {
             decompressed: limits::OPENED_AT_ONCE_BYTES_MAX,
@@ -50,42 +47,33 @@ impl Submission {
             let name = known.map_or(&*topic.name, |known| &known.name);
             // An unknown topic id has no name to authorize.
             let is_denied = (known.is_some() || self.version < 13)
-                && !broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
-            let mut topic_slots = TopicSlots {
-                name: topic.name,
-                topic_id: topic.topic_id,
-                partitions: Vec::with_capacity(topic.partition_data.len()),
-            };
+                && !self.broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
             for data in topic.partition_data {
-                topic_slots.partitions.push(data.index);
                 let partition = match known {
                     _ if is_denied => Err(ErrorCode::TopicAuthorizationFailed),
                     None if self.version >= 13 => Err(ErrorCode::UnknownTopicId),
                     None => Err(ErrorCode::UnknownTopicOrPartition),
-                    Some(known) => broker.partition(known, data.index),
+                    Some(known) => self.broker.partition(known, data.index),
                 };
                 match partition {
                     Ok(partition) => self.add(now, slot, partition, data.records, &mut budget),
                     Err(error) => {
                         if let Some(header) = data.records.as_ref().and_then(idempotent_header).filter(|_| !is_denied) {
                             let topic = if self.version >= 13 {
-                                TopicRef::Id(topic_slots.topic_id)
+                                TopicRef::Id(topic.topic_id)
                             } else {
-                                TopicRef::Name(Box::from(&*topic_slots.name))
+                                TopicRef::Name(Box::from(&*topic.name))
                             };
                             let index = PartitionIndex(data.index);
-                            broker.partitions.early_rejections.record(now, self.connection, topic, index, &header);
+                            self.broker.partitions.early_rejections.record(now, self.connection, topic, index, &header);
                         }
                         let outcome = AppendOutcome::refused(error, None);
-                        let name = known.map_or(&*topic_slots.name, |known| &known.name);
                         self.fail_slot(slot, name, data.index, outcome);
                     }
                 }
                 slot += 1;
             }
-            topics.push(topic_slots);
         }
-        topics
     }
 
     /// Adds a batch for a partition that this broker holds.

@@ -33,13 +33,13 @@ use stream_types::{ErrorCode, planted};
 use stream_wire::produce::ProduceRequest;
 
 use self::peek::is_transactional;
-use self::response::{PendingResponse, ProducerClient, reject_all};
+use self::response::reject_all;
 use self::submission::Submission;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::features::validation::Sender;
 use crate::net::{Pending, ResponseAction};
-use crate::storage::partitions::{Acks, ProduceJob};
+use crate::storage::partitions::Acks;
 
 /// Appends batches to partitions.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -57,39 +57,32 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         -1 => Acks::All,
         _ => return reject_all(broker, request, &body, ErrorCode::InvalidRequiredAcks),
     };
-    let producer_client = ProducerClient::of(broker, request);
-    let slot_count = body.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
-    let (job, done) = ProduceJob::new(slot_count);
-    let mut submission = Submission::new(broker, request, &body, acks, job);
-    let topics = submission.fill(request, body);
-    let listener = Arc::clone(&request.session.listener);
-    let transactional = submission.take_transactional();
-    let pending_response = PendingResponse {
-        broker: Arc::clone(broker),
-        responder: request.responder,
-        listener,
-        producer_client,
-        topics,
-        done,
-        transactional,
-    };
+
+    let mut submission = Submission::new(broker, request, &body, acks);
+    submission.fill(request, body);
+
     if submission.large.is_empty() && submission.unverified.is_empty() {
-        let is_acks_zero = submission.is_acks_zero();
-        let others = submission.append();
-        return pending_response.respond(slot_count, is_acks_zero, others);
+        submission.append()
+    } else {
+        defer(request, submission)
     }
-    let (session, client_id) = (request.session.clone(), request.client_id.clone());
-    let sender = sender(request);
-    // Spawned, so that a client disconnect does not cancel the append. The connection begins no other request until it ends, which
-    // keeps a producer's batches in order.
-    let checking = tokio::spawn(isolated(submission.complete(sender)));
+}
+
+/// Appends after the checks that have to wait. The connection begins no other request meanwhile, which keeps a producer's batches in order.
+fn defer(request: &Request, submission: Submission) -> Pending {
+    let broker = Arc::clone(&submission.broker);
+    let api = (request.responder.api, request.version());
+    let session = request.session.clone();
+    let client_id = request.client_id.clone();
+
+    // Spawned, so that a client disconnect does not cancel the append.
+    let checking = tokio::spawn(isolated(submission.complete(sender(request))));
+
     Pending::beginning(async move {
-        let Ok(Ok((is_acks_zero, others, spent))) = checking.await else {
+        let Ok(Ok((pending, spent))) = checking.await else {
             return Pending::Ready(ResponseAction::Close("the check of a batch ended early".to_owned()));
         };
-        let PendingResponse { broker, responder, .. } = &pending_response;
-        let (broker, api) = (Arc::clone(broker), (responder.api, responder.version));
-        let pending = pending_response.respond(slot_count, is_acks_zero, others);
+
         if !broker.quotas.limits_any(QuotaType::Request) {
             return pending;
         }

@@ -3,22 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_codec::Str;
 use stream_security::quota::QuotaType;
-use stream_types::{ErrorCode, Uuid};
+use stream_types::ErrorCode;
 use stream_wire::api::ApiKey;
 use stream_wire::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
 };
-use tokio::sync::oneshot;
 
-use super::rejected::TransactionalBatches;
 use crate::broker::Broker;
 use crate::handlers::leaders::{LeaderEndpoint, Leaders};
 use crate::handlers::request::{Request, Responder};
 use crate::net::{ChannelThrottle, ListenerInfo, Pending, ResponseAction};
-use crate::storage::partitions::{AppendOutcome, OtherReplicas};
+use crate::storage::partitions::{AppendOutcome, AppendOutcomes};
 use crate::telemetry::clients::Visit;
 
 /// The first version with leader hints.
@@ -27,138 +24,121 @@ const HINTS_VERSION: i16 = 10;
 /// Of one request, only so many refused batches are noted for the status, which takes a lock.
 const NOTED_REFUSALS_MAX: usize = 64;
 
-/// The partitions of one topic, in the order of their slots in the response.
-#[derive(Debug)]
-pub(super) struct TopicSlots {
-    pub(super) name: Str,
-    pub(super) topic_id: Uuid,
-    pub(super) partitions: Vec<i32>,
-}
-
-/// The client of a request: its error counters, and its throttle if it is over its quota.
-#[derive(Debug)]
-pub(super) struct ProducerClient {
-    visit: Visit,
-    pause: Option<(ChannelThrottle, Duration)>,
-}
-
-impl ProducerClient {
-    pub(super) fn of(broker: &Broker, request: &Request) -> ProducerClient {
-        let (session, client_id) = (&request.session, request.client_id.as_deref());
-        let usage = broker.quotas.record(QuotaType::Produce, session, client_id, request.body.len() as f64);
-        let pause = (!usage.throttle.is_zero()).then(|| (session.channel_throttle.clone(), usage.throttle));
-        ProducerClient { visit: session.visit.clone(), pause }
-    }
-
-    /// Starts the throttle, and returns `throttle_time_ms`.
-    fn pause(&self, broker: &Broker) -> i32 {
-        self.pause.as_ref().map_or(0, |(channel_throttle, throttle)| broker.quotas.pause(channel_throttle, *throttle))
-    }
-}
-
-/// What the response needs, beside the outcomes.
+/// A response that lacks only the outcomes of its partitions.
 pub(super) struct PendingResponse {
-    pub(super) broker: Arc<Broker>,
-    pub(super) responder: Responder,
-    pub(super) listener: Arc<ListenerInfo>,
-    pub(super) producer_client: ProducerClient,
-    pub(super) topics: Vec<TopicSlots>,
-    pub(super) done: oneshot::Receiver<Vec<AppendOutcome>>,
-    pub(super) transactional: Option<Box<TransactionalBatches>>,
+    responder: Responder,
+    listener: Arc<ListenerInfo>,
+    /// The client's error counters.
+    pub(super) visit: Visit,
+    /// Set if the client is over its quota.
+    throttle: Option<(ChannelThrottle, Duration)>,
+    /// Their partitions are in slot order.
+    topics: Vec<TopicProduceResponse>,
 }
 
 impl PendingResponse {
-    /// The response to batches that have been given to their logs.
-    pub(super) fn respond(self, slot_count: usize, is_acks_zero: bool, others: OtherReplicas) -> Pending {
-        let PendingResponse { broker, responder, listener, producer_client, topics, done, transactional } = self;
-        if is_acks_zero {
-            producer_client.pause(&broker);
-        } else if slot_count == 0 {
-            return Pending::Ready(respond(&broker, responder, &listener, &producer_client, topics, Vec::new()));
+    /// Lists the request's partitions, and charges its size to the client's quota.
+    pub(super) fn new(broker: &Broker, request: &Request, body: &ProduceRequest) -> PendingResponse {
+        let mut topics = Vec::with_capacity(body.topic_data.len());
+        for topic in &body.topic_data {
+            let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
+            for data in &topic.partition_data {
+                partition_responses.push(PartitionProduceResponse { index: data.index, ..Default::default() });
+            }
+            topics.push(TopicProduceResponse {
+                name: topic.name.clone(),
+                topic_id: topic.topic_id,
+                partition_responses,
+            });
         }
-        Pending::later(async move {
-            // A worker that stops drops its batches, which may or may not have been appended.
-            let unknown = || vec![AppendOutcome::refused(ErrorCode::RequestTimedOut, None); slot_count];
-            // Also with acks=0: a later request of another API must find the batches appended.
-            let mut outcomes = others.outcomes(done).await.unwrap_or_else(unknown);
-            if let Some(transactional) = transactional {
-                Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
+
+        let session = &request.session;
+        let usage =
+            broker.quotas.record(QuotaType::Produce, session, request.client_id.as_deref(), request.body.len() as f64);
+        let throttle = (!usage.throttle.is_zero()).then(|| (session.channel_throttle.clone(), usage.throttle));
+
+        PendingResponse {
+            responder: request.responder,
+            listener: Arc::clone(&session.listener),
+            visit: session.visit.clone(),
+            throttle,
+            topics,
+        }
+    }
+
+    /// The number of partitions in the request.
+    pub(super) fn slot_count(&self) -> usize {
+        self.topics.iter().map(|topic| topic.partition_responses.len()).sum()
+    }
+
+    /// The same error for every slot.
+    pub(super) fn all_failed(&self, error: ErrorCode) -> AppendOutcomes {
+        AppendOutcomes::from_elem(AppendOutcome::refused(error, None), self.slot_count())
+    }
+
+    /// Mutes the connection if the client is over its quota. Returns `throttle_time_ms`.
+    pub(super) fn start_throttle(&self, broker: &Broker) -> i32 {
+        match &self.throttle {
+            Some((channel, duration)) => broker.quotas.pause(channel, *duration),
+            None => 0,
+        }
+    }
+
+    /// Encodes the response, given one outcome for each slot.
+    pub(super) fn finish(self, broker: &Broker, outcomes: AppendOutcomes) -> ResponseAction {
+        let has_errors = outcomes.iter().any(|outcome| !outcome.error.is_none());
+        let mut leaders = None;
+        if has_errors {
+            record_errors(broker, &self.visit, &self.topics, &outcomes);
+            if self.responder.version >= HINTS_VERSION {
+                leaders = Some(Leaders::new(broker));
             }
-            if is_acks_zero {
-                ResponseAction::NoOp
-            } else {
-                respond(&broker, responder, &listener, &producer_client, topics, outcomes)
+        }
+
+        let throttle_time_ms = self.start_throttle(broker);
+        let mut response = ProduceResponse { responses: self.topics, throttle_time_ms, node_endpoints: Vec::new() };
+        let mut outcomes = outcomes.into_iter();
+        for topic in &mut response.responses {
+            for partition in &mut topic.partition_responses {
+                let outcome = outcomes.next().expect("every slot has an outcome");
+                if let Some(leaders) = &mut leaders
+                    && let Some((leader_id, leader_epoch)) =
+                        leaders.of(outcome.error, (topic.topic_id, topic.name.as_str()), partition.index)
+                {
+                    partition.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+                }
+                set_outcome(partition, outcome);
             }
-        })
+        }
+
+        // With the new leaders' addresses, the producer can retry without a Metadata request (KIP-951).
+        if let Some(leaders) = leaders {
+            for LeaderEndpoint { node_id, host, port, rack } in leaders.endpoints(&self.listener.name) {
+                response.node_endpoints.push(NodeEndpoint { node_id, host, port, rack });
+            }
+        }
+
+        self.responder.respond(&response)
     }
 }
 
-fn respond(
-    broker: &Broker,
-    responder: Responder,
-    listener: &ListenerInfo,
-    producer_client: &ProducerClient,
-    topics: Vec<TopicSlots>,
-    outcomes: Vec<AppendOutcome>,
-) -> ResponseAction {
-    if outcomes.iter().any(|outcome| !outcome.error.is_none()) {
-        record_errors(broker, &producer_client.visit, &topics, &outcomes);
+fn set_outcome(partition: &mut PartitionProduceResponse, outcome: AppendOutcome) {
+    partition.error_code = outcome.error.code();
+    partition.error_message = outcome.message.map(Into::into);
+    partition.base_offset = outcome.base_offset.get();
+    partition.log_append_time_ms = outcome.log_append_time.0;
+    partition.log_start_offset = outcome.log_start_offset.get();
+
+    for (batch_index, message) in outcome.record_errors {
+        let batch_index_error_message = Some(message.into());
+        partition.record_errors.push(BatchIndexAndErrorMessage { batch_index, batch_index_error_message });
     }
-    let mut leaders: Option<Leaders> = None;
-    let mut outcomes = outcomes.into_iter();
-    let mut response = ProduceResponse { throttle_time_ms: producer_client.pause(broker), ..Default::default() };
-    for topic_slots in topics {
-        let mut leader_of = |index, error: ErrorCode| {
-            if error.is_none() || responder.version < HINTS_VERSION {
-                return LeaderIdAndEpoch::default();
-            }
-            let leaders = leaders.get_or_insert_with(|| Leaders::new(broker));
-            let leader = leaders.of(error, (topic_slots.topic_id, &topic_slots.name), index);
-            leader.map_or_else(LeaderIdAndEpoch::default, |(leader_id, leader_epoch)| LeaderIdAndEpoch {
-                leader_id,
-                leader_epoch,
-            })
-        };
-        let partition_responses = topic_slots
-            .partitions
-            .into_iter()
-            .zip(outcomes.by_ref())
-            .map(|(index, outcome)| PartitionProduceResponse {
-                current_leader: leader_of(index, outcome.error),
-                index,
-                error_code: outcome.error.code(),
-                base_offset: outcome.base_offset.get(),
-                log_append_time_ms: outcome.log_append_time.0,
-                log_start_offset: outcome.log_start_offset.get(),
-                record_errors: outcome
-                    .record_errors
-                    .into_iter()
-                    .map(|(batch_index, message)| BatchIndexAndErrorMessage {
-                        batch_index,
-                        batch_index_error_message: Some(message.into()),
-                    })
-                    .collect(),
-                error_message: outcome.message.map(Into::into),
-            })
-            .collect();
-        response.responses.push(TopicProduceResponse {
-            name: topic_slots.name,
-            topic_id: topic_slots.topic_id,
-            partition_responses,
-        });
-    }
-    if let Some(leaders) = leaders {
-        let endpoints = leaders.endpoints(&listener.name).into_iter();
-        let node = |LeaderEndpoint { node_id, host, port, rack }| NodeEndpoint { node_id, host, port, rack };
-        response.node_endpoints = endpoints.map(node).collect();
-    }
-    responder.respond(&response)
 }
 
 #[cold]
-fn record_errors(broker: &Broker, visit: &Visit, topics: &[TopicSlots], outcomes: &[AppendOutcome]) {
+fn record_errors(broker: &Broker, visit: &Visit, topics: &[TopicProduceResponse], outcomes: &[AppendOutcome]) {
     let image = broker.image();
-    let slots = topics.iter().flat_map(|topic| std::iter::repeat_n(topic, topic.partitions.len()));
+    let slots = topics.iter().flat_map(|topic| std::iter::repeat_n(topic, topic.partition_responses.len()));
     let failed = slots.zip(outcomes).filter(|(_, outcome)| !outcome.error.is_none());
 
     for (number, (topic, outcome)) in failed.enumerate() {
@@ -181,20 +161,9 @@ pub(super) fn record_error(broker: &Broker, visit: &Visit, number: usize, topic:
     }
 }
 
+/// Responds with `error` for every partition.
 pub(super) fn reject_all(broker: &Broker, request: &Request, body: &ProduceRequest, error: ErrorCode) -> Pending {
-    let mut outcomes = Vec::new();
-    let mut topics = Vec::new();
-    for topic in &body.topic_data {
-        let partitions: Vec<i32> = topic.partition_data.iter().map(|data| data.index).collect();
-        outcomes.extend(partitions.iter().map(|_| AppendOutcome::refused(error, None)));
-        topics.push(TopicSlots { name: topic.name.clone(), topic_id: topic.topic_id, partitions });
-    }
-    Pending::Ready(respond(
-        broker,
-        request.responder,
-        &request.session.listener,
-        &ProducerClient::of(broker, request),
-        topics,
-        outcomes,
-    ))
+    let response = PendingResponse::new(broker, request, body);
+    let outcomes = response.all_failed(error);
+    Pending::Ready(response.finish(broker, outcomes))
 }

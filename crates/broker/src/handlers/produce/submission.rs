@@ -7,17 +7,20 @@ use stream_codec::Str;
 use stream_codec::batch::{BatchBuilder, BatchHeader};
 use stream_log::CheckedBatch;
 use stream_partition::ConnectionId;
+use stream_types::ErrorCode;
 use stream_wire::produce::ProduceRequest;
+use tokio::sync::oneshot;
 
-use super::response::record_error;
+use super::response::{PendingResponse, record_error};
 use super::verify::Unverified;
 use crate::broker::Broker;
 use crate::features::validation::Validated;
 use crate::handlers::request::Request;
+use crate::net::{Pending, ResponseAction};
 use crate::storage::partitions::{
-    Acks, AppendOutcome, AppendReply, AppendRequest, OtherReplicas, Partition, ProduceJob,
+    Acks, AppendOutcome, AppendOutcomes, AppendReply, AppendRequest, AppendRequests, OtherReplicas, Partition,
+    ProduceJob,
 };
-use crate::telemetry::clients::Visit;
 
 /// A request's batches on their way to the logs.
 pub(super) struct Submission {
@@ -26,13 +29,14 @@ pub(super) struct Submission {
     pub(super) version: i16,
     pub(super) buffer_bytes: usize,
     pub(super) acks: Acks,
-    /// With acks=0 there is no response in which errors could be counted.
-    unanswered_client: Option<Visit>,
     pub(super) timeout_ms: i32,
     pub(super) transactional_id: Option<Str>,
-    pub(super) job: Arc<ProduceJob>,
+    job: Arc<ProduceJob>,
+    /// Receives the outcomes from `job`.
+    done: oneshot::Receiver<AppendOutcomes>,
+    response: PendingResponse,
     /// What may be appended.
-    pub(super) appends: Vec<AppendRequest>,
+    pub(super) appends: AppendRequests,
     /// What takes too long to check on the connection's thread.
     pub(super) large: Vec<Large>,
     /// What failed validation, perhaps only because this broker lags behind `_schemas`.
@@ -55,24 +59,22 @@ pub(super) struct Large {
 }
 
 impl Submission {
-    pub(super) fn new(
-        broker: &Arc<Broker>,
-        request: &Request,
-        body: &ProduceRequest,
-        acks: Acks,
-        job: ProduceJob,
-    ) -> Submission {
+    pub(super) fn new(broker: &Arc<Broker>, request: &Request, body: &ProduceRequest, acks: Acks) -> Submission {
+        let response = PendingResponse::new(broker, request, body);
+        let (job, done) = ProduceJob::new(response.slot_count());
+
         Submission {
             broker: Arc::clone(broker),
             connection: ConnectionId(request.session.number),
             version: request.version(),
             buffer_bytes: request.buffer_bytes,
-            unanswered_client: matches!(acks, Acks::None(_)).then(|| request.session.visit.clone()),
             acks,
             timeout_ms: body.timeout_ms,
             transactional_id: body.transactional_id.clone(),
             job: Arc::new(job),
-            appends: Vec::new(),
+            done,
+            response,
+            appends: AppendRequests::new(),
             large: Vec::new(),
             invalid: Vec::new(),
             dead_letters: Vec::new(),
@@ -80,10 +82,6 @@ impl Submission {
             refused: Vec::new(),
             transactional: Vec::new(),
         }
-    }
-
-    pub(super) fn is_acks_zero(&self) -> bool {
-        matches!(self.acks, Acks::None(_))
     }
 
     pub(super) fn push(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
@@ -115,19 +113,40 @@ impl Submission {
     }
 
     pub(super) fn fail_slot(&self, slot: usize, topic: &str, index: i32, outcome: AppendOutcome) {
-        if let Some(visit) = &self.unanswered_client {
-            record_error(&self.broker, visit, slot, topic, outcome.error);
-        }
         if let Acks::None(closer) = &self.acks {
+            // There will be no response, so the error is counted here. The disconnect makes the producer refresh its metadata.
+            record_error(&self.broker, &self.response.visit, slot, topic, outcome.error);
             closer.close(format!("produce with acks=0 to {topic}-{index} failed: {}", outcome.error));
         }
         self.job.complete(slot, outcome);
     }
 
-    /// Gives the batches to their partitions' workers; returns the replicas that the response waits for.
-    pub(super) fn append(self) -> OtherReplicas {
-        let others = OtherReplicas::of(&self.appends, &self.job, self.timeout_ms);
-        self.broker.workers.append(self.appends);
-        others
+    /// Queues the batches for their logs, which fixes their order. The response is ready when every slot has its outcome.
+    pub(super) fn append(mut self) -> Pending {
+        let transactional = self.take_transactional();
+        let is_acks_zero = matches!(self.acks, Acks::None(_));
+        let other_replicas = OtherReplicas::of(&self.appends, &self.job, self.timeout_ms);
+
+        let Submission { broker, appends, done, response, .. } = self;
+        broker.workers.append(appends);
+
+        if is_acks_zero {
+            response.start_throttle(&broker);
+        } else if response.slot_count() == 0 {
+            return Pending::Ready(response.finish(&broker, AppendOutcomes::new()));
+        }
+
+        Pending::later(async move {
+            // This waits with acks=0 too: a later request of another API must find the batches appended.
+            let outcomes = other_replicas.outcomes(done).await;
+
+            // A worker that stops drops its batches, which may or may not have been appended.
+            let mut outcomes = outcomes.unwrap_or_else(|| response.all_failed(ErrorCode::RequestTimedOut));
+            if let Some(transactional) = transactional {
+                Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
+            }
+
+            if is_acks_zero { ResponseAction::NoOp } else { response.finish(&broker, outcomes) }
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use smallvec::{SmallVec, smallvec};
 use stream_log::{AppendError, Appended, SyncWork};
 use stream_partition::{Append, Appender, Outcome, Refusal, Writer};
 use stream_types::{ErrorCode, Monotonic};
@@ -9,20 +10,20 @@ use stream_types::{ErrorCode, Monotonic};
 use super::error_map;
 use super::partition::Partition;
 use super::produce_job::{AppendOutcome, AppendReply};
-use super::worker::{Acks, AppendRequest};
+use super::worker::{Acks, AppendRequest, AppendRequests};
 use crate::clock::Clock;
 use crate::net::Closer;
 
 /// The batches of several partitions, in the order in which they came.
-pub(super) type Gathered = Vec<(Arc<Partition>, Vec<AppendRequest>)>;
+pub(super) type Gathered = SmallVec<[(Arc<Partition>, AppendRequests); 1]>;
 
 /// Adds batches to those of their partitions.
-pub(super) fn gather(appends: &mut Gathered, requests: Vec<AppendRequest>) {
+pub(super) fn gather(appends: &mut Gathered, requests: impl IntoIterator<Item = AppendRequest>) {
     for request in requests {
         // Few partitions are written at a time: a scan beats a map.
         match appends.iter_mut().find(|(partition, _)| Arc::ptr_eq(partition, &request.partition)) {
             Some((_, gathered)) => gathered.push(request),
-            None => appends.push((Arc::clone(&request.partition), vec![request])),
+            None => appends.push((Arc::clone(&request.partition), smallvec![request])),
         }
     }
 }
@@ -45,9 +46,9 @@ pub(super) fn append(
     clock: Clock,
     partition: &Arc<Partition>,
     mut writer: Writer<'_, Producing>,
-    requests: Vec<AppendRequest>,
+    requests: AppendRequests,
 ) -> Option<SyncWork> {
-    let appends = requests.into_iter().map(Producing::append).collect();
+    let appends = requests.into_iter().map(Producing::append);
     let effects = writer.append(clock.now(), appends);
     drop(writer);
     partition.carry_out(effects)

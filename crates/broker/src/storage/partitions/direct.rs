@@ -15,7 +15,7 @@ use stream_types::panics::Scope;
 use stream_types::planted;
 
 use super::append::{self, Gathered};
-use super::worker::{AppendRequest, WorkerContext};
+use super::worker::{AppendRequests, WorkerContext};
 
 /// A write that takes longer than this is the disk's doing.
 const SLOW_WRITE: Duration = Duration::from_millis(4);
@@ -32,18 +32,18 @@ pub(super) struct DirectPath {
 
 impl DirectPath {
     /// Appends what can be appended here and now; gives back the rest for the workers.
-    pub(super) fn append(&self, context: &WorkerContext, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
+    pub(super) fn append(&self, context: &WorkerContext, requests: AppendRequests) -> AppendRequests {
         // The connection's task is isolated, but a panic here leaves a log in doubt.
         Scope::Critical(Some("direct append")).run(|| self.try_append(context, requests))
     }
 
-    fn try_append(&self, context: &WorkerContext, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
+    fn try_append(&self, context: &WorkerContext, requests: AppendRequests) -> AppendRequests {
         let start = context.clock.monotonic();
         let millis = |moment: stream_types::Monotonic| u64::try_from(moment.0.as_millis()).unwrap_or(u64::MAX);
         if millis(start) < self.paused_until.load(Ordering::Relaxed) || self.is_taken.swap(true, Ordering::Acquire) {
             return requests;
         }
-        let mut rest = Vec::new();
+        let mut rest = AppendRequests::new();
         let mut works = Vec::new();
         let mut gathered = Gathered::new();
         append::gather(&mut gathered, requests);

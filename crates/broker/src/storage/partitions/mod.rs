@@ -39,7 +39,7 @@ pub(crate) use flusher::Flusher;
 pub(crate) use log_dirs::LogDirs;
 pub(crate) use other_replicas::OtherReplicas;
 pub(crate) use partition::Partition;
-pub(crate) use produce_job::{AppendListener, AppendOutcome, AppendReply, ProduceJob};
+pub(crate) use produce_job::{AppendListener, AppendOutcome, AppendOutcomes, AppendReply, ProduceJob};
 pub(crate) use relocations::Moving;
 pub(crate) use slow_work::blocking;
 pub(crate) use space_floors::SpaceFloors;
@@ -48,4 +48,4 @@ pub use topic_settings::TopicSettings;
 pub(crate) use topic_settings::TopicValidation;
 #[cfg(test)]
 pub(crate) use topic_settings::{FlushSettings, ThrottledReplicas};
-pub(crate) use worker::{Acks, AppendRequest, Opened, WorkerContext, WorkerEvent, Workers};
+pub(crate) use worker::{Acks, AppendRequest, AppendRequests, Opened, WorkerContext, WorkerEvent, Workers};

@@ -10,7 +10,7 @@ use stream_types::ErrorCode;
 use tokio::sync::oneshot;
 
 use super::partition::Partition;
-use super::produce_job::{AppendOutcome, ProduceJob};
+use super::produce_job::{AppendOutcome, AppendOutcomes, ProduceJob};
 use super::worker::AppendRequest;
 
 /// What of a request other brokers have to confirm.
@@ -38,7 +38,7 @@ impl OtherReplicas {
     }
 
     /// Waits for all outcomes; REQUEST_TIMED_OUT where another broker took too long. `None` if the workers have dropped the request.
-    pub(crate) async fn outcomes(self, mut done: oneshot::Receiver<Vec<AppendOutcome>>) -> Option<Vec<AppendOutcome>> {
+    pub(crate) async fn outcomes(self, mut done: oneshot::Receiver<AppendOutcomes>) -> Option<AppendOutcomes> {
         if !self.slots.is_empty() {
             match tokio::time::timeout(self.wait, &mut done).await {
                 Ok(outcomes) => return outcomes.ok(),

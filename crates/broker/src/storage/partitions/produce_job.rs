@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 use stream_log::AppendOrigin;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, WallMillis};
 use tokio::sync::oneshot;
@@ -24,6 +25,9 @@ pub(crate) struct AppendOutcome {
     /// The records at fault, by their index in the batch (KIP-467).
     pub(crate) record_errors: Vec<(i32, String)>,
 }
+
+/// The outcomes of one request, in slot order.
+pub(crate) type AppendOutcomes = SmallVec<[AppendOutcome; 1]>;
 
 impl AppendOutcome {
     /// Nothing was stored.
@@ -95,9 +99,9 @@ impl AppendReply {
 
 #[derive(Debug)]
 struct Slots {
-    outcomes: Vec<Option<AppendOutcome>>,
+    outcomes: SmallVec<[Option<AppendOutcome>; 1]>,
     open: usize,
-    done: Option<oneshot::Sender<Vec<AppendOutcome>>>,
+    done: Option<oneshot::Sender<AppendOutcomes>>,
 }
 
 /// Collects the outcomes of one request. The last one releases the response.
@@ -108,9 +112,9 @@ pub(crate) struct ProduceJob {
 
 impl ProduceJob {
     /// A job of `count` appends and the receiver of their outcomes, in slot order.
-    pub(crate) fn new(count: usize) -> (ProduceJob, oneshot::Receiver<Vec<AppendOutcome>>) {
+    pub(crate) fn new(count: usize) -> (ProduceJob, oneshot::Receiver<AppendOutcomes>) {
         let (sender, receiver) = oneshot::channel();
-        let slots = Slots { outcomes: vec![None; count], open: count, done: Some(sender) };
+        let slots = Slots { outcomes: (0..count).map(|_| None).collect(), open: count, done: Some(sender) };
         (ProduceJob { slots: Mutex::new(slots) }, receiver)
     }
 
@@ -126,7 +130,7 @@ impl ProduceJob {
         if slots.open == 0
             && let Some(done) = slots.done.take()
         {
-            let outcomes = std::mem::take(&mut slots.outcomes).into_iter().flatten().collect();
+            let outcomes = slots.outcomes.drain(..).map(|outcome| outcome.expect("no slot is open")).collect();
             // The connection may be gone; what was stored stays stored.
             let _ = done.send(outcomes);
         }

@@ -8,6 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use smallvec::SmallVec;
 use stream_host::{Host, spawn_thread};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogError};
 use stream_partition::{Assignment, FetchedPartition, NextFetch, OpenPlan, Shared, Unsynced};
@@ -44,6 +45,9 @@ pub(crate) struct AppendRequest {
     pub(crate) acks: Acks,
     pub(crate) reply: AppendReply,
 }
+
+/// Batches in the order of their arrival. Usually there is one.
+pub(crate) type AppendRequests = SmallVec<[AppendRequest; 1]>;
 
 impl AppendRequest {
     /// Whether the response waits for the high watermark. That to a transactional batch does so with acks=1 too.
@@ -254,7 +258,7 @@ impl Workers {
 
     /// Appends batches, on this thread if nothing is synced and it is quick, else on the workers'. Each request's reply is
     /// completed in the end.
-    pub(crate) fn append(&self, requests: Vec<AppendRequest>) {
+    pub(crate) fn append(&self, requests: AppendRequests) {
         let mut by_worker: Vec<Vec<AppendRequest>> = Vec::new();
         // What is committed by a sync waits for a thread anyway; only without one is the hop worth avoiding.
         let rest = match self.context.shared.flush_policy {
