@@ -1,6 +1,6 @@
 //! Writing: small fields gather in one buffer, record data stays where it is.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use stream_types::Uuid;
 use thiserror::Error;
 
@@ -89,18 +89,18 @@ impl Segment {
 /// buffer, and [`Encoder::finish`] cuts the buffer there.
 #[derive(Debug, Default)]
 pub struct Encoder {
-    buffer: BytesMut,
+    buffer: Vec<u8>,
     asides: Vec<(usize, Segment)>,
     aside_bytes: usize,
 }
 
 macro_rules! big_endian {
-    ($($write:ident $int:ident $put:ident)*) => {
+    ($($int:ident)*) => {
         $(
             /// Writes a big-endian number.
             #[inline]
-            pub fn $write(&mut self, value: $int) {
-                self.buffer.$put(value);
+            pub fn $int(&mut self, value: $int) {
+                self.raw(&value.to_be_bytes());
             }
         )*
     };
@@ -114,7 +114,7 @@ impl Encoder {
 
     /// An encoder with room for `bytes` of small fields.
     pub fn with_capacity(bytes: usize) -> Encoder {
-        Encoder { buffer: BytesMut::with_capacity(bytes), ..Encoder::default() }
+        Encoder { buffer: Vec::with_capacity(bytes), ..Encoder::default() }
     }
 
     /// Bytes written so far, with those that are external.
@@ -129,26 +129,38 @@ impl Encoder {
 
     /// The segments to send, in order; none is empty.
     pub fn finish(self) -> Vec<Segment> {
-        let mut segments = Vec::with_capacity(2 * self.asides.len() + 1);
-        let mut buffer = self.buffer.freeze();
-        let mut cut = 0;
-        for (place, aside) in self.asides {
-            if place > cut {
-                segments.push(Segment::Bytes(buffer.split_to(place - cut)));
-                cut = place;
-            }
-            segments.push(aside);
-        }
-        if !buffer.is_empty() {
-            segments.push(Segment::Bytes(buffer));
-        }
+        let mut segments = Vec::with_capacity(self.segment_count_max());
+        self.finish_with(|segment| segments.push(segment));
         segments
+    }
+
+    /// The most segments that [`Encoder::finish`] can return now.
+    pub fn segment_count_max(&self) -> usize {
+        2 * self.asides.len() + 1
+    }
+
+    /// As [`Encoder::finish`], but passes each segment to `emit`.
+    pub fn finish_with(self, mut emit: impl FnMut(Segment)) {
+        let mut buffer = Bytes::from(self.buffer);
+        let mut emitted = 0;
+
+        for (position, aside) in self.asides {
+            if position > emitted {
+                emit(Segment::Bytes(buffer.split_to(position - emitted)));
+                emitted = position;
+            }
+            emit(aside);
+        }
+
+        if !buffer.is_empty() {
+            emit(Segment::Bytes(buffer));
+        }
     }
 
     /// Everything in one buffer; copies only if there are several segments.
     pub fn into_bytes(self) -> Result<Bytes, EncodeError> {
         if self.asides.is_empty() {
-            return Ok(self.buffer.freeze());
+            return Ok(Bytes::from(self.buffer));
         }
         let mut joined = BytesMut::with_capacity(self.len());
         for segment in self.finish() {
@@ -160,10 +172,7 @@ impl Encoder {
         Ok(joined.freeze())
     }
 
-    big_endian! {
-        u8 u8 put_u8  i8 i8 put_i8  i16 i16 put_i16  u16 u16 put_u16  i32 i32 put_i32
-        u32 u32 put_u32  i64 i64 put_i64  f64 f64 put_f64
-    }
+    big_endian! { u8 i8 i16 u16 i32 u32 i64 f64 }
 
     /// Writes one byte, 0 or 1.
     #[inline]
@@ -264,10 +273,10 @@ impl Encoder {
     #[inline]
     fn varint_bits(&mut self, mut value: u64) {
         while value > 0x7f {
-            self.buffer.put_u8(value as u8 | 0x80);
+            self.buffer.push(value as u8 | 0x80);
             value >>= 7;
         }
-        self.buffer.put_u8(value as u8);
+        self.buffer.push(value as u8);
     }
 
     /// Writes the tagged fields that were gathered, where the version has a place for them.
@@ -275,8 +284,8 @@ impl Encoder {
     pub fn tags(&mut self, form: Form, tags: Tags) -> Result<(), EncodeError> {
         if form.flexible {
             self.unsigned_varint(tags.count);
-            let bytes = tags.fields.into_bytes()?;
-            self.raw(&bytes);
+            // `Tags::put` copies every field, so nothing is kept aside.
+            self.raw(&tags.fields.buffer);
         }
         Ok(())
     }
@@ -292,6 +301,7 @@ pub struct Tags {
 
 impl Tags {
     /// Adds a field unless it holds its default: librdkafka 2.0.2 misreads tagged fields of one byte.
+    #[inline]
     pub fn put<T: Field + PartialEq>(
         &mut self,
         tag: u32,

@@ -73,12 +73,6 @@ impl Api {
 }
 
 impl ApiKey {
-    /// The API with this number.
-    pub fn from_code(code: i16) -> Option<ApiKey> {
-        // Rows are in the order of their numbers, with gaps where Kafka removed an API.
-        API_TABLE.binary_search_by_key(&code, |api| api.code).ok().map(|row| API_TABLE[row].key)
-    }
-
     /// The row of the table.
     pub fn api(self) -> &'static Api {
         &API_TABLE[self as usize]
@@ -121,6 +115,16 @@ macro_rules! table {
         #[allow(missing_docs)]
         pub enum ApiKey {
             $($name,)*
+        }
+
+        impl ApiKey {
+            /// The API with this number.
+            pub fn from_code(code: i16) -> Option<ApiKey> {
+                match code {
+                    $($code => Some(ApiKey::$name),)*
+                    _ => None,
+                }
+            }
         }
 
         /// Every API, in the order of its number.

@@ -94,12 +94,18 @@ pub fn begin() -> Encoder {
     encoder
 }
 
-/// Writes the size of a frame that [`begin`] started.
+/// The segments of a frame that [`begin`] started.
 pub fn finish(mut encoder: Encoder) -> Result<Vec<Segment>, EncodeError> {
+    write_size(&mut encoder)?;
+    Ok(encoder.finish())
+}
+
+/// Writes the size of a complete frame into the room that [`begin`] left.
+pub fn write_size(encoder: &mut Encoder) -> Result<(), EncodeError> {
     let length = encoder.len() - SIZE_BYTES;
     let size = i32::try_from(length).map_err(|_| EncodeError::Length { what: "frame", length })?;
     encoder.patch_i32(0, size);
-    Ok(encoder.finish())
+    Ok(())
 }
 
 #[cfg(test)]

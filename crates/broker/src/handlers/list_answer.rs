@@ -135,7 +135,7 @@ impl ListAnswer {
         let mut segments = Vec::with_capacity(self.segments.len() + 1);
         segments.extend(self.head.finish().into_iter().filter_map(in_memory));
         segments.append(&mut self.segments);
-        ResponseAction::Send(Response { segments, own_bytes: Some(self.own) })
+        ResponseAction::Send(Response { segments: segments.into(), own_bytes: Some(self.own) })
     }
 
     /// Further elements are ignored then, and the connection is closed.

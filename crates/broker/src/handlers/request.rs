@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_codec::{Decoder, Message, Segment, Str};
+use smallvec::SmallVec;
+use stream_codec::{Decoder, Encoder, Message, Segment, Str};
 use stream_log::disk::DiskFile;
 use stream_types::limits;
 use stream_wire::api::ApiKey;
@@ -115,28 +116,36 @@ impl Responder {
     ) -> ResponseAction {
         let mut encoder = frame::begin();
         header::encode_response_header(&mut encoder, self.api, self.version, self.correlation_id);
-        let encoded = message.encode(&mut encoder, version).and_then(|()| frame::finish(encoder));
-        let encoded = match encoded {
-            Ok(segments) => segments,
-            Err(error) => {
-                // A field set that the version lacks: ours to mend, not the client's to suffer silently.
-                tracing::error!(api = %self.api, version, correlation_id = self.correlation_id,
-                    "response cannot be encoded: {error}");
-                return ResponseAction::Close(format!("{} v{version} response cannot be encoded: {error}", self.api));
-            }
-        };
-        let mut segments = Vec::with_capacity(encoded.len());
-        for segment in encoded {
-            segments.push(match segment {
-                Segment::Bytes(bytes) => OutputSegment::Bytes(bytes),
-                Segment::External { id, len } => {
-                    let Some(range) = files.get(id as usize) else {
-                        return ResponseAction::Close("a response refers to a file range that it does not have".into());
-                    };
-                    OutputSegment::File { file: Arc::clone(&range.file), position: range.position, len }
-                }
-            });
+
+        let encoded = message.encode(&mut encoder, version).and_then(|()| frame::write_size(&mut encoder));
+        if let Err(error) = encoded {
+            // The handler has set a field that this version lacks. That is the broker's bug, so it is logged as an error.
+            tracing::error!(api = %self.api, version, correlation_id = self.correlation_id,
+                "response cannot be encoded: {error}");
+            return ResponseAction::Close(format!("{} v{version} response cannot be encoded: {error}", self.api));
         }
-        ResponseAction::Send(Response { segments, own_bytes: None })
+
+        into_response(encoder, files)
     }
+}
+
+/// Turns an encoded frame into output for the socket. The ids of its external segments are indexes into `files`.
+fn into_response(encoder: Encoder, files: &[FileRange]) -> ResponseAction {
+    let mut response = Response { segments: SmallVec::with_capacity(encoder.segment_count_max()), own_bytes: None };
+    let mut lacks_file = false;
+
+    encoder.finish_with(|segment| match segment {
+        Segment::Bytes(bytes) => response.segments.push(OutputSegment::Bytes(bytes)),
+        Segment::External { id, len } => match files.get(id as usize) {
+            Some(FileRange { file, position, .. }) => {
+                response.segments.push(OutputSegment::File { file: Arc::clone(file), position: *position, len });
+            }
+            None => lacks_file = true,
+        },
+    });
+
+    if lacks_file {
+        return ResponseAction::Close("a response refers to a file range that it does not have".into());
+    }
+    ResponseAction::Send(response)
 }

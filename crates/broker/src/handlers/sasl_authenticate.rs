@@ -71,7 +71,7 @@ pub(crate) fn raw_token(
             frame.put_u32(message.len() as u32);
             frame.put_slice(&message);
             let segments = vec![OutputSegment::Bytes(frame.freeze())];
-            Pending::Ready(ResponseAction::Send(Response { segments, own_bytes: None }))
+            Pending::Ready(ResponseAction::Send(Response { segments: segments.into(), own_bytes: None }))
         }
         Outcome::Failed(_) | Outcome::Unexpected => after_delay(broker, ResponseAction::NoOp),
     })

@@ -6,6 +6,7 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use smallvec::SmallVec;
 use stream_log::disk::DiskFile;
 use tokio::net::TcpStream;
 
@@ -52,7 +53,7 @@ impl OutputSegment {
 #[derive(Debug, Default)]
 pub(crate) struct Response {
     /// Its parts in order.
-    pub(crate) segments: Vec<OutputSegment>,
+    pub(crate) segments: SmallVec<[OutputSegment; 1]>,
     /// Its size in memory, if segments share their bytes.
     pub(crate) own_bytes: Option<usize>,
 }
