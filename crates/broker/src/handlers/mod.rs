@@ -105,7 +105,7 @@ use stream_config::ListenerSasl;
 use stream_security::quota::QuotaType;
 use stream_security::sasl::scram::NONCE_BYTES;
 use stream_security::sasl::server::{Context, Exchange, Step};
-use stream_types::limits;
+use stream_types::{Monotonic, limits};
 use stream_wire::api::{Api, ApiKey};
 use stream_wire::header::{self, RequestHeader};
 use tokio::sync::Notify;
@@ -178,8 +178,14 @@ impl Service for Broker {
         self.audit.connection_refused(listener, from, reason);
     }
 
-    fn begin(self: &Arc<Self>, session: &mut Session, authentication: &mut Authentication, frame: Frame) -> Pending {
-        dispatch(self, session, authentication, frame)
+    fn begin(
+        self: &Arc<Self>,
+        session: &mut Session,
+        authentication: &mut Authentication,
+        frame: Frame,
+        now: Monotonic,
+    ) -> Pending {
+        dispatch(self, session, authentication, frame, now)
     }
 }
 
@@ -198,7 +204,13 @@ fn is_diagnostic(key: ApiKey) -> bool {
 
 /// Starts the request in `frame`. What cannot be understood ends the connection, as Kafka does;
 /// only an unknown version of ApiVersions has an answer (KIP-511).
-fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Authentication, frame: Frame) -> Pending {
+fn dispatch(
+    broker: &Arc<Broker>,
+    session: &mut Session,
+    authentication: &mut Authentication,
+    frame: Frame,
+    now: Monotonic,
+) -> Pending {
     if authentication.takes_raw_tokens() {
         return sasl_authenticate::raw_token(broker, session, authentication, &frame.bytes);
     }
@@ -212,7 +224,7 @@ fn dispatch(broker: &Arc<Broker>, session: &mut Session, authentication: &mut Au
     let Some(key) = ApiKey::from_code(api_key) else {
         return close(format!("request of the unknown API {api_key}"));
     };
-    if let Err(reason) = authentication.check_request(key, broker.clock.monotonic()) {
+    if let Err(reason) = authentication.check_request(key, now) {
         return close(reason);
     }
     if !is_answered(key.api(), session) || !key.api().serves(api_version) {

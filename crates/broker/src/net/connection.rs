@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use stream_config::ListenerSasl;
 use stream_metadata::SecurityProtocol;
 use stream_security::Principal;
@@ -170,6 +171,7 @@ struct Connection<S> {
     /// Reading was paused at some time since the last check, so a lack of progress may not be the client's fault.
     was_paused: bool,
     last_activity: Monotonic,
+    /// Since when the unsent bytes have waited without progress.
     last_write: Monotonic,
     draining: bool,
 }
@@ -247,7 +249,9 @@ impl<S: Service> Connection<S> {
                 () = stopping.requested() => Event::ShuttingDown,
             }
         };
-        tokio::pin!(check, end);
+        // This set polls its future only after a wake-up. Polling it for every request would take locks that all connections share.
+        let mut end = FuturesUnordered::from_iter([end]);
+        tokio::pin!(check);
         loop {
             if let Err(reason) = self.advance() {
                 return Some(reason);
@@ -256,7 +260,7 @@ impl<S: Service> Connection<S> {
             if self.draining && self.queue.is_empty() && !self.has_unsent() {
                 return None;
             }
-            match self.next_event(check.as_mut(), end.as_mut()).await {
+            match self.next_event(check.as_mut(), &mut end).await {
                 Event::Read(Ok(0)) => return None,
                 Event::Read(Ok(bytes)) => self.note_read(bytes),
                 // Many clients disconnect with a reset.
@@ -301,7 +305,7 @@ impl<S: Service> Connection<S> {
                 Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Err(error.to_string()),
                 Err(_) => return Err("the client disconnected before its response was sent".into()),
             };
-            if written > 0 {
+            if written > 0 && self.has_unsent() {
                 self.last_write = self.service.clock().monotonic();
             }
         }
@@ -312,7 +316,7 @@ impl<S: Service> Connection<S> {
 
     fn dispatch_frames(&mut self) -> Result<(), String> {
         let mut pipeline = None;
-        while self.may_dispatch() {
+        while self.input.buffered() > 0 && self.may_dispatch() {
             // Decided for each frame, because the previous one may have completed the authentication.
             let mut frame_bytes_max = self.session.listener.frame_bytes_max;
             if self.authentication.is_pending() {
@@ -335,7 +339,7 @@ impl<S: Service> Connection<S> {
                 self.log.record_client_id(&frame.bytes);
                 Received::of(&frame.bytes, now)
             };
-            let pending = self.service.begin(&mut self.session, &mut self.authentication, frame);
+            let pending = self.service.begin(&mut self.session, &mut self.authentication, frame, now);
             self.queue.push(pending, received);
             self.note_authentication();
         }
@@ -399,7 +403,8 @@ impl<S: Service> Connection<S> {
 
     fn complete(&mut self, action: ResponseAction, received: Received) -> Result<(), String> {
         self.memory.release_request_bytes(received.held_bytes);
-        let elapsed = self.service.clock().monotonic().since(received.at);
+        let now = self.service.clock().monotonic();
+        let elapsed = now.since(received.at);
         if let Some(api) = received.api {
             self.service.metrics().answered(api, elapsed);
             self.count_completed(api, &action);
@@ -410,7 +415,7 @@ impl<S: Service> Connection<S> {
         match action {
             ResponseAction::Send(response) => {
                 if !self.has_unsent() {
-                    self.last_write = self.service.clock().monotonic();
+                    self.last_write = now;
                 }
                 self.service.metrics().bytes_sent(response.len());
                 self.output.push(response);
@@ -518,11 +523,15 @@ impl<S: Service> Connection<S> {
         self.session.channel_throttle.remaining(|| self.service.clock().monotonic())
     }
 
-    async fn next_event(&mut self, check: Pin<&mut Sleep>, end: Pin<&mut impl Future<Output = Event>>) -> Event {
+    async fn next_event(
+        &mut self,
+        check: Pin<&mut Sleep>,
+        end: &mut FuturesUnordered<impl Future<Output = Event>>,
+    ) -> Event {
         let draining = self.draining;
-        let may_dispatch = self.may_dispatch();
         // A complete frame is dispatched before more is read. Otherwise a flood of small requests would pile up in memory.
         let has_frame = self.input.has_frame();
+        let may_dispatch = has_frame && self.may_dispatch();
         let may_read = self.may_receive() && !has_frame;
         let wants_slot = may_read && self.memory.partial_bytes() > 0 && self.large_slot.is_none();
         let wants_slot = wants_slot && self.service.memory().limits_partial_frames();
@@ -550,11 +559,12 @@ impl<S: Service> Connection<S> {
             },
             _ = write.writable(), if has_unsent => Event::Writable,
             read = transport::read(read, layer, ack, self.input.buffer_for_read()), if may_read && !needs_slot && !memory_full => Event::Read(read),
-            slot = memory.large_frame_slot(), if needs_slot => Event::LargeFrameSlot(slot),
-            () = memory.freed(), if memory_full => Event::MemoryFreed,
-            () = tokio::task::yield_now(), if has_frame && may_dispatch => Event::FrameReady,
-            () = async { tokio::time::sleep(muted_for).await }, if !muted_for.is_zero() => Event::Unmuted,
-            event = end, if !draining => event,
+            // These waits are rare and their futures large. Boxed on first poll, they are not copied for every event.
+            slot = async { Box::pin(memory.large_frame_slot()).await }, if needs_slot => Event::LargeFrameSlot(slot),
+            () = async { Box::pin(memory.freed()).await }, if memory_full => Event::MemoryFreed,
+            () = tokio::task::yield_now(), if may_dispatch => Event::FrameReady,
+            () = async { Box::pin(tokio::time::sleep(muted_for)).await }, if !muted_for.is_zero() => Event::Unmuted,
+            Some(event) = end.next(), if !draining => event,
             () = check => Event::Check,
         }
     }

@@ -84,6 +84,10 @@ impl FrameReader {
             return &mut self.buffer;
         }
         let arrived = self.buffer.len();
+        // Small requests that are in flight together share a buffer, as long as its rest holds the expected read.
+        if arrived == 0 && self.buffer.capacity() >= self.read_size.max(READ_BYTES_MIN / 4) {
+            return &mut self.buffer;
+        }
         let usual = self.read_size.clamp(READ_BYTES_MIN, limits::SMALL_FRAME_BYTES_MAX);
         let wanted = match self.buffer.first_chunk::<SIZE_PREFIX_BYTES>() {
             Some(prefix) => {
@@ -207,6 +211,17 @@ mod tests {
         }
         let last = kept.last().unwrap();
         assert!(last.bytes.len() == SIZE && last.buffer_bytes < SIZE + 2 * READ_BYTES_MIN, "{}", last.buffer_bytes);
+    }
+
+    #[test]
+    fn a_small_frame_in_flight_leaves_the_rest_of_its_buffer_for_the_next() {
+        let mut reader = reader(&[0, 0, 0, 1, 7]);
+        reader.note_read(5);
+        let frame = reader.next_frame(LIMIT).unwrap().unwrap();
+        assert_eq!(reader.buffer_for_read().as_ptr(), frame.bytes.as_ptr_range().end);
+
+        reader.note_read(READ_BYTES_MIN);
+        assert!(reader.buffer_for_read().capacity() > READ_BYTES_MIN);
     }
 
     #[test]

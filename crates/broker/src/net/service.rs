@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stream_config::ListenerSasl;
 use stream_security::sasl::server::{Exchange, Step};
+use stream_types::Monotonic;
 use tokio::sync::Notify;
 
 use super::authentication::Authentication;
@@ -50,5 +51,11 @@ pub(crate) trait Service: Send + Sync + 'static {
     fn pipeline(&self) -> impl Sized + use<Self>;
 
     /// Begins the request in `frame`.
-    fn begin(self: &Arc<Self>, session: &mut Session, authentication: &mut Authentication, frame: Frame) -> Pending;
+    fn begin(
+        self: &Arc<Self>,
+        session: &mut Session,
+        authentication: &mut Authentication,
+        frame: Frame,
+        now: Monotonic,
+    ) -> Pending;
 }

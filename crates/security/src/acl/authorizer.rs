@@ -8,7 +8,7 @@
 //!
 //! A decision allocates nothing: Produce and Fetch ask for each topic.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use stream_metadata::acl::AclBinding;
@@ -31,7 +31,7 @@ pub struct AuthorizerSettings {
 #[derive(Clone, Debug)]
 pub struct Authorizer {
     settings: Arc<AuthorizerSettings>,
-    types: HashMap<ResourceType, TypeIndex>,
+    types: BTreeMap<ResourceType, TypeIndex>,
 }
 
 /// The ACLs on resources of one type.
@@ -81,7 +81,7 @@ const WILDCARD: &str = "*";
 impl Authorizer {
     /// An authorizer over these ACLs. One with a number that Kafka does not know, or without a principal's type, says nothing.
     pub fn new<'a>(settings: AuthorizerSettings, acls: impl IntoIterator<Item = AclBinding<'a>>) -> Authorizer {
-        let mut authorizer = Authorizer { settings: Arc::new(settings), types: HashMap::new() };
+        let mut authorizer = Authorizer { settings: Arc::new(settings), types: BTreeMap::new() };
         for acl in acls {
             authorizer.add(acl);
         }

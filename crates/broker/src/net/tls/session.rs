@@ -87,24 +87,24 @@ impl TlsSession {
     /// Moves decrypted bytes to `buffer`. Returns 0 after close_notify, and `None` if there are none yet.
     fn take_decrypted(&mut self, buffer: &mut BytesMut) -> io::Result<Option<usize>> {
         let mut taken = 0;
-        loop {
+
+        // rustls wants to read only when it has neither plaintext nor a close_notify.
+        while !self.connection.wants_read() {
             let mut reader = self.connection.reader();
-            let count = match reader.fill_buf() {
-                Ok(chunk) => {
-                    buffer.extend_from_slice(chunk);
-                    chunk.len()
-                }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    return Ok((taken > 0).then_some(taken));
-                }
+            let chunk = match reader.fill_buf() {
+                Ok([]) => return Ok(Some(taken)),
+                Ok(chunk) => chunk,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),
             };
+
+            let count = chunk.len();
+            buffer.extend_from_slice(chunk);
             reader.consume(count);
             taken += count;
-            if count == 0 {
-                return Ok(Some(taken));
-            }
         }
+
+        Ok((taken > 0).then_some(taken))
     }
 
     /// Whether encrypted bytes wait for the socket.
