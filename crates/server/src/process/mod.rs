@@ -12,7 +12,7 @@ use std::sync::Arc;
 use stream_broker::linux_host;
 use stream_broker::logging;
 use stream_broker::{Node, NodeError, serve_capture};
-use stream_config::{Arguments, CaptureProcessConfig, ServerConfig};
+use stream_config::{Arguments, CaptureProcessConfig, FlushPolicy, ServerConfig};
 use stream_host::Host;
 
 use self::limits::{leave_no_core, raise_file_limit};
@@ -29,9 +29,11 @@ pub fn run_server(config: ServerConfig) -> ExitCode {
     raise_file_limit();
     leave_no_core();
     let host = linux_host();
-    // One more than CPUs: a connection's thread may be inside a write (partitions/direct.rs).
-    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(host.cpus() + 1).enable_all().build()
-    {
+
+    // Without syncs, one of these threads may be inside a write (partitions/direct.rs). Otherwise a spare thread only costs CPU:
+    // the runtime wakes it whenever a storage thread completes a request.
+    let threads = host.cpus() + usize::from(config.flush_policy == FlushPolicy::Never);
+    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return report(cannot("start the runtime's threads")(error)),
     };

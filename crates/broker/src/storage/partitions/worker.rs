@@ -265,7 +265,8 @@ impl Workers {
             FlushPolicy::Never => self.direct.append(&self.context, requests),
             FlushPolicy::Auto | FlushPolicy::Always => requests,
         };
-        let _arriving = (!rest.is_empty()).then(|| self.arriving());
+        // Keeps the request's batches in one round of the journal. For a single batch it would only wake that thread twice.
+        let _arriving = (rest.len() > 1).then(|| self.arriving());
         for request in rest {
             if let Some(journal) = request.partition.route.queue(self.waits_only_for_journal(&request)) {
                 journal.add_append(&self.context.flusher, request).into_iter().for_each(|request| self.reject(request));
