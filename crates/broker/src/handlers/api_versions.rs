@@ -79,7 +79,7 @@ fn versions(broker: &Broker, session: &Session) -> Vec<ApiVersion> {
     let has_telemetry = broker.client_metrics.has_subscriptions();
     API_TABLE
         .iter()
-        .filter(|api| super::is_answered(api, session))
+        .filter(|api| super::is_served_on_listener(api, session))
         .filter(|api| has_telemetry || !matches!(api.key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry))
         .filter_map(|api| {
             let (min_version, max_version) = api.advertised()?;

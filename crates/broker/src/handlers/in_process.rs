@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::spawn_blocking;
 
 use super::request::{Request, Responder};
-use super::{answer_and_charge, long};
+use super::{handle_and_charge, long};
 use crate::broker::Broker;
 use crate::monitoring::reports::{self, GroupScope, Query};
 use crate::net::{ListenerInfo, OutputSegment, Pending, ResponseAction, Session};
@@ -191,7 +191,7 @@ async fn execute(broker: &Arc<Broker>, request: Request) -> ResponseAction {
     let mut pending = if long::is_long(broker, &request) {
         long::begin(broker, request)
     } else {
-        answer_and_charge(broker, &request)
+        handle_and_charge(broker, &request)
     };
     loop {
         match pending {

@@ -102,13 +102,13 @@ fn answers_much(api: ApiKey) -> bool {
 
 /// Begins a request on the threads for long ones, which answer it too.
 pub(super) fn begin(broker: &Arc<Broker>, request: Request) -> Pending {
-    let Some(threads) = broker.long_requests.handle() else { return super::answer_and_charge(broker, &request) };
+    let Some(threads) = broker.long_requests.handle() else { return super::handle_and_charge(broker, &request) };
     let broker = Arc::clone(broker);
     // A client that leaves does not take back what it sent.
     let beginning = threads.spawn(isolated(async move {
         let must_wait = answers_much(request.responder.api) && broker.memory.is_exhausted();
         let turn = if must_wait { Some(broker.memory.reserve_for_response(0).await) } else { None };
-        let pending = super::answer_and_charge(&broker, &request);
+        let pending = super::handle_and_charge(&broker, &request);
         drop(turn);
         pending
     }));

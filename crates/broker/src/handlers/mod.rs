@@ -1,8 +1,7 @@
-//! One file an API: a request in the broker's words, its work started, its answer encoded.
+//! One file for each API. A handler decodes its request, starts the work, and encodes the response.
 //!
-//! [`dispatch`] runs stage 1 of each request, on the connection's task and in request order. What
-//! takes longer is a future in the [`Pending`] that it returns; requests that may take long already in
-//! stage 1 go to other threads (`long`).
+//! [`dispatch`] runs stage 1 of each request on the connection's task, in request order. Stage 2 is whatever has to wait: a future in
+//! the returned [`Pending`]. Requests whose first stage may be slow run on other threads (`long`).
 
 mod by_topic;
 mod in_process;
@@ -165,8 +164,10 @@ impl Service for Broker {
     fn sasl_step(&self, sasl: &ListenerSasl, exchange: &mut Exchange, message: &[u8]) -> Step {
         let mut nonce = [0; NONCE_BYTES];
         clock::fill_random(&mut nonce);
+
         let image = self.image();
-        let (users, now) = (self.credentials.users(sasl, &image), self.clock.wall());
+        let users = self.credentials.users(sasl, &image);
+        let now = self.clock.wall();
         exchange.step(message, &Context { users: &users, nonce, salt_key: self.credentials.salt_key(), now })
     }
 
@@ -202,8 +203,8 @@ fn is_diagnostic(key: ApiKey) -> bool {
     )
 }
 
-/// Starts the request in `frame`. What cannot be understood ends the connection, as Kafka does;
-/// only an unknown version of ApiVersions has an answer (KIP-511).
+/// Starts the request in `frame`. A malformed or unsupported request closes the connection, as in Kafka. Only an unsupported
+/// version of ApiVersions gets a response (KIP-511).
 fn dispatch(
     broker: &Arc<Broker>,
     session: &mut Session,
@@ -214,6 +215,7 @@ fn dispatch(
     if authentication.takes_raw_tokens() {
         return sasl_authenticate::raw_token(broker, session, authentication, &frame.bytes);
     }
+
     let Frame { bytes, buffer_bytes } = frame;
     let frame_bytes = bytes.len();
     let mut decoder = Decoder::new(bytes);
@@ -224,53 +226,62 @@ fn dispatch(
     let Some(key) = ApiKey::from_code(api_key) else {
         return close(format!("request of the unknown API {api_key}"));
     };
+
+    // Before the body is decoded, so that an unauthenticated client reaches only ApiVersions and the SASL handlers.
     if let Err(reason) = authentication.check_request(key, now) {
         return close(reason);
     }
-    if !is_answered(key.api(), session) || !key.api().serves(api_version) {
+
+    if !is_served_on_listener(key.api(), session) || !key.api().serves(api_version) {
         if key == ApiKey::ApiVersions {
             return Pending::Ready(api_versions::unsupported_version(broker, session, correlation_id));
         }
         return close(format!("request {key} v{api_version} is not served on listener {}", session.listener.name));
     }
+
     if broker.disk_watch.is_withdrawn() && !is_diagnostic(key) {
         return close("this broker is fenced because its disk hangs".to_owned());
     }
+
     // Decoded structs are larger than their bytes: only record data, which is not decoded, may be large.
-    let carries_bytes = matches!(key, ApiKey::Produce | ApiKey::NodeMessage);
-    if !carries_bytes && frame_bytes > limits::OTHER_REQUEST_BYTES_MAX {
+    let carries_records = matches!(key, ApiKey::Produce | ApiKey::NodeMessage);
+    if !carries_records && frame_bytes > limits::OTHER_REQUEST_BYTES_MAX {
         let limit = limits::OTHER_REQUEST_BYTES_MAX;
         return close(format!(
             "{key} request of {frame_bytes} bytes, more than the {limit} that one without records may have"
         ));
     }
+
     broker.metrics.request(key);
     let responder = Responder { api: key, version: api_version, correlation_id };
     let request = Request { responder, session: session.clone(), client_id, body: decoder.rest(), buffer_bytes };
-    // Logging in is free, as in Kafka: whose quota should it be?
+
+    // As in Kafka, no quota applies until the client has authenticated: there is no principal to charge.
     match key {
         ApiKey::SaslAuthenticate => sasl_authenticate::handle(broker, session, &request, authentication),
         ApiKey::SaslHandshake => sasl_handshake::handle(broker, &request, authentication),
-        _ if authentication.is_pending() => answer(broker, &request),
+        _ if authentication.is_pending() => handle(broker, &request),
         _ if long::is_long(broker, &request) => long::begin(broker, request),
-        _ => answer_and_charge(broker, &request),
+        _ => handle_and_charge(broker, &request),
     }
 }
 
-/// Answers, and has the client pay for the time that beginning it takes.
-fn answer_and_charge(broker: &Arc<Broker>, request: &Request) -> Pending {
+/// Handles a request, and charges the time of its first stage to the client's request quota.
+fn handle_and_charge(broker: &Arc<Broker>, request: &Request) -> Pending {
     if !broker.quotas.limits_any(QuotaType::Request) || quota_exemption::is_exempt(broker, request) {
-        return answer(broker, request);
+        return handle(broker, request);
     }
+
     let Request { responder, session, client_id, .. } = request;
     let began = broker.clock.monotonic();
-    let pending = answer(broker, request);
+    let pending = handle(broker, request);
     let spent = broker.clock.monotonic().since(began);
+
     broker.quotas.charge_time((responder.api, responder.version), session, client_id.as_deref(), spent, pending)
 }
 
-/// Hands the request to its file.
-fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
+/// Calls the API's handler.
+fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     match request.responder.api {
         ApiKey::Produce => produce::handle(broker, request),
         ApiKey::Fetch => fetch::handle(broker, request),
@@ -312,12 +323,12 @@ fn answer(broker: &Arc<Broker>, request: &Request) -> Pending {
         ApiKey::WriteShareGroupState => write_share_group_state::handle(broker, request),
         ApiKey::DeleteShareGroupState => delete_share_group_state::handle(broker, request),
         ApiKey::ReadShareGroupStateSummary => read_share_group_state_summary::handle(broker, request),
-        _ => answer_administration(broker, request),
+        _ => handle_administration(broker, request),
     }
 }
 
-/// The rest of that table.
-fn answer_administration(broker: &Arc<Broker>, request: &Request) -> Pending {
+/// Continues [`handle`] with the less frequent APIs.
+fn handle_administration(broker: &Arc<Broker>, request: &Request) -> Pending {
     match request.responder.api {
         ApiKey::AlterClientQuotas => alter_client_quotas::handle(broker, request),
         ApiKey::AlterConfigs => alter_configs::handle(broker, request),
@@ -364,8 +375,8 @@ fn answer_administration(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
 }
 
-/// Whether this kind of listener answers the API.
-pub(crate) fn is_answered(api: &Api, session: &Session) -> bool {
+/// Whether this kind of listener serves the API.
+pub(crate) fn is_served_on_listener(api: &Api, session: &Session) -> bool {
     if session.listener.is_controller { api.listeners.controller } else { api.listeners.broker }
 }
 

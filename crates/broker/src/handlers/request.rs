@@ -1,4 +1,4 @@
-//! One request on its way through a handler, and the encoding of its answer.
+//! One request on its way through a handler, and the encoding of its response.
 
 use std::sync::Arc;
 
@@ -13,36 +13,36 @@ use stream_wire::{frame, header};
 use crate::broker::Broker;
 use crate::net::{OutputSegment, Pending, Response, ResponseAction, Session};
 
-/// Answers that take no more are built at once, however little memory is left (bytes).
-const SMALL_ANSWER_BYTES_MAX: usize = 256 * 1024;
+/// Responses up to this size never wait for memory (bytes).
+const SMALL_RESPONSE_BYTES_MAX: usize = 256 * 1024;
 
 /// A request whose header is read.
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
-    /// Where the answer goes.
+    /// Encodes the response.
     pub(crate) responder: Responder,
     /// The connection.
     pub(crate) session: Session,
-    /// What the client calls itself.
+    /// The client's `client.id`.
     pub(crate) client_id: Option<Str>,
-    /// What follows the header.
+    /// The body, not yet decoded.
     pub(crate) body: Bytes,
-    /// Size of the memory that `body` keeps from being freed.
+    /// The size of the allocation that `body` keeps alive.
     pub(crate) buffer_bytes: usize,
 }
 
-/// What the encoding of an answer needs to know of its request.
+/// What the encoding of a response needs to know of its request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Responder {
     /// The API.
     pub(crate) api: ApiKey,
-    /// The version of the request and of its answer.
+    /// The version of the request and of its response.
     pub(crate) version: i16,
-    /// Repeated in the answer.
+    /// Repeated in the response.
     pub(crate) correlation_id: i32,
 }
 
-/// A range of a file that an answer contains.
+/// A range of a file that a response contains.
 #[derive(Debug, Clone)]
 pub(crate) struct FileRange {
     pub(crate) file: Arc<dyn DiskFile>,
@@ -56,11 +56,11 @@ impl Request {
         self.responder.version
     }
 
-    /// Reads the body. As Kafka, it does not mind bytes behind it: librdkafka leaves three after a Metadata request for all
+    /// Decodes the body. Like Kafka, it ignores trailing bytes: librdkafka leaves three after a Metadata request for all
     /// topics (it reserves four bytes for the null array, of which the flexible encoding needs one).
     ///
     /// # Errors
-    /// The end of the connection, as Kafka does, when it is not what its version says.
+    /// A malformed body closes the connection, as in Kafka.
     pub(crate) fn decode<M: Message>(&self) -> Result<M, Pending> {
         let mut decoder = Decoder::new(self.body.clone()).with_array_memory(limits::REQUEST_LISTS_BYTES_MAX);
         M::decode(&mut decoder, self.version()).map_err(|error| {
@@ -69,45 +69,46 @@ impl Request {
         })
     }
 
-    /// Has `build` make an answer that takes about `bytes` of memory meanwhile: a large one when there is room for it, and until
-    /// then its connection waits.
+    /// Reserves `bytes` of memory for a response, and then calls `build`. The connection waits until the memory is available.
     pub(crate) fn with_room(
         &self,
         broker: &Arc<Broker>,
         bytes: usize,
         build: impl FnOnce(&Arc<Broker>, &Request) -> Pending + Send + 'static,
     ) -> Pending {
-        if bytes <= SMALL_ANSWER_BYTES_MAX {
+        if bytes <= SMALL_RESPONSE_BYTES_MAX {
             return build(broker, self);
         }
         if let Some(room) = broker.memory.try_reserve_for_response(bytes) {
             return build(broker, self).holding(room);
         }
-        let (broker, request) = (Arc::clone(broker), self.clone());
+
+        let broker = Arc::clone(broker);
+        let request = self.clone();
         Pending::beginning(async move {
             let room = broker.memory.reserve_for_response(bytes).await;
             build(&broker, &request).holding(room)
         })
     }
 
-    /// An answer that is ready now.
+    /// A response that is ready now.
     pub(crate) fn ready<M: Message>(&self, message: &M) -> Pending {
         Pending::Ready(self.responder.respond(message))
     }
 }
 
 impl Responder {
-    /// Encodes an answer.
+    /// Encodes a response.
     pub(crate) fn respond<M: Message>(self, message: &M) -> ResponseAction {
         self.respond_with_files(message, &[])
     }
 
-    /// Encodes an answer whose external record parts are `files`, by their ids.
+    /// Encodes a response whose external record parts are `files`, by their ids.
     pub(crate) fn respond_with_files<M: Message>(self, message: &M, files: &[FileRange]) -> ResponseAction {
         self.respond_in_version(message, self.version, files)
     }
 
-    /// Encodes an answer in another version than the request's (KIP-511).
+    /// Encodes a response in another version than the request's (KIP-511).
     pub(crate) fn respond_in_version<M: Message>(
         self,
         message: &M,

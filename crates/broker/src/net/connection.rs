@@ -180,6 +180,7 @@ struct Connection<S> {
 pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut slot: ConnectionSlot, service: Arc<S>) {
     // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = stream.set_nodelay(true);
+
     let listener = Arc::clone(slot.listener());
     let (layer, principal) = match &listener.tls {
         None => (Layer::Plain, Principal::anonymous()),
@@ -193,6 +194,7 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
             None => return,
         },
     };
+
     let now = service.clock().monotonic();
     let authentication = Authentication::begin(&listener, &service.metrics().unauthenticated, now);
     let closer = slot.closer().clone();
@@ -207,6 +209,7 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
         channel_throttle: ChannelThrottle::default(),
         visit: Visit::default(),
     };
+
     let memory = MemoryAccount::new(service.memory());
     let mut connection = Connection {
         transport: Transport::new(stream, layer),
@@ -227,6 +230,7 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
         last_write: now,
         draining: false,
     };
+
     let reason = connection.run().await;
     connection.transport.close();
     if let Some(reason) = reason {
@@ -240,7 +244,9 @@ impl<S: Service> Connection<S> {
         let check = tokio::time::sleep(self.check_interval());
         let closer = self.session.closer.clone();
         let stopping = self.service.stopping().clone();
-        let (service, is_controller) = (Arc::clone(&self.service), self.session.listener.is_controller);
+        let service = Arc::clone(&self.service);
+        let is_controller = self.session.listener.is_controller;
+
         // Created once: a new future for each event would register its wakers again.
         let end = async move {
             tokio::select! {
@@ -252,14 +258,17 @@ impl<S: Service> Connection<S> {
         // This set polls its future only after a wake-up. Polling it for every request would take locks that all connections share.
         let mut end = FuturesUnordered::from_iter([end]);
         tokio::pin!(check);
+
         loop {
             if let Err(reason) = self.advance() {
                 return Some(reason);
             }
+
             // A draining connection begins no request, but sends the responses of those in flight: their effects may be committed.
             if self.draining && self.queue.is_empty() && !self.has_unsent() {
                 return None;
             }
+
             match self.next_event(check.as_mut(), &mut end).await {
                 Event::Read(Ok(0)) => return None,
                 Event::Read(Ok(bytes)) => self.note_read(bytes),
@@ -294,11 +303,14 @@ impl<S: Service> Connection<S> {
         if self.authentication.reattach(&mut self.session) {
             self.note_authentication();
         }
+
         self.dispatch_frames()?;
         self.account_partial_frame();
+
         // Before responses are completed, which releases what their requests still hold. Each byte is released once.
         self.release_parked();
         self.complete_ready()?;
+
         if self.has_unsent() {
             let written = match self.transport.write_some(&mut self.output) {
                 Ok(written) => written,
@@ -309,11 +321,13 @@ impl<S: Service> Connection<S> {
                 self.last_write = self.service.clock().monotonic();
             }
         }
+
         // After the write, so that a response that leaves at once is never charged.
         self.memory.set_response_bytes(self.output.memory_bytes() + self.queue.ready_memory_bytes());
         Ok(())
     }
 
+    /// Begins the requests whose frames are complete, in their order.
     fn dispatch_frames(&mut self) -> Result<(), String> {
         let mut pipeline = None;
         while self.input.buffered() > 0 && self.may_dispatch() {
@@ -327,10 +341,14 @@ impl<S: Service> Connection<S> {
                 Ok(None) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
-            if self.input.has_frame() {
-                pipeline.get_or_insert_with(|| self.service.pipeline());
+
+            // More requests have arrived. The guard lives until they have begun, so that one fsync can cover them all.
+            if pipeline.is_none() && self.input.has_frame() {
+                pipeline = Some(self.service.pipeline());
             }
+
             self.large_slot = None;
+
             let now = self.service.clock().monotonic();
             // Before `begin`, which may end the exchange. A raw SASL token has no header, and its bytes must never reach the log.
             let received = if self.authentication.takes_raw_tokens() {
@@ -339,6 +357,7 @@ impl<S: Service> Connection<S> {
                 self.log.record_client_id(&frame.bytes);
                 Received::of(&frame.bytes, now)
             };
+
             let pending = self.service.begin(&mut self.session, &mut self.authentication, frame, now);
             self.queue.push(pending, received);
             self.note_authentication();
@@ -353,6 +372,7 @@ impl<S: Service> Connection<S> {
             self.slot.establish();
             self.register_client();
         }
+
         // Draining, not closing, so that the client gets the error response first.
         self.draining |= self.authentication.has_failed();
     }
@@ -363,6 +383,7 @@ impl<S: Service> Connection<S> {
         if self.presence.is_some() || listener.is_controller {
             return;
         }
+
         let presence = self.service.clients().enter(Identity {
             client_id: self.log.client_id().to_owned(),
             software: visit.software().cloned(),
@@ -389,7 +410,9 @@ impl<S: Service> Connection<S> {
         }
     }
 
+    /// Takes every response that is ready, so that they leave in one write.
     fn complete_ready(&mut self) -> Result<(), String> {
+        // No wake-up is lost: `next_event` polls the queue again, with the real waker, before the task sleeps.
         let waker = std::task::Waker::noop();
         let mut context = std::task::Context::from_waker(waker);
         while self.output.len() < OUTPUT_BYTES_MAX {
@@ -401,6 +424,7 @@ impl<S: Service> Connection<S> {
         Ok(())
     }
 
+    /// Records a completed request, and queues its response for the socket.
     fn complete(&mut self, action: ResponseAction, received: Received) -> Result<(), String> {
         self.memory.release_request_bytes(received.held_bytes);
         let now = self.service.clock().monotonic();
@@ -409,9 +433,11 @@ impl<S: Service> Connection<S> {
             self.service.metrics().answered(api, elapsed);
             self.count_completed(api, &action);
         }
+
         let produce_latency = (received.api == Some(ApiKey::Produce)).then_some(elapsed);
         self.transport.ack.completed(!matches!(action, ResponseAction::NoOp), produce_latency);
         self.log.completed(&self.session, received, &action, elapsed.as_micros());
+
         match action {
             ResponseAction::Send(response) => {
                 if !self.has_unsent() {
@@ -450,45 +476,66 @@ impl<S: Service> Connection<S> {
         if self.authentication.is_pending() { AUTHENTICATION_CHECK_INTERVAL } else { CHECK_INTERVAL }
     }
 
+    /// The periodic check for an idle or stalled client. An error closes the connection, and has the reason if that should be logged.
     fn check(&mut self) -> Result<(), Option<String>> {
         let now = self.service.clock().monotonic();
         if self.authentication.is_overdue(now) {
             return Err(Some("the client did not authenticate in time".into()));
         }
+
         // The socket is not read while a request is blocked, so a disconnect would go unnoticed, and the Fetch before it can wait for
         // days.
-        let waits_long = |earlier: &Received| {
-            matches!(earlier.api, Some(ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup))
-        };
-        if self.blocker().is_some_and(waits_long) && self.transport.is_closed_by_peer() {
+        if let Some(blocker) = self.blocker()
+            && matches!(blocker.api, Some(ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup))
+            && self.transport.is_closed_by_peer()
+        {
             return Err(None);
         }
-        let idle_max = self.service.idle_max();
-        let is_over = |last: Monotonic| idle_max.is_some_and(|limit| now.since(last) >= limit);
+
         if self.queue.is_empty() && !self.has_unsent() {
-            if is_over(self.last_activity) {
+            if self.exceeds_idle_max(now.since(self.last_activity)) {
                 return Err(None);
             }
             self.input.shrink_when_empty();
         }
-        if self.has_unsent() && is_over(self.last_write) {
-            return Err(Some(format!(
-                "the client read nothing for {} s while {} bytes waited",
-                now.since(self.last_write).as_secs(),
-                self.output.len()
-            )));
+
+        self.check_response_progress(now).map_err(Some)?;
+        self.check_request_progress().map_err(Some)
+    }
+
+    fn exceeds_idle_max(&self, idle: Duration) -> bool {
+        self.service.idle_max().is_some_and(|limit| idle >= limit)
+    }
+
+    /// Fails if the client has stopped reading its responses.
+    fn check_response_progress(&self, now: Monotonic) -> Result<(), String> {
+        let stalled = now.since(self.last_write);
+        if self.has_unsent() && self.exceeds_idle_max(stalled) {
+            let seconds = stalled.as_secs();
+            return Err(format!("the client read nothing for {seconds} s while {} bytes waited", self.output.len()));
         }
+
         let holds_scarce_memory =
             self.output.memory_bytes() > OUTPUT_BYTES_SHORT_MAX && self.service.memory().has_waiters();
-        if holds_scarce_memory && now.since(self.last_write) >= STALLED_READER_MAX {
-            return Err(Some("the client did not read a response in time while memory was scarce".into()));
+        if holds_scarce_memory && stalled >= STALLED_READER_MAX {
+            return Err("the client did not read a response in time while memory was scarce".into());
         }
-        let progress = std::mem::take(&mut self.bytes_since_check);
+        Ok(())
+    }
+
+    /// Fails if a large request holds scarce memory and has stopped arriving.
+    fn check_request_progress(&mut self) -> Result<(), String> {
+        let received = std::mem::take(&mut self.bytes_since_check);
+        let was_paused = std::mem::take(&mut self.was_paused);
+
         // If the broker paused reading, the client is late only if the socket is empty.
-        let waits = std::mem::take(&mut self.was_paused) && self.transport.has_unread();
-        let is_limited = self.service.memory().limits_partial_frames();
-        if self.memory.partial_bytes() > 0 && is_limited && progress < LARGE_FRAME_PROGRESS_BYTES_MIN && !waits {
-            return Err(Some("a large request did not arrive in time while memory was scarce".into()));
+        if was_paused && self.transport.has_unread() {
+            return Ok(());
+        }
+
+        let holds_scarce_memory = self.memory.partial_bytes() > 0 && self.service.memory().limits_partial_frames();
+        if holds_scarce_memory && received < LARGE_FRAME_PROGRESS_BYTES_MIN {
+            return Err("a large request did not arrive in time while memory was scarce".into());
         }
         Ok(())
     }
@@ -523,30 +570,37 @@ impl<S: Service> Connection<S> {
         self.session.channel_throttle.remaining(|| self.service.clock().monotonic())
     }
 
+    /// Waits for the next event. Leaving the socket unread here is what applies backpressure.
     async fn next_event(
         &mut self,
         check: Pin<&mut Sleep>,
         end: &mut FuturesUnordered<impl Future<Output = Event>>,
     ) -> Event {
         let draining = self.draining;
+
         // A complete frame is dispatched before more is read. Otherwise a flood of small requests would pile up in memory.
         let has_frame = self.input.has_frame();
         let may_dispatch = has_frame && self.may_dispatch();
         let may_read = self.may_receive() && !has_frame;
-        let wants_slot = may_read && self.memory.partial_bytes() > 0 && self.large_slot.is_none();
-        let wants_slot = wants_slot && self.service.memory().limits_partial_frames();
-        if wants_slot {
+
+        // While memory is scarce, only a few connections may continue a large frame. Otherwise all could hold a part, and none finish.
+        let lacks_slot = may_read && self.memory.partial_bytes() > 0 && self.large_slot.is_none();
+        let mut needs_slot = false;
+        if lacks_slot && self.service.memory().limits_partial_frames() {
             self.large_slot = self.service.memory().try_large_frame_slot();
+            needs_slot = self.large_slot.is_none();
         }
-        let needs_slot = wants_slot && self.large_slot.is_none();
+
         // A small request never waits for memory, if it is the only one of its connection.
         let needs_memory = may_read && (!self.queue.is_empty() || self.input.announces_large());
         let memory_full = needs_memory && self.service.memory().is_full();
         let muted_for = self.muted_for().unwrap_or_default();
         self.was_paused |= needs_slot || memory_full || !may_read;
+
         let takes_responses = !self.queue.is_empty() && self.output.len() < OUTPUT_BYTES_MAX;
         let waits_for_queue = takes_responses || self.queue.is_beginning();
         let has_unsent = self.has_unsent();
+
         let memory = self.service.memory();
         let Transport { read, write, layer, ack } = &mut self.transport;
         tokio::select! {

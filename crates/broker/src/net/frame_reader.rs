@@ -12,7 +12,7 @@ use super::frame_buffers::FRAME_BUFFERS;
 
 const SIZE_PREFIX_BYTES: usize = frame::SIZE_BYTES;
 const READ_BYTES_MIN: usize = 4 * 1024;
-/// Memory that a frame may get before it has arrived because one as large came before.
+/// The most memory that is reserved for a frame in advance, if the previous frame was as large.
 const TRUSTED_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Up to here a frame's buffer is made to fit, because batches may be kept in it; larger ones grow in place.
 const FITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -21,7 +21,7 @@ const FITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
-    /// Size of the memory that `bytes` keep from being freed.
+    /// The size of the allocation that `bytes` keeps alive.
     pub(crate) buffer_bytes: usize,
 }
 
@@ -29,9 +29,9 @@ pub(crate) struct Frame {
 #[derive(Debug, Default)]
 pub(crate) struct FrameReader {
     buffer: BytesMut,
-    /// Size of the memory that `buffer` is a part of (bytes).
+    /// The size of the allocation that `buffer` is a part of.
     buffer_bytes: usize,
-    /// What the next read may bring while no frame has begun (bytes).
+    /// The expected size of the next read, from the recent ones (bytes).
     read_size: usize,
     /// Size of the last frame (bytes).
     frame_size: usize,
@@ -39,7 +39,7 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
-    /// Takes the next whole frame.
+    /// Takes the next complete frame.
     ///
     /// # Errors
     /// When the announced size is negative or above `frame_bytes_max`.
@@ -48,6 +48,7 @@ impl FrameReader {
         if self.buffer.len() < SIZE_PREFIX_BYTES + size {
             return Ok(None);
         }
+
         self.frame_size = size;
         self.buffer.advance(SIZE_PREFIX_BYTES);
         let bytes = self.buffer.split_to(size).freeze();
@@ -60,16 +61,14 @@ impl FrameReader {
         frame::size(*prefix, frame_bytes_max).map(Some)
     }
 
-    /// Whether a whole frame has arrived that was not taken yet.
+    /// Whether a complete frame has arrived that was not taken yet.
     pub(crate) fn has_frame(&self) -> bool {
-        let Some(prefix) = self.buffer.first_chunk::<SIZE_PREFIX_BYTES>() else { return false };
-        let size = usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0);
-        self.buffer.len() - SIZE_PREFIX_BYTES >= size
+        self.unchecked_size().is_some_and(|size| self.buffer.len() >= SIZE_PREFIX_BYTES + size)
     }
 
-    /// The buffer from the next frame's header on, once that frame is whole.
+    /// The buffer from the next frame's header on, once that frame is complete.
     pub(crate) fn peek_frame(&self) -> Option<&[u8]> {
-        self.buffer.get(SIZE_PREFIX_BYTES..).filter(|_| self.has_frame())
+        if self.has_frame() { self.buffer.get(SIZE_PREFIX_BYTES..) } else { None }
     }
 
     /// Bytes that have arrived and were not taken yet.
@@ -79,38 +78,59 @@ impl FrameReader {
 
     /// The buffer to read into, with room for the next read.
     pub(crate) fn buffer_for_read(&mut self) -> &mut BytesMut {
+        // The connection does not read while a complete frame waits.
         if self.has_frame() {
-            // Nothing is read before it is taken.
             return &mut self.buffer;
         }
-        let arrived = self.buffer.len();
+
         // Small requests that are in flight together share a buffer, as long as its rest holds the expected read.
-        if arrived == 0 && self.buffer.capacity() >= self.read_size.max(READ_BYTES_MIN / 4) {
+        if self.buffer.is_empty() && self.buffer.capacity() >= self.read_size.max(READ_BYTES_MIN / 4) {
             return &mut self.buffer;
         }
-        let usual = self.read_size.clamp(READ_BYTES_MIN, limits::SMALL_FRAME_BYTES_MAX);
-        let wanted = match self.buffer.first_chunk::<SIZE_PREFIX_BYTES>() {
-            Some(prefix) => {
-                let size = usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0);
-                let missing = (SIZE_PREFIX_BYTES + size).saturating_sub(arrived);
-                // All that is missing, if as much has been sent before; behind a small frame come others.
-                let behind = if size > limits::SMALL_FRAME_BYTES_MAX { READ_BYTES_MIN } else { usual };
-                missing.min(self.frame_size.min(TRUSTED_BYTES_MAX).max(arrived)).max(behind)
-            }
-            None => usual,
-        };
-        if !self.buffer.try_reclaim(wanted) {
-            if arrived + wanted <= FITTED_BYTES_MAX {
-                let mut fitted = FRAME_BUFFERS.take(arrived + wanted);
-                fitted.extend_from_slice(&self.buffer);
-                self.has_filled_pool |=
-                    FRAME_BUFFERS.put(std::mem::replace(&mut self.buffer, fitted), self.buffer_bytes);
-            } else {
-                self.buffer.reserve(wanted);
-            }
-            self.buffer_bytes = self.buffer.capacity();
+
+        // Reclaiming overwrites nothing: it reuses the front of the buffer only if every frame in it has been dropped.
+        let room = self.next_read_bytes();
+        if !self.buffer.try_reclaim(room) {
+            self.grow(room);
         }
         &mut self.buffer
+    }
+
+    /// How much room the next read gets.
+    fn next_read_bytes(&self) -> usize {
+        let usual = self.read_size.clamp(READ_BYTES_MIN, limits::SMALL_FRAME_BYTES_MAX);
+        let Some(size) = self.unchecked_size() else { return usual };
+
+        // A client can announce any size. It gets only as much memory as it has already sent, in this frame or the previous one.
+        let arrived = self.buffer.len();
+        let missing = (SIZE_PREFIX_BYTES + size).saturating_sub(arrived);
+        let trusted = self.frame_size.min(TRUSTED_BYTES_MAX).max(arrived);
+
+        // More requests usually follow a small frame. A large one gets a tight buffer, because the tail cache may keep that.
+        let at_least = if size > limits::SMALL_FRAME_BYTES_MAX { READ_BYTES_MIN } else { usual };
+        missing.min(trusted).max(at_least)
+    }
+
+    /// Makes `room` behind the bytes that have arrived.
+    fn grow(&mut self, room: usize) {
+        let capacity = self.buffer.len() + room;
+        if capacity <= FITTED_BYTES_MAX {
+            let mut fitted = FRAME_BUFFERS.take(capacity);
+            fitted.extend_from_slice(&self.buffer);
+
+            let previous = std::mem::replace(&mut self.buffer, fitted);
+            self.has_filled_pool |= FRAME_BUFFERS.put(previous, self.buffer_bytes);
+        } else {
+            self.buffer.reserve(room);
+        }
+
+        self.buffer_bytes = self.buffer.capacity();
+    }
+
+    /// The size in the next frame's prefix. A negative one counts as 0, so that the frame is complete and `next_frame` rejects it.
+    fn unchecked_size(&self) -> Option<usize> {
+        let prefix = self.buffer.first_chunk::<SIZE_PREFIX_BYTES>()?;
+        Some(usize::try_from(i32::from_be_bytes(*prefix)).unwrap_or(0))
     }
 
     /// Notes how much one read brought, to size the next one.
@@ -124,8 +144,7 @@ impl FrameReader {
 
     /// Whether the next frame announces more than a small frame's size.
     pub(crate) fn announces_large(&self) -> bool {
-        let prefix = self.buffer.first_chunk::<SIZE_PREFIX_BYTES>();
-        prefix.is_some_and(|prefix| i32::from_be_bytes(*prefix) > limits::SMALL_FRAME_BYTES_MAX as i32)
+        self.unchecked_size().is_some_and(|size| size > limits::SMALL_FRAME_BYTES_MAX)
     }
 
     /// Whether more has arrived than a small frame has.

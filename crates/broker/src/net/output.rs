@@ -1,5 +1,6 @@
-//! What is still to be written to one socket: memory in gathered writes, file ranges by sendfile, or, through TLS, in
-//! pieces that are read and encrypted.
+//! The unsent responses of one socket.
+//!
+//! Bytes in memory leave in vectored writes, and file ranges with sendfile. With TLS, both are encrypted piece by piece.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -64,7 +65,7 @@ impl Response {
         self.segments.iter().map(OutputSegment::len).sum()
     }
 
-    /// What of it is in memory (bytes).
+    /// Its size without file ranges (bytes).
     pub(crate) fn memory_bytes(&self) -> usize {
         self.own_bytes.unwrap_or_else(|| self.segments.iter().map(OutputSegment::memory_bytes).sum())
     }
@@ -87,7 +88,7 @@ impl Output {
         self.bytes
     }
 
-    /// What of it is in memory.
+    /// The memory that the unsent bytes hold.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.memory_bytes.min(self.own_bytes)
     }
@@ -99,8 +100,12 @@ impl Output {
 
     /// Appends a response.
     pub(crate) fn push(&mut self, response: Response) {
-        let before = if self.is_empty() { 0 } else { self.own_bytes };
-        self.own_bytes = before + response.memory_bytes();
+        if self.is_empty() {
+            self.own_bytes = 0;
+        }
+        self.own_bytes += response.memory_bytes();
+
+        // Empty segments are dropped, so a write of 0 bytes always means a truncated file.
         for segment in response.segments {
             let len = segment.len();
             if len > 0 {
@@ -128,24 +133,26 @@ impl Output {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(written),
                 Err(error) => return Err(error),
             }
+
             if written >= SENDFILE_BYTES_MAX {
                 return Ok(written);
             }
         }
     }
 
-    /// Encrypts and writes what the socket takes now; returns the bytes that went to the socket. No more is encrypted
-    /// than the session keeps, and nothing while what it keeps waits for the socket.
+    /// Encrypts and writes what the socket takes now; returns the bytes written.
     ///
     /// # Errors
     /// When the peer is gone, or a promised file range cannot be read any more.
     pub(crate) fn encrypt_some(&mut self, session: &mut TlsSession, stream: &TcpStream) -> io::Result<usize> {
         let mut written = 0;
         loop {
+            // Nothing more is encrypted until the last piece has left, which bounds the memory of a slow reader.
             written += session.send(stream)?;
             if session.has_unsent() || self.segments.is_empty() || written >= SENDFILE_BYTES_MAX {
                 return Ok(written);
             }
+
             let taken = match self.segments.front() {
                 Some(OutputSegment::File { file, position, len }) => with_scratch(*len, |scratch| {
                     let read = file.read_at(scratch, *position)?;
@@ -157,6 +164,7 @@ impl Output {
                     session.encrypt(&slices[..count])?
                 }
             };
+
             if taken == 0 {
                 return Err(short_segment());
             }
@@ -195,9 +203,11 @@ impl Output {
         Ok(sent)
     }
 
+    /// Removes `count` written bytes from the front.
     fn consume(&mut self, mut count: usize) {
         assert!(count <= self.bytes, "more bytes written than were queued");
         self.bytes -= count;
+
         while count > 0 {
             let Some(front) = self.segments.front_mut() else { return };
             let front_len = front.len();
@@ -207,6 +217,7 @@ impl Output {
                 self.segments.pop_front();
                 continue;
             }
+
             match front {
                 OutputSegment::Bytes(bytes) => {
                     bytes.advance(count);

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use stream_types::Monotonic;
 use stream_wire::api::ApiKey;
 use stream_wire::frame;
@@ -135,21 +135,27 @@ pub(crate) struct Received {
 impl Received {
     /// Describes a frame that has just been completed.
     pub(crate) fn of(bytes: &Bytes, at: Monotonic) -> Received {
-        let header = bytes.first_chunk::<8>();
-        let [api, version] = [0, 2].map(|place| header.map(|h| i16::from_be_bytes([h[place], h[place + 1]])));
+        let mut received = Received::without_header(bytes, at);
+
+        // Every version of the request header begins with these three fields.
+        if let Some(mut header) = bytes.get(..8) {
+            received.api = ApiKey::from_code(header.get_i16());
+            received.version = Some(header.get_i16());
+            received.correlation_id = Some(header.get_i32());
+        }
+        received
+    }
+
+    /// Describes a raw SASL token, whose bytes must not be logged as a header.
+    pub(crate) fn without_header(bytes: &Bytes, at: Monotonic) -> Received {
         Received {
             bytes: bytes.len(),
             held_bytes: bytes.len() + frame::SIZE_BYTES,
             at,
-            api: api.and_then(ApiKey::from_code),
-            version,
-            correlation_id: header.map(|h| i32::from_be_bytes([h[4], h[5], h[6], h[7]])),
+            api: None,
+            version: None,
+            correlation_id: None,
         }
-    }
-
-    /// Describes a raw SASL token, whose bytes must not be logged as a header.
-    pub(crate) fn without_header(frame: &Bytes, at: Monotonic) -> Received {
-        Received { api: None, version: None, correlation_id: None, ..Received::of(frame, at) }
     }
 }
 
@@ -185,7 +191,7 @@ impl ResponseQueue {
         self.ready_bytes.all
     }
 
-    /// Those of them that are in memory.
+    /// The part of `ready_bytes` that is in memory.
     pub(crate) fn ready_memory_bytes(&self) -> usize {
         self.ready_bytes.in_memory
     }
@@ -193,13 +199,14 @@ impl ResponseQueue {
     /// Adds the newest request.
     pub(crate) fn push(&mut self, pending: Pending, received: Received) {
         self.entries.push_back(Entry { pending, received });
-        self.has_begun();
+        self.account_newest();
     }
 
     /// Accounts for the newest request, unless it is still beginning.
-    fn has_begun(&mut self) {
+    fn account_newest(&mut self) {
         let Some(Entry { pending, received }) = self.entries.back_mut() else { return };
         self.ready_bytes.add(pending.ready_bytes());
+
         if matches!(pending, Pending::Parked(_)) {
             self.parked_bytes += std::mem::take(&mut received.held_bytes);
         }
@@ -219,8 +226,10 @@ impl ResponseQueue {
     pub(crate) fn blocker_of(&self, frame: &[u8]) -> Option<&Received> {
         // A request begins only beside others of its pipeline, so the newest one in progress stands for all.
         let earlier = &self.entries.iter().rfind(|entry| !matches!(entry.pending, Pending::Ready(_)))?.received;
+
         let pipeline = Pipeline::of(earlier.api, earlier.version);
-        (pipeline.is_none() || pipeline != Pipeline::of_frame(frame)).then_some(earlier)
+        let may_overlap = pipeline.is_some() && pipeline == Pipeline::of_frame(frame);
+        if may_overlap { None } else { Some(earlier) }
     }
 
     /// Polls the newest request until it has begun.
@@ -232,7 +241,7 @@ impl ResponseQueue {
                 Poll::Pending => return Poll::Pending,
             }
         }
-        self.has_begun();
+        self.account_newest();
         Poll::Ready(())
     }
 
@@ -240,6 +249,7 @@ impl ResponseQueue {
     pub(crate) fn poll_front(&mut self, context: &mut Context<'_>) -> Poll<(ResponseAction, Received)> {
         let Some(entry) = self.entries.front_mut() else { return Poll::Pending };
         let ready_bytes = entry.pending.ready_bytes();
+
         let action = match &mut entry.pending {
             Pending::Ready(action) => std::mem::replace(action, ResponseAction::NoOp),
             Pending::Later(future) | Pending::Parked(future) => match future.as_mut().poll(context) {
@@ -248,6 +258,7 @@ impl ResponseQueue {
             },
             Pending::Beginning(_) => return Poll::Pending,
         };
+
         let received = entry.received;
         self.ready_bytes.subtract(ready_bytes);
         self.entries.pop_front();

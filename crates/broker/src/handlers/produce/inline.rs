@@ -7,8 +7,8 @@ use stream_codec::Records;
 use stream_log::CheckedBatch;
 use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::{ErrorCode, Monotonic, PartitionIndex, limits};
-use stream_wire::produce::ProduceRequest;
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
+use stream_wire::produce::{PartitionProduceData, ProduceRequest};
 
 use super::peek::{idempotent_header, is_intact, is_zstd};
 use super::submission::{Large, Submission};
@@ -19,6 +19,8 @@ use crate::storage::partitions::{AppendOutcome, Partition, error_map};
 
 /// The first version that may carry zstd.
 const ZSTD_VERSION: i16 = 7;
+/// The first version that names topics by id.
+const TOPIC_ID_VERSION: i16 = 13;
 
 /// How many bytes of a request's batches may still be decompressed, and validated, on the connection's thread.
 struct InlineBudget {
@@ -29,51 +31,59 @@ struct InlineBudget {
 /// The result of validation on the connection's thread.
 enum InlineValidation {
     Checked(CheckedBatch),
-    Large(Bytes),
+    Deferred(Bytes),
 }
 
 impl Submission {
     /// Validates, defers or rejects each batch. The slots follow the order of the request.
     pub(super) fn fill(&mut self, request: &Request, body: ProduceRequest) {
-        let (image, now) = (self.broker.image(), self.broker.clock.monotonic());
-        let mut slot = 0;
+        let image = self.broker.image();
+        let now = self.broker.clock.monotonic();
+        let uses_topic_ids = self.version >= TOPIC_ID_VERSION;
         let mut budget = InlineBudget {
             decompressed: limits::OPENED_AT_ONCE_BYTES_MAX,
             validated: limits::VALIDATED_AT_ONCE_BYTES_MAX,
         };
+
+        let mut slot = 0;
         for topic in body.topic_data {
-            let known =
-                if self.version >= 13 { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
+            let known = if uses_topic_ids { image.topics().by_id(topic.topic_id) } else { image.topic(&topic.name) };
             let name = known.map_or(&*topic.name, |known| &known.name);
-            // An unknown topic id has no name to authorize.
-            let is_denied = (known.is_some() || self.version < 13)
-                && !self.broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
+
+            // A name is authorized before it is reported as unknown, so that the error does not reveal which topics exist. An unknown
+            // topic id has no name to authorize.
+            let has_name = known.is_some() || !uses_topic_ids;
+            let is_denied = has_name && !self.broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
+
             for data in topic.partition_data {
                 let partition = match known {
                     _ if is_denied => Err(ErrorCode::TopicAuthorizationFailed),
-                    None if self.version >= 13 => Err(ErrorCode::UnknownTopicId),
+                    None if uses_topic_ids => Err(ErrorCode::UnknownTopicId),
                     None => Err(ErrorCode::UnknownTopicOrPartition),
                     Some(known) => self.broker.partition(known, data.index),
                 };
+
                 match partition {
                     Ok(partition) => self.add(now, slot, partition, data.records, &mut budget),
                     Err(error) => {
-                        if let Some(header) = data.records.as_ref().and_then(idempotent_header).filter(|_| !is_denied) {
-                            let topic = if self.version >= 13 {
-                                TopicRef::Id(topic.topic_id)
-                            } else {
-                                TopicRef::Name(Box::from(&*topic.name))
-                            };
-                            let index = PartitionIndex(data.index);
-                            self.broker.partitions.early_rejections.record(now, self.connection, topic, index, &header);
+                        if !is_denied {
+                            self.record_early_rejection(now, topic.topic_id, &topic.name, &data);
                         }
-                        let outcome = AppendOutcome::refused(error, None);
-                        self.fail_slot(slot, name, data.index, outcome);
+                        self.fail_slot(slot, name, data.index, AppendOutcome::refused(error, None));
                     }
                 }
                 slot += 1;
             }
         }
+    }
+
+    /// Remembers a batch whose partition is not here yet. If it appears, the producer's next batch must not overtake this one's retry.
+    fn record_early_rejection(&self, now: Monotonic, topic_id: Uuid, name: &str, data: &PartitionProduceData) {
+        let Some(header) = data.records.as_ref().and_then(idempotent_header) else { return };
+
+        let topic = if self.version >= TOPIC_ID_VERSION { TopicRef::Id(topic_id) } else { TopicRef::Name(name.into()) };
+        let index = PartitionIndex(data.index);
+        self.broker.partitions.early_rejections.record(now, self.connection, topic, index, &header);
     }
 
     /// Adds a batch for a partition that this broker holds.
@@ -92,17 +102,17 @@ impl Submission {
                 self.transactional.push((slot, *header));
             }
         }
+
+        // After the transfer, so that the partition also knows of batches that were rejected before it existed.
         if let Err(refusal) = partition.admit(now, self.connection, header.as_ref()) {
-            return self.fail_slot(
-                slot,
-                &partition.id.topic,
-                partition.id.partition.get(),
-                partition.outcome_of(&refusal),
-            );
+            let outcome = partition.outcome_of(&refusal);
+            self.fail_slot(slot, &partition.id.topic, partition.id.partition.get(), outcome);
+            return;
         }
+
         match self.validate_inline(&partition, records, budget) {
             Ok(InlineValidation::Checked(batch)) => self.push(slot, partition, batch),
-            Ok(InlineValidation::Large(records)) => self.large.push(Large { slot, partition, records }),
+            Ok(InlineValidation::Deferred(records)) => self.large.push(Large { slot, partition, records }),
             Err(outcome) => self.reject(slot, &partition, header, outcome),
         }
     }
@@ -115,28 +125,38 @@ impl Submission {
         budget: &mut InlineBudget,
     ) -> Result<InlineValidation, AppendOutcome> {
         may_append(&self.broker, partition, records.as_ref())?;
+
+        // In a corrupt batch the codec bits mean nothing, so that is left to the checksum below.
         if self.version < ZSTD_VERSION && records.as_ref().is_some_and(|records| is_zstd(records) && is_intact(records))
         {
             let message = format!("zstd needs Produce version {ZSTD_VERSION} or above");
             return Err(AppendOutcome::refused(ErrorCode::UnsupportedCompressionType, message));
         }
+
         let records = records.and_then(|records| records.to_bytes()).unwrap_or_default();
-        let (now, decompressed_before) = (self.broker.clock.wall(), budget.decompressed);
+        let now = self.broker.clock.wall();
+        let decompressed_before = budget.decompressed;
         let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.decompressed);
         let Some(mut batch) = checked.map_err(|error| error_map::check_error(&error))? else {
-            return Ok(InlineValidation::Large(records));
+            return Ok(InlineValidation::Deferred(records));
         };
-        let is_valid = partition.validation().is_none_or(|rules| {
-            let bytes = batch.size().max(decompressed_before - budget.decompressed);
-            let Some(left) = budget.validated.checked_sub(bytes) else { return false };
-            budget.validated = left;
-            self.broker.validation.fits_at_once(partition, &rules, &mut batch)
-        });
-        Ok(if is_valid { InlineValidation::Checked(batch) } else { InlineValidation::Large(records) })
+
+        let Some(rules) = partition.validation() else { return Ok(InlineValidation::Checked(batch)) };
+        let bytes = batch.size().max(decompressed_before - budget.decompressed);
+        if bytes > budget.validated {
+            return Ok(InlineValidation::Deferred(records));
+        }
+        budget.validated -= bytes;
+
+        // A batch that fails here is not rejected yet: this broker may lack its schema, and catching up has to wait.
+        if !self.broker.validation.fits_at_once(partition, &rules, &mut batch) {
+            return Ok(InlineValidation::Deferred(records));
+        }
+        Ok(InlineValidation::Checked(batch))
     }
 }
 
-/// Whether clients may write to a partition now, and records like these.
+/// Rejects writes to internal topics, and to a full log directory.
 fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>) -> Result<(), AppendOutcome> {
     let topic = &partition.id.topic;
     match InternalTopic::named(broker, topic).map(InternalTopic::writers) {
@@ -150,6 +170,7 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
         }
         Some(Writers::BrokersAndClients) | None => {}
     }
+
     // The reserve is for Kafka's own topics and the metadata log.
     let bytes = records.map_or(0, Records::len);
     if !broker.disk_space.admits(partition, bytes) {

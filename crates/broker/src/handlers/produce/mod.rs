@@ -47,9 +47,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Ok(body) => body,
         Err(pending) => return pending,
     };
+
     if !may_be_transactional(broker, request, &body) {
         return reject_all(broker, request, &body, ErrorCode::TransactionalIdAuthorizationFailed);
     }
+
     let acks = match body.acks {
         0 => Acks::None(request.session.closer.clone()),
         1 => Acks::Leader,
@@ -99,17 +101,17 @@ fn sender(request: &Request) -> Sender {
     }
 }
 
-/// Whether the client may use the transactional id of what it sends, if any of that is transactional.
+/// Whether the client is authorized for its transactional id. Only a request with a transactional batch needs that.
 fn may_be_transactional(broker: &Broker, request: &Request, body: &ProduceRequest) -> bool {
-    if !broker.authorization.is_on() {
+    if !broker.authorization.is_on() || !has_transactional_batch(body) {
         return true;
     }
-    let mut records =
-        body.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(|data| data.records.as_ref());
-    if !records.any(is_transactional) {
-        return true;
-    }
-    body.transactional_id
-        .as_deref()
-        .is_some_and(|id| broker.may(&request.session, Operation::Write, ResourceType::TransactionalId, id))
+
+    let Some(transactional_id) = body.transactional_id.as_deref() else { return false };
+    broker.may(&request.session, Operation::Write, ResourceType::TransactionalId, transactional_id)
+}
+
+fn has_transactional_batch(body: &ProduceRequest) -> bool {
+    let mut partitions = body.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    partitions.any(|data| data.records.as_ref().is_some_and(is_transactional))
 }

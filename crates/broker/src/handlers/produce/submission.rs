@@ -35,23 +35,23 @@ pub(super) struct Submission {
     /// Receives the outcomes from `job`.
     done: oneshot::Receiver<AppendOutcomes>,
     response: PendingResponse,
-    /// What may be appended.
+    /// Batches that passed every check.
     pub(super) appends: AppendRequests,
-    /// What takes too long to check on the connection's thread.
+    /// Batches that take too long to check on the connection's thread.
     pub(super) large: Vec<Large>,
-    /// What failed validation, perhaps only because this broker lags behind `_schemas`.
+    /// Batches that failed validation, perhaps only because this broker lags behind `_schemas`.
     pub(super) invalid: Vec<(usize, Arc<Partition>, Validated)>,
     /// Records that were taken out of a batch, to be stored before it.
     pub(super) dead_letters: Vec<(usize, Arc<Partition>, Vec<BatchBuilder>)>,
     /// Transactional batches that wait for their coordinator.
     pub(super) unverified: Vec<Unverified>,
-    /// What validation has refused.
+    /// Batches that validation has rejected.
     pub(super) refused: Vec<(usize, Arc<Partition>, BatchHeader, AppendOutcome)>,
     /// The slots and headers of all transactional batches.
     pub(super) transactional: Vec<(usize, BatchHeader)>,
 }
 
-/// A batch that has not been checked, and its place among the request's.
+/// A batch that has not been checked, and its slot in the response.
 pub(super) struct Large {
     pub(super) slot: usize,
     pub(super) partition: Arc<Partition>,
@@ -84,6 +84,7 @@ impl Submission {
         }
     }
 
+    /// Accepts a valid batch. A transactional one still needs verification.
     pub(super) fn push(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
         if batch.header().attributes.is_transactional() {
             self.begin_verification(slot, partition, batch);
@@ -92,12 +93,14 @@ impl Submission {
         }
     }
 
+    /// Keeps a batch for [`Submission::append`].
     pub(super) fn queue(&mut self, slot: usize, partition: Arc<Partition>, batch: CheckedBatch) {
         let reply = AppendReply::Produce { job: Arc::clone(&self.job), slot };
         let batch = batch.in_buffer_of(self.buffer_bytes);
         self.appends.push(AppendRequest { partition, batch, acks: self.acks.clone(), reply });
     }
 
+    /// Fails a slot, and reports the rejection to its partition.
     pub(super) fn reject(
         &self,
         slot: usize,
