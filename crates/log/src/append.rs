@@ -1,6 +1,6 @@
-//! Appending: which batches are taken, and at which offsets.
+//! Checks batches against the producer state, assigns their offsets, and groups them for `write`.
 //!
-//! What was written is published to readers at once; that it is committed is for others to say.
+//! The log end moves as soon as a batch is written. The replica decides when it is committed.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -13,7 +13,7 @@ use crate::log::Log;
 use crate::producer::{Entry, Verdict};
 use crate::transaction::Ended;
 
-/// Who appends as leader.
+/// The source of a leader's append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendOrigin {
     /// A producer: its sequence numbers are checked.
@@ -33,17 +33,17 @@ pub struct Appended {
     pub append_time: WallMillis,
     /// The log's first offset.
     pub log_start: Offset,
-    /// The batch had been appended before; the offsets are those of then.
+    /// The batch is a retry, and the offsets are the original's.
     pub is_duplicate: bool,
 }
 
-/// A batch with its place in the log decided.
+/// A batch that has its offsets, and is not written yet.
 #[derive(Debug)]
 pub(crate) struct Placed {
     pub(crate) header: BatchHeader,
     pub(crate) body: Bytes,
     pub(crate) buffer_bytes: usize,
-    /// Which of the call's batches it is.
+    /// The index of its result.
     index: usize,
 }
 
@@ -60,7 +60,7 @@ impl Placed {
     }
 }
 
-/// Producers as they were before a group of batches.
+/// The producer state before each batch of a group, to restore if the write fails.
 pub(crate) type Undo = SmallVec<[(ProducerId, Option<Entry>); 1]>;
 
 /// One result for each batch, in their order.
@@ -79,7 +79,7 @@ impl Log {
     }
 
     /// Appends batches as the leader of epoch `epoch`, in order, each independently of the others: one
-    /// answer for each. Offsets and the epoch are set here.
+    /// result for each. Offsets and the epoch are set here.
     pub fn append_each(
         &mut self,
         now: Now,
@@ -87,40 +87,49 @@ impl Log {
         batches: impl ExactSizeIterator<Item = (CheckedBatch, AppendOrigin)>,
     ) -> AppendResults {
         self.prepare_dedup(now);
-        let mut answers = AppendResults::with_capacity(batches.len());
+        let mut results = AppendResults::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
         let mut failure = None;
+
         for (batch, origin) in batches {
             let size = batch.size() as u64;
             if size > self.config.segment_bytes_max {
                 let segment_bytes_max = self.config.segment_bytes_max;
-                answers.push(Err(AppendError::LargerThanSegment { bytes: batch.size(), segment_bytes_max }));
+                results.push(Err(AppendError::LargerThanSegment { bytes: batch.size(), segment_bytes_max }));
                 continue;
             }
+
             let last_offset = group.next_offset.plus(i64::from(batch.header.last_offset_delta));
             if !group.has_room(size, last_offset, self.config.segment_bytes_max) {
-                failure = self.append_group(&group, now.wall, &mut answers).or(failure);
+                failure = self.append_group(&group, now.wall, &mut results).or(failure);
                 group = Group::new(self.log_end(), group.log_start);
             }
-            if let Some(error) = failure.as_ref().filter(|_| batch.header.has_producer_id()) {
+
+            if let Some(error) = &failure
+                && batch.header.has_producer_id()
+            {
                 // It must not overtake a batch of its producer that could not be written.
-                answers.push(Err(error.clone()));
+                results.push(Err(error.clone()));
                 continue;
             }
-            let index = answers.len();
+
+            let index = results.len();
             let producer_id = batch.header.producer_id;
-            let answer = self.place(&mut group, batch, (epoch, origin), now.wall, index);
-            // Judged by what batches before it will only have changed if they are written: a repeat, or a refusal.
-            let is_placed = matches!(&answer, Ok(appended) if !appended.is_duplicate);
-            let is_early = planted::is("a-repeat-is-answered-first");
-            if !is_placed && !is_early && group.undo.iter().any(|(id, _)| *id == producer_id) {
-                group.judged.push(index);
+            let result = self.place(&mut group, batch, epoch, origin, now.wall, index);
+
+            // A duplicate or a rejection may follow from an earlier batch of this group, which is not written yet. If that write
+            // fails, this result is wrong too: a duplicate would acknowledge records that the log does not have.
+            let is_placed = matches!(&result, Ok(appended) if !appended.is_duplicate);
+            let depends_on_group = !is_placed && group.undo.iter().any(|(id, _)| *id == producer_id);
+            if depends_on_group && !planted::is("a-repeat-is-answered-first") {
+                group.dependents.push(index);
             }
-            answers.push(answer);
+            results.push(result);
         }
-        self.append_group(&group, now.wall, &mut answers);
+
+        self.append_group(&group, now.wall, &mut results);
         self.publish_dedup(now);
-        answers
+        results
     }
 
     /// Appends one batch as [`Log::append_as_leader`] does.
@@ -131,28 +140,29 @@ impl Log {
         batch: CheckedBatch,
         origin: AppendOrigin,
     ) -> Result<Appended, AppendError> {
-        let mut answers = self.append_as_leader(now, epoch, vec![batch], origin);
-        answers.pop().expect("one answer for each batch")
+        let mut results = self.append_as_leader(now, epoch, vec![batch], origin);
+        results.pop().expect("one result for each batch")
     }
 
-    /// Appends batches as a leader sent them, offsets and epochs included. Returns the log's new end. Gaps are
-    /// legal, going back is not. All are checked before one is written; what was written before an error of the
-    /// disk stays.
+    /// Appends batches as a leader sent them, offsets and epochs included. Returns the log's new end. Offsets may
+    /// have gaps, but may not go back. All batches are checked first. After a disk error, the groups before it stay written.
     pub fn append_as_follower(&mut self, now: Now, records: &Bytes) -> Result<Offset, AppendError> {
         let log_start = self.reader.log_start();
         let mut rest = records.clone();
         let mut group = Group::new(self.log_end(), log_start);
+
         for placed in self.check_leaders_batches(records)? {
             let last_offset = placed.header.last_offset();
             let has_room = group.has_room(placed.size() as u64, last_offset, self.config.segment_bytes_max);
             if !has_room || self.is_too_late_for(&group, &placed) {
-                self.write_as_it_came(&mut group, &mut rest, now.wall)?;
+                self.write_replicated(&mut group, &mut rest, now.wall)?;
                 group = Group::new(self.log_end(), log_start);
             }
+
             self.apply(&mut group, &placed, now.wall);
             group.push(placed);
         }
-        self.write_as_it_came(&mut group, &mut rest, now.wall)?;
+        self.write_replicated(&mut group, &mut rest, now.wall)?;
         Ok(group.next_offset)
     }
 
@@ -164,8 +174,8 @@ impl Log {
     }
 
     /// Writes a group whose batches `rest` begins with.
-    fn write_as_it_came(&mut self, group: &mut Group, rest: &mut Bytes, now: WallMillis) -> Result<(), AppendError> {
-        group.as_it_came = Some(rest.split_to(group.bytes as usize));
+    fn write_replicated(&mut self, group: &mut Group, rest: &mut Bytes, now: WallMillis) -> Result<(), AppendError> {
+        group.replicated = Some(rest.split_to(group.bytes as usize));
         self.write_group(group, now)
     }
 
@@ -174,16 +184,19 @@ impl Log {
         let mut log_end = self.log_end();
         let mut rest = records.clone();
         let mut all = Vec::new();
+
         while !rest.is_empty() {
             let batch = Batch::parse(&rest)?;
             let header = *batch.header();
             check_checksum(batch.bytes(), &header)?;
+
             if header.base_offset < log_end || header.last_offset_delta < 0 {
                 return Err(AppendError::OffsetGoesBack { base_offset: header.base_offset, log_end });
             }
             if header.partition_leader_epoch < epoch {
                 return Err(AppendError::EpochGoesBack { found: header.partition_leader_epoch, current: epoch });
             }
+
             epoch = header.partition_leader_epoch;
             log_end = header.next_offset();
             rest = rest.slice(batch.bytes().len()..);
@@ -193,20 +206,24 @@ impl Log {
         Ok(all)
     }
 
-    /// Decides where a batch goes; what it changes of its producer is noted in the group.
+    /// Checks a batch's sequence, assigns its offsets and adds it to the group. A duplicate is not added.
     fn place(
         &mut self,
         group: &mut Group,
         batch: CheckedBatch,
-        (epoch, origin): (LeaderEpoch, AppendOrigin),
+        epoch: LeaderEpoch,
+        origin: AppendOrigin,
         now: WallMillis,
         index: usize,
     ) -> Result<Appended, AppendError> {
-        let (guard, header) = (batch.guard(), batch.header);
+        let guard = batch.guard();
+        let header = batch.header;
         let append_time = match header.attributes.timestamp_type() {
             TimestampType::CreateTime => WallMillis(-1),
             TimestampType::LogAppendTime => WallMillis(header.max_timestamp),
         };
+
+        // A retry gets the offsets of the original, which makes the producer idempotent (KIP-98).
         if origin == AppendOrigin::Client
             && let Verdict::Duplicate(first) = self.reader.producers.lock().check(&header, guard)?
         {
@@ -218,21 +235,26 @@ impl Log {
                 is_duplicate: true,
             });
         }
+
         let CheckedBatch { mut header, body, buffer_bytes, transactional, .. } = match &mut self.dedup {
             Some(dedup) => dedup.filter(batch, group.next_offset, origin, self.config.segment_bytes_max)?,
             None => batch,
         };
+
+        // The checksum covers neither field, so it stays valid.
         header.base_offset = group.next_offset;
         header.partition_leader_epoch = epoch;
         let placed = Placed { header, body, buffer_bytes, index };
         if let (Transactional::Marker { bumps_epoch }, Some(marker)) = (transactional, placed.marker()) {
             self.reader.producers.lock().check_marker(&header, marker, bumps_epoch)?;
         }
+
         self.apply(group, &placed, now);
         // A marker that bumps the epoch fences the batches of its transaction. Batches of its own epoch belong to the next one.
         if let Transactional::Marker { bumps_epoch: false } = transactional {
             self.reader.producers.lock().void_guards(header.producer_id, header.base_offset);
         }
+
         group.push(placed);
         Ok(Appended {
             first_offset: header.base_offset,
@@ -243,6 +265,7 @@ impl Log {
         })
     }
 
+    /// Updates the producer state before the write, because the producer's next batch may be in the same group.
     fn apply(&self, group: &mut Group, placed: &Placed, now: WallMillis) {
         let header = &placed.header;
         if header.has_producer_id() {
@@ -252,26 +275,26 @@ impl Log {
         }
     }
 
-    /// Writes a group; if that fails, the error is the answer to all of its batches, and to those that were judged by them.
+    /// Writes a group; if that fails, its batches and their dependents get the error, which is also returned.
     fn append_group(
         &mut self,
         group: &Group,
         now: WallMillis,
-        answers: &mut [Result<Appended, AppendError>],
+        results: &mut [Result<Appended, AppendError>],
     ) -> Option<AppendError> {
         let written = self.write_group(group, now);
         if let Some(dedup) = &mut self.dedup {
             dedup.finish_write(written.is_ok(), self.reader.log_end());
         }
-        if let Err(error) = &written {
-            let placed = group.batches.iter().map(|placed| placed.index);
-            for index in placed.chain(group.judged.iter().copied()) {
-                if let Some(answer) = answers.get_mut(index) {
-                    *answer = Err(error.clone());
-                }
-            }
+
+        let Err(error) = written else { return None };
+        for placed in &group.batches {
+            results[placed.index] = Err(error.clone());
         }
-        written.err()
+        for index in &group.dependents {
+            results[*index] = Err(error.clone());
+        }
+        Some(error)
     }
 }
 
@@ -284,10 +307,10 @@ pub(crate) struct Group {
     pub(crate) undo: Undo,
     /// The transactions that its markers end.
     pub(crate) ended: Vec<Ended>,
-    /// All batches as their leader has them. Consumers read there, so that nothing of it stays in memory here.
-    pub(crate) as_it_came: Option<Bytes>,
-    /// Which of the call's batches were answered by the state that this group leaves behind.
-    judged: Vec<usize>,
+    /// On a follower: the batches as the leader sent them. They are not cached, because consumers usually read from the leader.
+    pub(crate) replicated: Option<Bytes>,
+    /// The indexes of the duplicates and rejections that hold only if this group is written.
+    dependents: Vec<usize>,
     pub(crate) log_start: Offset,
 }
 
@@ -300,12 +323,12 @@ impl Group {
             bytes: 0,
             undo: Undo::new(),
             ended: Vec::new(),
-            as_it_came: None,
-            judged: Vec::new(),
+            replicated: None,
+            dependents: Vec::new(),
         }
     }
 
-    /// Whether a batch can be written together with those that there are: all have to fit one segment, whose offsets span
+    /// Whether a batch can join the group: all have to fit one segment, whose offsets span
     /// at most 31 bits. Segments end between groups.
     fn has_room(&self, size: u64, last_offset: Offset, segment_bytes_max: u64) -> bool {
         let Some(first) = self.batches.first() else { return true };

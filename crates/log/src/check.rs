@@ -1,9 +1,7 @@
-//! What can be said of a producer's batch without knowing the log: done before the batch reaches the
-//! thread that writes.
+//! Validates a producer's batch before it reaches the thread that writes. These checks need no state of the log.
 //!
-//! - Exactly one batch of magic 2, as large as it says and at most `max.message.bytes`, with its checksum.
-//! - As many records as offsets: every record is walked over, compressed ones while they are opened in a
-//!   stream that keeps nothing. Nothing that the header says of them is believed.
+//! - There is exactly one batch of magic 2. Its length and checksum are right, and it fits `max.message.bytes`.
+//! - It has as many records as offsets. The header is not trusted: every record is parsed, with streaming decompression.
 //! - `message.timestamp.type`: CreateTime has to lie in the window; LogAppendTime is set here.
 
 use bytes::Bytes;
@@ -90,13 +88,13 @@ pub enum CheckError {
     /// Only the leader numbers records: a producer's batch begins at 0.
     #[error("base offset {base_offset} from a client")]
     BaseOffset {
-        /// What it says instead of 0.
+        /// The batch's base offset.
         base_offset: i64,
     },
     /// Records of a compacted topic have no key.
     #[error("{} records without a key in a compacted topic", records.len())]
     Keyless {
-        /// Their places in the batch, from 0.
+        /// Their indexes in the batch, from 0.
         records: Vec<i32>,
     },
     /// Timestamps lie outside the topic's window.
@@ -104,16 +102,16 @@ pub enum CheckError {
     TimestampOutOfWindow {
         /// One of them (milliseconds).
         timestamp: i64,
-        /// First that is taken (milliseconds).
+        /// The earliest valid timestamp (milliseconds).
         earliest: i64,
-        /// Last that is taken (milliseconds).
+        /// The latest valid timestamp (milliseconds).
         latest: i64,
-        /// Places in the batch, from 0.
+        /// The records' indexes in the batch, from 0.
         records: Vec<i32>,
     },
 }
 
-/// A batch that may be appended, as far as can be said without the log.
+/// A valid batch. The log still checks its producer epoch and sequence.
 #[derive(Clone, Debug)]
 pub struct CheckedBatch {
     /// As it will be stored, but for base offset and leader epoch.
@@ -138,7 +136,7 @@ pub(crate) enum Transactional {
 
 impl CheckedBatch {
     /// Checks what a producer sent for one partition. `now` is the batch's time under LogAppendTime. May take as long as it
-    /// takes to open [`DECOMPRESSED_BATCH_BYTES_MAX`] bytes.
+    /// takes to decompress [`DECOMPRESSED_BATCH_BYTES_MAX`] bytes.
     pub fn check(records: Bytes, rules: &CheckRules, now: WallMillis) -> Result<CheckedBatch, CheckError> {
         let header = check_header(&records, rules)?;
         let facts = match check_body(&records, &header, DECOMPRESSED_BATCH_BYTES_MAX) {
@@ -151,8 +149,8 @@ impl CheckedBatch {
         CheckedBatch::apply_rules(records, header, facts, rules, now)
     }
 
-    /// As [`CheckedBatch::check`], if that takes well below a millisecond. Compressed records may open to `budget` bytes, which
-    /// they use up. `None`: it takes longer, and belongs where nobody waits for the thread.
+    /// As [`CheckedBatch::check`], if that takes well below a millisecond. Compressed records may decompress to `budget` bytes, which
+    /// they use up. Returns `None` if it takes longer: check the batch on a blocking thread then.
     pub fn check_quickly(
         records: &Bytes,
         rules: &CheckRules,
@@ -160,18 +158,24 @@ impl CheckedBatch {
         budget: &mut usize,
     ) -> Result<Option<CheckedBatch>, CheckError> {
         let header = check_header(records, rules)?;
-        let is_recoded = rules.compression.is_some_and(|wanted| header.attributes.compression() != Ok(wanted));
-        let mut small = if is_recoded { RECODED_QUICKLY_BYTES_MAX.min(*budget) } else { *budget };
-        if is_recoded && header.body_size() > small {
-            return Ok(None);
+
+        // Compressing is much slower than decompressing, so a batch that needs another codec has a lower limit.
+        let mut allowed = *budget;
+        if rules.compression.is_some_and(|wanted| header.attributes.compression() != Ok(wanted)) {
+            allowed = allowed.min(RECODED_QUICKLY_BYTES_MAX);
+            if header.body_size() > allowed {
+                return Ok(None);
+            }
         }
-        let before = small;
-        let Some(facts) = check_small_body(records, &header, &mut small)? else { return Ok(None) };
-        *budget -= before - small;
+
+        let mut remaining = allowed;
+        let Some(facts) = check_small_body(records, &header, &mut remaining)? else { return Ok(None) };
+        *budget -= allowed - remaining;
+
         CheckedBatch::apply_rules(records.clone(), header, facts, rules, now).map(Some)
     }
 
-    /// Compares a batch that is what it says with what the topic wants.
+    /// Applies the topic's configuration to a well-formed batch.
     fn apply_rules(
         records: Bytes,
         header: BatchHeader,
@@ -180,17 +184,23 @@ impl CheckedBatch {
         now: WallMillis,
     ) -> Result<CheckedBatch, CheckError> {
         if facts.record_bytes_max > rules.record_bytes_max && header.attributes.compression() != Ok(Compression::None) {
-            let (bytes, bytes_max) = (facts.record_bytes_max, rules.record_bytes_max);
-            return Err(CheckError::RecordTooLarge { bytes, bytes_max });
+            return Err(CheckError::RecordTooLarge {
+                bytes: facts.record_bytes_max,
+                bytes_max: rules.record_bytes_max,
+            });
         }
+
         let body = records.slice(HEADER_BYTES..);
         let mut batch =
             CheckedBatch { header, body, buffer_bytes: records.len(), transactional: Transactional::No, ids: None };
         if rules.keys_required && facts.first_keyless.is_some() {
-            return Err(CheckError::Keyless { records: batch.places(|record| record.key.is_none())? });
+            return Err(CheckError::Keyless { records: batch.invalid_indexes(|record| record.key.is_none())? });
         }
+
         batch.stamp(rules, now, facts)?;
         batch.change_codec(rules)?;
+
+        // Checked again, because another codec can make the batch larger.
         let bytes = batch.header.size();
         if bytes > rules.message_bytes_max {
             return Err(CheckError::TooLarge { bytes, bytes_max: rules.message_bytes_max });
@@ -201,7 +211,9 @@ impl CheckedBatch {
     /// Takes a batch that this process has built itself: only its header is looked at.
     pub fn trusted(records: Bytes) -> Result<CheckedBatch, BatchError> {
         let batch = Batch::parse(&records)?;
-        let (header, body, buffer_bytes) = (*batch.header(), batch.stored_body(), batch.bytes().len());
+        let header = *batch.header();
+        let body = batch.stored_body();
+        let buffer_bytes = batch.bytes().len();
         Ok(CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No, ids: None })
     }
 
@@ -247,18 +259,19 @@ impl CheckedBatch {
         OpenedRecords::new(&self.header, self.body.clone(), DECOMPRESSED_BATCH_BYTES_MAX)
     }
 
-    /// Where the records are for which `is_wanted` says so; the client is told of the first ones.
-    fn places(&self, is_wanted: impl Fn(&RecordView) -> bool) -> Result<Vec<i32>, BatchError> {
-        let mut places = Vec::new();
+    /// The indexes of the first records that are invalid, for the error response (KIP-467).
+    fn invalid_indexes(&self, is_invalid: impl Fn(&RecordView) -> bool) -> Result<Vec<i32>, BatchError> {
+        let mut indexes = Vec::new();
         self.opened()?.each(|record| {
-            if is_wanted(&record) {
-                places.push(record.offset_delta);
+            if is_invalid(&record) {
+                indexes.push(record.offset_delta);
             }
-            Ok(places.len() < NAMED_MAX)
+            Ok(indexes.len() < NAMED_MAX)
         })?;
-        Ok(places)
+        Ok(indexes)
     }
 
+    /// Sets the header's timestamp type and max timestamp. Retention and the time index rely on them, so the client's are replaced.
     fn stamp(&mut self, rules: &CheckRules, now: WallMillis, facts: BodyFacts) -> Result<(), CheckError> {
         let stored = self.header;
         match rules.timestamp_type {
@@ -269,6 +282,8 @@ impl CheckedBatch {
             }
         }
         self.header.attributes = stored.attributes.with_timestamp_type(rules.timestamp_type);
+
+        // The checksum covers both fields. It has been verified, so computing a new one hides no corruption.
         if self.header != stored {
             self.header.seal(&self.body);
         }
@@ -279,10 +294,12 @@ impl CheckedBatch {
         let earliest = now.0.saturating_sub(rules.timestamp_before_max_ms);
         let latest = now.0.saturating_add(rules.timestamp_after_max_ms);
         let is_outside = |timestamp: i64| timestamp != NO_TIMESTAMP && (timestamp < earliest || timestamp > latest);
+
         let ends = [facts.min_timestamp, facts.max_timestamp];
         let Some(timestamp) = ends.into_iter().find(|timestamp| is_outside(*timestamp)) else { return Ok(()) };
+
         let base = self.header.base_timestamp;
-        let records = self.places(|record| is_outside(base.saturating_add(record.timestamp_delta)))?;
+        let records = self.invalid_indexes(|record| is_outside(base.saturating_add(record.timestamp_delta)))?;
         Err(CheckError::TimestampOutOfWindow { timestamp, earliest, latest, records })
     }
 
@@ -292,11 +309,13 @@ impl CheckedBatch {
         if wanted == current {
             return Ok(());
         }
+
         let body: Bytes = if current == Compression::None {
             wanted.compress_with_level(&self.body, rules.compression_level).map_err(BatchError::from)?.into()
         } else {
             self.recompress(wanted, rules)?
         };
+
         let delta = body.len() as i64 - self.body.len() as i64;
         let bytes = HEADER_BYTES + body.len();
         self.header.batch_length =
@@ -308,11 +327,12 @@ impl CheckedBatch {
         Ok(())
     }
 
-    /// The body in another codec, made piece by piece: neither what it opens to nor what it becomes has to fit in memory.
+    /// The body in another codec. It is converted record by record, so the decompressed batch need not fit in memory.
     fn recompress(&self, wanted: Compression, rules: &CheckRules) -> Result<Bytes, CheckError> {
         let header = &self.header;
         let mut builder = BatchBuilder::new().compression(wanted).compression_level(rules.compression_level);
         builder = builder.base_timestamp(header.base_timestamp);
+
         self.opened()?.each(|record| {
             let timestamp = header.base_timestamp.wrapping_add(record.timestamp_delta);
             let (key, value) = (record.key.as_deref(), record.value.as_deref());
@@ -320,11 +340,12 @@ impl CheckedBatch {
             let bytes = builder.packed_size();
             if bytes > rules.message_bytes_max { Err(BatchError::TooLarge { bytes }) } else { Ok(true) }
         })?;
+
         Ok(builder.build()?.slice(HEADER_BYTES..))
     }
 }
 
-/// What can be said without looking at the records.
+/// The checks that parse no record.
 fn check_header(records: &Bytes, rules: &CheckRules) -> Result<BatchHeader, CheckError> {
     let header = check_frame(records, rules)?;
     check_checksum(records, &header)?;
@@ -344,12 +365,14 @@ fn check_frame(records: &Bytes, rules: &CheckRules) -> Result<BatchHeader, Check
     if bytes > rules.message_bytes_max {
         return Err(CheckError::TooLarge { bytes, bytes_max: rules.message_bytes_max });
     }
+
     if header.attributes.is_control() {
         return Err(CheckError::ControlBatch);
     }
     if header.base_offset.0 != 0 {
         return Err(CheckError::BaseOffset { base_offset: header.base_offset.0 });
     }
+
     if header.attributes.is_transactional() && !header.has_producer_id() {
         return Err(CheckError::NoProducer);
     }

@@ -1,7 +1,7 @@
-//! Writing batches whose place is decided: one vectored write for a group.
+//! Writes a group of batches to the active segment with one vectored write, and publishes it to readers.
 //!
 //! Headers are copied and patched; bodies are written from the buffer that they came in. If the disk
-//! is full, what was torn is cut off again; any other failure takes the log offline.
+//! is full, the torn write is truncated; any other failure takes the log offline.
 
 use std::io::{self, IoSlice};
 use std::sync::{Arc, Weak};
@@ -38,6 +38,7 @@ impl Log {
         if group.batches.is_empty() {
             return Ok(());
         }
+
         let written = self.try_write_group(group, now);
         if written.is_err() {
             self.undo(&group.undo);
@@ -48,27 +49,21 @@ impl Log {
 
     fn try_write_group(&mut self, group: &Group, now: WallMillis) -> Result<(), AppendError> {
         self.check_online()?;
-        if group.as_it_came.is_none()
+        if group.replicated.is_none()
             && let Some(hole) = self.reader.view.read().lost_tail()
         {
             return Err(AppendError::LostTail { offsets: hole.offsets.clone() });
         }
+
         self.activate().map_err(|error| self.write_failed(error))?;
         let first = group.batches.first().map_or(group.next_offset, |placed| placed.header.base_offset);
         let log_end = self.log_end();
-        if self.must_roll(group, log_end, now) {
-            // A gap of more than 31 bits cannot be inside a segment; every other is, so that a segment
-            // that does not begin where the one before it ended is known to have lost its neighbour.
-            let is_far = group.next_offset.0 - self.log_end().0 > i64::from(i32::MAX);
-            let base_offset = if is_far { first } else { self.log_end() };
-            if base_offset > self.log_end() {
-                self.allow_gap_before(base_offset).map_err(|error| self.write_failed(error))?;
-            }
-            self.roll(base_offset, &group.undo, now).map_err(|error| self.write_failed(error))?;
-            self.activate().map_err(|error| self.write_failed(error))?;
-        }
         assert!(first >= log_end, "a batch is placed at or after the log's end");
-        if let Some(records) = &group.as_it_came {
+        if self.must_roll(group, log_end, now) {
+            self.roll_before(group, first, now).map_err(|error| self.write_failed(error))?;
+        }
+
+        if let Some(records) = &group.replicated {
             // A read finds empty control batches only where it verifies.
             let is_trusted = !group.batches.iter().any(|placed| placed.header.is_empty_control());
             self.write(&[Piece { head: records.clone(), body: Bytes::new() }], is_trusted)?;
@@ -77,6 +72,7 @@ impl Log {
             // A replica that was elected before it had caught up reuses offsets below its tombstone horizon.
             let lowered = self.reader.tombstone_horizon.lower_to(&**self.disk(), self.dir(), first);
             lowered.map_err(|error| self.write_failed(error))?;
+
             let pieces = self.pieces(&group.batches);
             self.write(&pieces, true)?;
             self.publish(group, pieces);
@@ -84,6 +80,23 @@ impl Log {
         Ok(())
     }
 
+    /// Starts a new segment for `group`, whose first offset is `first`.
+    fn roll_before(&mut self, group: &Group, first: Offset, now: WallMillis) -> Result<(), DiskError> {
+        // A segment starts where the previous one ends, even before a gap in the offsets, so that recovery notices a missing segment.
+        // Only a gap that exceeds 31 bits cannot lie inside a segment, and is recorded as legal instead.
+        let log_end = self.log_end();
+        let mut base_offset = log_end;
+        if first > log_end && group.next_offset.0 - log_end.0 > i64::from(i32::MAX) {
+            self.allow_gap_before(first)?;
+            base_offset = first;
+        }
+
+        self.roll(base_offset, &group.undo, now)?;
+        self.activate()?;
+        Ok(())
+    }
+
+    /// Restores the producer state, so that the retry of an unwritten batch is not taken for a duplicate.
     fn undo(&self, undo: &Undo) {
         let mut producers = self.reader.producers.lock();
         for (id, entry) in undo.iter().rev() {
@@ -91,31 +104,35 @@ impl Log {
         }
     }
 
-    /// Opens the active segment for writing and reads what the writer has to know of it.
+    /// Opens the active segment for writing and loads its timestamps and index positions.
     pub(crate) fn activate(&mut self) -> Result<Arc<dyn DiskFile>, DiskError> {
         if let Some(file) = self.active.file.as_ref().and_then(Weak::upgrade) {
             self.active.segment.touch();
             return Ok(file);
         }
+
         let segment = Arc::clone(&self.active.segment);
         let path = segment.log_path();
         let file = segment.writable_file().context("open", &path)?;
         if self.active.file.is_some() {
-            // It was closed because too many were open: the rest is known.
+            // The limit on open files closed it. Its state is still loaded.
             self.active.file = Some(Arc::downgrade(&file));
             return Ok(file);
         }
+
         let size = segment.size();
         let len = file.len().context("measure", &path)?;
         if len != size {
             let error = io::Error::new(io::ErrorKind::InvalidData, format!("{len} bytes, expected {size}"));
             return Err(DiskError::new("open", &path, error));
         }
+
         self.active.max_timestamp = segment.max_timestamp().context("read", &path)?;
         let last = segment.time_index.last().context("read", segment.time_index.path())?;
         self.active.indexed_timestamp = last.map_or(-1, |entry| entry.timestamp);
         let last = segment.offset_index.last().context("read", segment.offset_index.path())?;
         self.active.unindexed = size - last.map_or(0, |entry| u64::from(entry.position)).min(size);
+
         let mut first = [0; HEADER_BYTES];
         let filled = read_up_to(&*file, &mut first, 0).context("read", &path)?;
         let header = BatchHeader::parse(first.get(..filled).unwrap_or_default()).ok();
@@ -124,11 +141,12 @@ impl Log {
         Ok(file)
     }
 
-    /// Copies and patches headers, and with them the bodies of batches that are small in their buffer.
+    /// Encodes the final headers. A body that is a small part of its request's buffer is copied, so that the tail cache does not hold that buffer.
     fn pieces(&self, batches: &[Placed]) -> Pieces {
         let is_cached = self.config.tail_cache_bytes_max > 0;
         let is_copied = |placed: &Placed| is_cached && placed.size() * BUFFER_FACTOR_MAX < placed.buffer_bytes;
         let sizes = batches.iter().map(|placed| if is_copied(placed) { placed.size() } else { HEADER_BYTES });
+
         let mut buffer = Vec::with_capacity(sizes.clone().sum());
         for placed in batches {
             buffer.extend_from_slice(&placed.header.to_bytes());
@@ -136,6 +154,7 @@ impl Log {
                 buffer.extend_from_slice(&placed.body);
             }
         }
+
         let mut buffer = Bytes::from(buffer);
         let mut pieces = Pieces::with_capacity(batches.len());
         for (placed, size) in batches.iter().zip(sizes) {
@@ -148,11 +167,14 @@ impl Log {
     fn write(&mut self, pieces: &[Piece], is_trusted: bool) -> Result<(), AppendError> {
         let position = self.active.segment.size();
         let file = self.activate().map_err(|error| self.write_failed(error))?;
+
+        // A truncation must be durable before its range is written again, or a crash could leave a mix of old and new bytes.
         if self.sync_before_write {
             let synced = file.sync_data().context("sync", &self.active.segment.log_path());
-            synced.map_err(|error| self.sync_failed(&error))?;
+            synced.map_err(|error| self.take_offline(&error))?;
             self.sync_before_write = false;
         }
+
         let mut slices: SmallVec<[IoSlice<'_>; 2]> = SmallVec::with_capacity(2 * pieces.len());
         for piece in pieces {
             slices.push(IoSlice::new(&piece.head));
@@ -160,76 +182,101 @@ impl Log {
                 slices.push(IoSlice::new(&piece.body));
             }
         }
-        let Err(error) = file.write_vectored_at(&slices, position) else {
-            if let Some(trusted) = file.trusted().filter(|_| is_trusted) {
-                trusted.add_appended(position..position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>());
-            }
-            return Ok(());
-        };
+        if let Err(error) = file.write_vectored_at(&slices, position) {
+            return Err(self.abort_write(&*file, position, error));
+        }
+
+        // These bytes were just checked, so a Fetch may send them from the page cache without verifying them again.
+        if is_trusted && let Some(trusted) = file.trusted() {
+            let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+            trusted.add_appended(position..position + bytes as u64);
+        }
+        Ok(())
+    }
+
+    /// Handles a failed write at `position`. Only a full disk leaves the log online, so only then is the torn batch removed here.
+    fn abort_write(&mut self, file: &dyn DiskFile, position: u64, error: io::Error) -> AppendError {
         let path = self.active.segment.log_path();
         if is_no_space(&error) {
             self.sync_before_write = true;
-            let cut = crate::delete::trim(&*file, position).context("truncate a torn append of", &path);
-            cut.map_err(|error| {
-                self.set_offline(&error.to_string());
-                AppendError::Offline { reason: error.to_string() }
-            })?;
+            if let Err(error) = crate::delete::trim(file, position).context("truncate a torn append of", &path) {
+                return self.take_offline(&error);
+            }
         }
-        Err(self.write_failed(DiskError::new("write", &path, error)))
+
+        self.write_failed(DiskError::new("write", &path, error))
     }
 
-    fn sync_failed(&mut self, error: &DiskError) -> AppendError {
+    fn take_offline(&mut self, error: &DiskError) -> AppendError {
         let reason = error.to_string();
         self.set_offline(&reason);
         AppendError::Offline { reason }
     }
 
-    /// Tells readers and indexes what was written. `pieces`: what of it readers may find in memory, all or nothing.
+    /// Indexes a written group and shows it to readers. `pieces` are for the tail cache: one for each batch, or none.
     fn publish(&mut self, group: &Group, pieces: Pieces) {
         let segment = Arc::clone(&self.active.segment);
         let mut position = segment.size();
         self.mark_unsynced(group, position);
+
         let mut recent: SmallVec<[Recent; 1]> = SmallVec::with_capacity(pieces.len());
         let mut pieces = pieces.into_iter();
         for placed in &group.batches {
             self.active.index(&placed.header, position, self.config.index_interval_bytes);
-            recent.extend(pieces.next().map(|piece| Recent {
-                base_offset: placed.header.base_offset,
-                next_offset: placed.header.next_offset(),
-                segment: segment.base_offset,
-                position,
-                pinned: Recent::OVERHEAD_BYTES
-                    + if piece.body.is_empty() { placed.size() } else { placed.buffer_bytes },
-                head: piece.head,
-                body: piece.body,
-            }));
+            if let Some(Piece { head, body }) = pieces.next() {
+                let held_bytes = if body.is_empty() { placed.size() } else { placed.buffer_bytes };
+                recent.push(Recent {
+                    base_offset: placed.header.base_offset,
+                    next_offset: placed.header.next_offset(),
+                    segment: segment.base_offset,
+                    position,
+                    pinned: Recent::OVERHEAD_BYTES + held_bytes,
+                    head,
+                    body,
+                });
+            }
             position += placed.size() as u64;
         }
+
         segment.set_size(position);
         segment.set_max_timestamp(self.active.max_timestamp);
         self.is_changed = true;
         self.active.is_idle = false;
+
+        // After the segment's size: a reader that sees the new log end must find the bytes below it.
+        let end = Place { offset: group.next_offset, segment: segment.base_offset, position };
+        self.update_view(group, end, &mut recent);
+        self.flush_indexes_if_due();
+    }
+
+    /// Advances the readers' log end to `end`, and moves `recent` into the tail cache.
+    fn update_view(&mut self, group: &Group, end: Place, recent: &mut SmallVec<[Recent; 1]>) {
         let is_transactional =
             group.batches.iter().any(|placed| placed.header.attributes.0 & TRANSACTIONAL_OR_CONTROL != 0);
-        let open = is_transactional.then(|| self.reader.producers.lock().open_state());
-        let (evicted, is_new_keeper) = {
-            let mut view = self.reader.view.write();
-            for placed in &group.batches {
-                let epoch = placed.header.partition_leader_epoch;
-                self.dirty.epochs_changed |= view.epochs.assign(epoch, placed.header.base_offset);
+        let open_transactions = is_transactional.then(|| self.reader.producers.lock().open_state());
+
+        // One lock covers all of this, so no reader sees a batch without its leader epoch or its transaction.
+        let mut view = self.reader.view.write();
+        for Placed { header, .. } in &group.batches {
+            self.dirty.epochs_changed |= view.epochs.assign(header.partition_leader_epoch, header.base_offset);
+        }
+        view.advance_end(end);
+        if let Some(open_transactions) = open_transactions {
+            for ended in &group.ended {
+                view.transactions.end(*ended);
             }
-            view.advance_end(Place { offset: group.next_offset, segment: segment.base_offset, position });
-            if let Some(open) = open {
-                group.ended.iter().for_each(|ended| view.transactions.end(*ended));
-                view.transactions.set_open(open);
-            }
-            if recent.is_empty() {
-                // It holds the newest batches, or none.
-                view.tail.clear();
-            }
-            let evicted = view.tail.is_enabled().then(|| view.tail.extend(recent.drain(..)));
-            (evicted, view.tail.becomes_keeper())
-        };
+            view.transactions.set_open(open_transactions);
+        }
+
+        // The cache must reach to the log end without a gap, so batches that bypass it empty it.
+        if recent.is_empty() {
+            view.tail.clear();
+        }
+        let evicted = if view.tail.is_enabled() { Some(view.tail.extend(recent.drain(..))) } else { None };
+        let is_new_keeper = view.tail.becomes_keeper();
+        drop(view);
+
+        // Outside the lock: freeing takes time, and `make_room` may lock this view.
         drop(evicted);
         if let Some(memory) = &self.memory {
             if is_new_keeper {
@@ -237,17 +284,19 @@ impl Log {
             }
             memory.make_room();
         }
-        self.flush_indexes_if_due();
     }
 
+    /// Notes where the next sync begins.
     fn mark_unsynced(&mut self, group: &Group, position: u64) {
-        if !std::mem::replace(&mut self.dirty.active, true) {
+        if !self.dirty.active {
+            self.dirty.active = true;
             self.dirty.first_unsynced = group.batches.first().map(|Placed { header, .. }| FirstBatch {
                 leader_epoch: header.partition_leader_epoch,
                 offset: header.base_offset,
                 position,
             });
         }
+
         if let Some((journal, _)) = &self.journal {
             journal.count_appended(group.batches.len(), group.bytes);
         }
@@ -262,7 +311,8 @@ impl Log {
         if flushed.is_ok() && segment.time_index.is_flush_due() {
             flushed = segment.time_index.flush().context("write", segment.time_index.path());
         }
-        // The batches are written. Without space the entries wait in memory.
+
+        // The append still succeeds, because its batches are written. On a full disk the entries stay in memory.
         if let Err(error) = flushed {
             self.write_failed(error);
         }
@@ -270,13 +320,14 @@ impl Log {
 }
 
 impl Active {
-    /// Index entries for a batch at `position`, if it is time for some.
+    /// Notes a batch at `position`, and indexes it if `index.interval.bytes` have passed.
     pub(crate) fn index(&mut self, header: &BatchHeader, position: u64, interval_bytes: u32) {
         let last_offset = header.last_offset();
         if header.max_timestamp > self.max_timestamp.map_or(-1, |max| max.timestamp) {
             self.max_timestamp = Some(MaxTimestamp { timestamp: header.max_timestamp, last_offset });
         }
         self.first_timestamp.get_or_insert(header.max_timestamp);
+
         if self.unindexed > u64::from(interval_bytes) {
             if let Some(relative_offset) = relative(last_offset, self.segment.base_offset) {
                 self.segment.offset_index.push(OffsetEntry { relative_offset, position: position as u32 });
@@ -301,8 +352,8 @@ impl Active {
 
 const TRANSACTIONAL_OR_CONTROL: i16 = 0x30;
 
-/// What an index says of an offset. No segment is written whose offsets exceed 31 bits, but older versions did, when a client
-/// sent batches that claimed so many records: there lookups begin at the last entry that there is.
+/// The offset as an index stores it, or `None` if it exceeds 31 bits. Only older versions wrote such segments, for batches with a false
+/// record count. Lookups in them start at the last entry.
 fn relative(offset: Offset, base: Offset) -> Option<u32> {
     i32::try_from(offset.0.checked_sub(base.0)?).ok()?.try_into().ok()
 }

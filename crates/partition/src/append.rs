@@ -1,4 +1,4 @@
-//! Appending batches: each partition's with one write.
+//! The leader's append: checks the batches against its role and ISR, writes them together, and decides when each is acknowledged.
 
 use smallvec::SmallVec;
 use stream_codec::batch::BatchHeader;
@@ -48,17 +48,17 @@ pub type Outcome = Result<Appended, Refusal>;
 /// Why a batch is not stored, or not known to be.
 #[derive(Debug, Clone)]
 pub enum Refusal {
-    /// The log does not take it.
+    /// The log rejected it.
     Log(AppendError),
     /// An earlier batch of the producer got a retriable error and is still missing. This batch gets the given retriable error.
     EarlierBatchRejected(ErrorCode),
     /// The log is not open.
     NotOpen,
-    /// Another broker leads the partition, since before the batch was committed.
+    /// This broker is not the leader, or lost leadership before the batch was committed.
     NotLeader,
     /// The ISR is smaller than `min.insync.replicas`. Nothing was appended.
     NotEnoughReplicas,
-    /// The same, since the batch was appended.
+    /// The ISR fell below `min.insync.replicas` after the append.
     NotEnoughReplicasAfterAppend,
     /// The log directory failed before the batch was committed.
     Offline,
@@ -98,19 +98,26 @@ impl<Token> Append<Token> {
         gaps: &mut Gaps,
     ) -> Result<(), Refusal> {
         let header = self.batch.header();
+
+        // A coordinator's records and a transaction's verification are valid only in the leader epoch in which they were made.
         let expected_epoch = self.leader_epoch.or(self.batch.guard().map(|guard| guard.leader_epoch));
-        let refusal = if expected_epoch.is_some_and(|expected| expected != epoch) {
-            Refusal::NotLeader
-        } else if self.effective_acks() == Acks::All && !has_enough_replicas {
-            Refusal::NotEnoughReplicas
-        } else if self.origin == AppendOrigin::Coordinator {
+        if expected_epoch.is_some_and(|expected| expected != epoch) {
+            gaps.note(now.monotonic, header, &Refusal::NotLeader);
+            return Err(Refusal::NotLeader);
+        }
+
+        if self.effective_acks() == Acks::All && !has_enough_replicas {
+            gaps.note(now.monotonic, header, &Refusal::NotEnoughReplicas);
+            return Err(Refusal::NotEnoughReplicas);
+        }
+
+        if self.origin == AppendOrigin::Coordinator {
             return Ok(());
-        } else {
-            let next_sequence = || reader.next_sequence(header.producer_id, header.producer_epoch);
-            return gaps.check(now.monotonic, header, next_sequence).map_err(Refusal::EarlierBatchRejected);
-        };
-        gaps.note(now.monotonic, header, &refusal);
-        Err(refusal)
+        }
+
+        // A producer's batch must not overtake an earlier one that it is going to retry.
+        let next_sequence = || reader.next_sequence(header.producer_id, header.producer_epoch);
+        gaps.check(now.monotonic, header, next_sequence).map_err(Refusal::EarlierBatchRejected)
     }
 }
 
@@ -134,6 +141,8 @@ impl<Token: Appender> Writer<'_, Token> {
             let refusal = if self.log.is_some() { self.replica.not_leading() } else { Refusal::NotOpen };
             return self.reject_all(now, appends, &refusal);
         };
+
+        // Every rejection is noted in `gaps` at once, because it decides about the same producer's next batch.
         let mut gaps = self.replica.gaps.lock();
         let mut batches: SmallVec<[(CheckedBatch, AppendOrigin); 1]> = SmallVec::new();
         let mut waiting: SmallVec<[(Acks, Token, BatchHeader); 1]> = SmallVec::new();
@@ -148,21 +157,27 @@ impl<Token: Appender> Writer<'_, Token> {
                 effects.replies.push((append.token, Err(refusal)));
                 continue;
             }
+
             let acks = append.effective_acks();
             let Append { batch, origin, token, .. } = append;
             waiting.push((acks, token, *batch.header()));
             batches.push((batch, origin));
         }
         drop(gaps);
+
+        // The state is unlocked during the write, so a slow disk blocks no Fetch. The role cannot change: that needs this `Writer`.
         let results = log.append_each(now, epoch, batches.into_iter());
         let log_end = reader.log_end();
         assert!(results.len() == waiting.len(), "every batch has its own result");
+
         let mut state = self.replica.state.lock();
-        let leader = state.leader().expect("roles change while nobody writes");
+        let leader = state.leader().expect("the role cannot change during a write");
         let mut committed = leader.appended(log_end);
         if planted::is("what-is-written-counts-as-synced") {
             committed.extend(leader.synced(log_end));
         }
+
+        // A duplicate has the offsets of its original, and so is not acknowledged before that is.
         for (result, (acks, token, header)) in results.into_iter().zip(waiting) {
             let appended = match result.map_err(Refusal::Log) {
                 Ok(appended) => appended,
@@ -173,6 +188,7 @@ impl<Token: Appender> Writer<'_, Token> {
                 }
             };
             token.placed(&appended);
+
             let end = appended.last_offset.plus(1);
             // A batch that reaches `flush.messages` is acknowledged only after its sync, whatever its acks.
             if acks == Acks::All || (acks == Acks::Leader && leader.owes_sync(end)) {
@@ -182,11 +198,15 @@ impl<Token: Appender> Writer<'_, Token> {
                 effects.replies.push((token, Ok(appended)));
             }
         }
+
         if self.replica.is_offline() {
             // The log may have failed, and its waiting appends been rejected, just before these began to wait.
-            let given_up = leader.drain_waiting().into_iter();
-            effects.replies.extend(given_up.map(|waiting| (waiting.token, Err(Refusal::Offline))));
+            for pending in leader.drain_waiting() {
+                effects.replies.push((pending.token, Err(Refusal::Offline)));
+            }
         }
+
+        // The high watermark is published before the caller sends the replies, so a producer can read what was committed for it.
         effects.has_appended = leader.has_followers();
         effects.has_news = self.replica.publish_high_watermark(&mut state);
         effects.replies.extend(acknowledgements(committed));

@@ -1,4 +1,4 @@
-//! Appends to logs: each partition's batches together, and what is to be synced handed on.
+//! Groups queued batches by partition, appends each group with one write, and reports each outcome to its request.
 
 use std::sync::Arc;
 
@@ -28,12 +28,14 @@ pub(super) fn gather(appends: &mut Gathered, requests: impl IntoIterator<Item = 
     }
 }
 
-/// Appends everything gathered; what is to be synced then.
+/// Appends the gathered batches, and returns the syncs that they need.
 pub(super) fn append_all(clock: Clock, appends: Gathered) -> Vec<(Arc<Partition>, SyncWork)> {
     let mut works = Vec::with_capacity(appends.len());
     for (partition, requests) in appends {
+        // Lock the log first. Once the route is empty, later batches may go to another thread, which must wait for these.
         let writer = partition.writer();
         partition.route.unqueue(requests.len());
+
         if let Some(work) = append(clock, &partition, writer, requests) {
             works.push((partition, work));
         }
@@ -41,7 +43,7 @@ pub(super) fn append_all(clock: Clock, appends: Gathered) -> Vec<(Arc<Partition>
     works
 }
 
-/// Appends batches to one partition with one write; what is to be synced afterwards.
+/// Appends batches to one partition with one write, and returns the sync that they need.
 pub(super) fn append(
     clock: Clock,
     partition: &Arc<Partition>,
@@ -50,6 +52,8 @@ pub(super) fn append(
 ) -> Option<SyncWork> {
     let appends = requests.into_iter().map(Producing::append);
     let effects = writer.append(clock.now(), appends);
+
+    // The effects wake other threads, which should not find the log locked.
     drop(writer);
     partition.carry_out(effects)
 }
@@ -80,12 +84,14 @@ impl Producing {
             Acks::Leader => (stream_partition::Acks::Leader, None),
             Acks::All => (stream_partition::Acks::All, None),
         };
-        let (records, bytes) = (batch.header().record_count, batch.size());
         let leader_epoch = match &reply {
             AppendReply::Coordinator(listener) => listener.leader_epoch(),
             AppendReply::Produce { .. } => None,
         };
+
         let origin = reply.origin();
+        let records = batch.header().record_count;
+        let bytes = batch.size();
         Append { batch, origin, acks, leader_epoch, token: Producing { partition, reply, closer, records, bytes } }
     }
 
@@ -102,6 +108,7 @@ impl Producing {
             },
             Err(refusal) => self.partition.outcome_of(&refusal),
         };
+
         finish(&self.partition, self.closer.as_ref(), &self.reply, outcome);
     }
 }
@@ -147,6 +154,7 @@ impl Partition {
 /// Completes a request that no worker has taken.
 pub(super) fn refuse(now: Monotonic, request: AppendRequest, outcome: AppendOutcome) {
     request.partition.rejected(now, request.batch.header(), outcome.error);
+
     let closer = match &request.acks {
         Acks::None(closer) => Some(closer),
         Acks::Leader | Acks::All => None,
@@ -155,7 +163,9 @@ pub(super) fn refuse(now: Monotonic, request: AppendRequest, outcome: AppendOutc
 }
 
 fn finish(partition: &Partition, closer: Option<&Closer>, reply: &AppendReply, outcome: AppendOutcome) {
-    if let Some(closer) = closer.filter(|_| outcome.error != ErrorCode::None) {
+    if let Some(closer) = closer
+        && outcome.error != ErrorCode::None
+    {
         closer.close(format!("produce with acks=0 to {} failed: {}", partition.id, outcome.error));
     }
     reply.complete(outcome);

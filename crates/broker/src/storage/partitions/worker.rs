@@ -29,9 +29,9 @@ use super::unopened::UnopenedLogs;
 use crate::clock::Clock;
 use crate::net::Closer;
 
-/// A sync that takes longer than this is the disk's doing.
+/// After a sync that takes longer, the disk counts as slow.
 const SLOW_SYNC: Duration = Duration::from_millis(10);
-/// How long the flusher has every sync after a slow one.
+/// For this long after a slow sync, a worker leaves all syncs to the flusher.
 const PAUSE_AFTER_SLOW_SYNC: Duration = Duration::from_secs(10);
 
 /// Writing a larger batch costs more than waking a worker for it.
@@ -50,7 +50,7 @@ pub(crate) struct AppendRequest {
 pub(crate) type AppendRequests = SmallVec<[AppendRequest; 1]>;
 
 impl AppendRequest {
-    /// Whether the response waits for the high watermark. That to a transactional batch does so with acks=1 too.
+    /// Whether the response waits for the high watermark. For a transactional batch it does so with acks=1 too.
     pub(super) fn waits_for_commit(&self) -> bool {
         match self.acks {
             Acks::None(_) => false,
@@ -71,7 +71,7 @@ pub(crate) enum Acks {
     All,
 }
 
-/// What has to be synced before the log takes part, or why it is not open.
+/// The result of opening a log: what must still be synced before it serves.
 pub(crate) type Opened = Result<Option<Unsynced>, LogError>;
 
 /// Batches that the routes of their partitions have counted.
@@ -81,27 +81,27 @@ pub(crate) struct Routed(Vec<AppendRequest>);
 /// The work in a worker's mailbox.
 #[derive(Debug)]
 pub(crate) enum WorkerEvent {
-    /// Open or create the partition's log and take part with it, or give back what has to be synced before that.
+    /// Open or create the partition's log.
     Open { partition: Arc<Partition>, plan: Box<OpenPlan>, reply: oneshot::Sender<Opened> },
     /// Append batches, in this order.
     Append(Routed),
-    /// Take over what a newer metadata image assigns.
+    /// Apply the role that a newer metadata image assigns.
     Assign { partition: Arc<Partition>, assignment: Box<Assignment> },
-    /// Applies the leader's response, and replies when to fetch next.
+    /// Apply the leader's Fetch response, and reply when to fetch next.
     Follow {
         partition: Arc<Partition>,
         fetched: Box<FetchedPartition>,
         log_dirs: Arc<LogDirs>,
         reply: oneshot::Sender<NextFetch>,
     },
-    /// Give up a damaged log, to copy the leader's from `start`; whether it could be done now.
+    /// Discard a damaged log, to replicate it again from `start`. The reply says whether that was possible now.
     DiscardDamaged { partition: Arc<Partition>, start: Offset, log_dirs: Arc<LogDirs>, reply: oneshot::Sender<bool> },
     /// Append what a mirror has copied, or truncate for it.
     Mirror { partition: Arc<Partition>, work: Box<MirrorWork> },
-    /// Take over a changed configuration.
+    /// Apply a changed configuration.
     Configure { partition: Arc<Partition>, settings: Box<TopicSettings> },
-    /// The topic is deleted: write no more to its log, and give it up; `None` where it is not open. Giving its directory free may wait
-    /// for the disk, and so is not for this thread.
+    /// The topic is deleted: stop writing, and reply with the log if it is open. The receiver removes the directory,
+    /// because that may wait for the disk.
     Delete { partition: Arc<Partition>, reply: oneshot::Sender<Option<Log>> },
     /// Load or expire some event ids.
     LoadIds { partition: Arc<Partition> },
@@ -145,7 +145,7 @@ struct Mailbox {
 #[derive(Debug, Default)]
 struct MailboxState {
     events: Vec<WorkerEvent>,
-    /// There while events wait.
+    /// Set while events wait, so that the journal's next round waits for them.
     arriving: Option<Arriving>,
     stopping: bool,
 }
@@ -166,7 +166,7 @@ pub(crate) struct WorkerHandle {
     /// The worker's number, from 0.
     pub(crate) index: usize,
     mailbox: Arc<Mailbox>,
-    /// Of all workers.
+    /// Shared by all workers.
     pub(super) unopened: Arc<UnopenedLogs>,
 }
 
@@ -178,6 +178,7 @@ impl WorkerHandle {
             Some(journal) => journal.add_append(&self.mailbox.flusher, request).is_none(),
             None => self.send(WorkerEvent::Append(Routed(vec![request]))).is_ok(),
         };
+
         if !is_queued {
             partition.route.unqueue(1);
         }
@@ -192,6 +193,8 @@ impl WorkerHandle {
         if state.stopping || (full && event.is_from_client()) {
             return Err(event);
         }
+
+        // The worker sleeps only while the mailbox is empty, so only the first event has to wake it.
         state.events.push(event);
         if state.events.len() == 1 {
             state.arriving = Some(self.mailbox.flusher.arriving());
@@ -217,11 +220,12 @@ impl Workers {
     /// Starts `count` workers.
     ///
     /// # Errors
-    /// When the operating system gives no thread.
+    /// If a thread cannot be started.
     pub(crate) fn start(host: &Arc<dyn Host>, count: usize, context: WorkerContext) -> io::Result<Workers> {
         assert!(count > 0, "a broker has at least one worker");
         let context = Arc::new(context);
         let unopened = Arc::new(UnopenedLogs::default());
+
         let mut handles = Vec::new();
         let mut threads = Vec::new();
         for index in 0..count {
@@ -238,6 +242,7 @@ impl Workers {
             handles.push(WorkerHandle { index, mailbox, unopened: Arc::clone(&unopened) });
             threads.push(thread);
         }
+
         Ok(Workers { handles, threads: Mutex::new(threads), context, direct: DirectPath::default(), unopened })
     }
 
@@ -251,38 +256,43 @@ impl Workers {
         self.context.flusher.arriving()
     }
 
-    /// The handle of worker `index`, counted round.
+    /// The handle of worker `index`, modulo their number.
     pub(crate) fn handle(&self, index: usize) -> WorkerHandle {
         self.handles[index % self.handles.len()].clone()
     }
 
-    /// Appends batches, on this thread if nothing is synced and it is quick, else on the workers'. Each request's reply is
-    /// completed in the end.
-    pub(crate) fn append(&self, requests: AppendRequests) {
-        let mut by_worker: Vec<Vec<AppendRequest>> = Vec::new();
-        // What is committed by a sync waits for a thread anyway; only without one is the hop worth avoiding.
-        let rest = match self.context.shared.flush_policy {
-            FlushPolicy::Never => self.direct.append(&self.context, requests),
-            FlushPolicy::Auto | FlushPolicy::Always => requests,
-        };
+    /// Passes each batch to the thread that appends it: this one, the journal's, or its partition's worker. Every reply is eventually completed.
+    pub(crate) fn append(&self, mut requests: AppendRequests) {
+        // An append that needs an fsync waits for another thread anyway. Only without one does a direct append save a wake-up.
+        if self.context.shared.flush_policy == FlushPolicy::Never {
+            requests = self.direct.append(&self.context, requests);
+        }
+
         // Keeps the request's batches in one round of the journal. For a single batch it would only wake that thread twice.
-        let _arriving = (rest.len() > 1).then(|| self.arriving());
-        for request in rest {
-            if let Some(journal) = request.partition.route.queue(self.waits_only_for_journal(&request)) {
-                journal.add_append(&self.context.flusher, request).into_iter().for_each(|request| self.reject(request));
+        let _arriving = if requests.len() > 1 { Some(self.arriving()) } else { None };
+
+        let mut by_worker: Vec<Vec<AppendRequest>> = Vec::new();
+        for request in requests {
+            // The route changes only while the partition has no queued batch, so no batch overtakes another.
+            let prefers_journal = self.waits_only_for_journal(&request);
+            if let Some(journal) = request.partition.route.queue(prefers_journal) {
+                if let Some(rejected) = journal.add_append(&self.context.flusher, request) {
+                    self.reject(rejected);
+                }
+            } else {
+                by_worker.resize_with(self.handles.len(), Vec::new);
+                by_worker[request.partition.worker.index].push(request);
+            }
+        }
+
+        for (worker, requests) in self.handles.iter().zip(by_worker) {
+            if requests.is_empty() {
                 continue;
             }
-            let worker = request.partition.worker.index;
-            if by_worker.len() <= worker {
-                by_worker.resize_with(worker + 1, Vec::new);
-            }
-            by_worker[worker].push(request);
-        }
-        for (worker, requests) in by_worker.into_iter().enumerate().filter(|(_, requests)| !requests.is_empty()) {
-            if let Err(WorkerEvent::Append(Routed(refused))) =
-                self.handle(worker).send(WorkerEvent::Append(Routed(requests)))
-            {
-                refused.into_iter().for_each(|request| self.reject(request));
+            if let Err(WorkerEvent::Append(Routed(rejected))) = worker.send(WorkerEvent::Append(Routed(requests))) {
+                for request in rejected {
+                    self.reject(request);
+                }
             }
         }
     }
@@ -304,6 +314,7 @@ impl Workers {
     /// Lets every worker finish its mailbox, then the flusher; nothing is appended afterwards.
     pub(crate) fn stop(&self) {
         self.context.flusher.stop_journals();
+
         for handle in &self.handles {
             handle.mailbox.state.lock().stopping = true;
             handle.mailbox.arrived.notify_one();
@@ -312,83 +323,75 @@ impl Workers {
             // A panic in a worker has aborted the process already.
             let _ = thread.join();
         }
+
         self.context.flusher.stop();
     }
 }
 
+/// A worker's loop. It ends when the broker stops and the mailbox is empty.
 fn run(mailbox: &Mailbox, context: &WorkerContext) {
     let mut events = Vec::new();
     let mut round = SyncRound::default();
-    // While the disk is slow this thread leaves syncs to the flusher.
-    let mut busy_until = Monotonic::default();
+    let mut disk_slow_until = Monotonic::default();
+
     loop {
-        let arriving = {
-            let mut state = mailbox.state.lock();
-            while state.events.is_empty() {
-                if state.stopping {
-                    return;
-                }
-                match round.wait(context.clock.monotonic()) {
-                    None => mailbox.arrived.wait(&mut state),
-                    Some(Duration::ZERO) => break,
-                    Some(wait) => drop(mailbox.arrived.wait_for(&mut state, wait)),
-                }
+        let mut state = mailbox.state.lock();
+        while state.events.is_empty() {
+            if state.stopping {
+                return;
             }
-            std::mem::swap(&mut state.events, &mut events);
-            state.arriving.take()
-        };
+            match round.wait(context.clock.monotonic()) {
+                None => mailbox.arrived.wait(&mut state),
+                Some(Duration::ZERO) => break,
+                Some(wait) => drop(mailbox.arrived.wait_for(&mut state, wait)),
+            }
+        }
+
+        std::mem::swap(&mut state.events, &mut events);
+        // Held until these events' syncs are submitted, so that the journal's next round includes them.
+        let arriving = state.arriving.take();
+        drop(state);
+
         if round.wait(context.clock.monotonic()) == Some(Duration::ZERO) {
             context.flusher.submit(round.end());
         }
+
         let mut appends = Gathered::new();
         for event in events.drain(..) {
             match event {
                 WorkerEvent::Append(Routed(requests)) => gather(&mut appends, requests),
                 WorkerEvent::SyncSoon { partition } => round.add(context.clock.monotonic(), partition),
                 other => {
-                    // Keeps each partition's events in order.
+                    // The earlier batches go first, because this event may change the partition's role or delete its log.
                     context.flusher.submit(append_all(context.clock, std::mem::take(&mut appends)));
                     handle(context, other);
                 }
             }
         }
-        let mut works = append_all(context.clock, appends);
+        let syncs = append_all(context.clock, appends);
+
         let start = context.clock.monotonic();
-        let is_one_direct_sync = matches!(&works[..], [(_, work)] if work.journal().is_none());
-        if is_one_direct_sync && start >= busy_until && mailbox.state.lock().events.is_empty() {
-            // Nothing else to do: a hop to the flusher would cost more than it brings.
-            drop(arriving);
-            works.drain(..).for_each(|(partition, work)| context.flusher.sync_here(partition, work, None));
-            if context.clock.monotonic().since(start) > SLOW_SYNC {
-                busy_until = start.plus(PAUSE_AFTER_SLOW_SYNC);
-            }
+        let is_one_direct_sync = matches!(&syncs[..], [(_, work)] if work.journal().is_none());
+        if !is_one_direct_sync || start < disk_slow_until || !mailbox.state.lock().events.is_empty() {
+            context.flusher.submit(syncs);
+            continue;
         }
-        context.flusher.submit(works);
+
+        // This thread has nothing else to do and the disk is fast, so syncing here saves waking the flusher.
+        drop(arriving);
+        for (partition, work) in syncs {
+            context.flusher.sync_here(partition, work, None);
+        }
+        if context.clock.monotonic().since(start) > SLOW_SYNC {
+            disk_slow_until = start.plus(PAUSE_AFTER_SLOW_SYNC);
+        }
     }
 }
 
 fn handle(context: &WorkerContext, event: WorkerEvent) {
     match event {
         WorkerEvent::Append(_) | WorkerEvent::SyncSoon { .. } => {}
-        WorkerEvent::Open { partition, plan, reply } => {
-            // Tried again, it may have been opened by another event meanwhile.
-            if partition.is_deleted() || partition.reader().is_some() {
-                return;
-            }
-            let again = Box::new(OpenPlan { with_many: false, ..*plan.clone() });
-            let result = partition.open(context, *plan);
-            match &result {
-                Ok(_) => {
-                    partition.clear_unopened();
-                    // The operator may have brought its files back.
-                    partition.clear_damage_report();
-                    partition.report_missing();
-                }
-                Err(error) => partition.report_open_error(error, again, context.clock.monotonic()),
-            }
-            // A retry has no receiver.
-            let _ = reply.send(result);
-        }
+        WorkerEvent::Open { partition, plan, reply } => open(context, &partition, *plan, reply),
         WorkerEvent::Assign { partition, assignment } => {
             let effects = partition.writer().assign(context.clock.monotonic(), *assignment);
             partition.after_assignment(effects);
@@ -420,6 +423,7 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
         WorkerEvent::WithLog { partition, work } => {
             let mut writer = partition.writer();
             (work.0)(&partition, writer.log());
+
             // A segment that was begun or removed has to be durable too.
             let sync = match context.shared.flush_policy {
                 FlushPolicy::Never => None,
@@ -429,6 +433,28 @@ fn handle(context: &WorkerContext, event: WorkerEvent) {
             context.flusher.submit(sync.map(|work| (partition, work)));
         }
     }
+}
+
+fn open(context: &WorkerContext, partition: &Arc<Partition>, plan: OpenPlan, reply: oneshot::Sender<Opened>) {
+    // This may be a retry, and another event may have opened or deleted the log since.
+    if partition.is_deleted() || partition.reader().is_some() {
+        return;
+    }
+
+    let retry_plan = Box::new(OpenPlan { with_many: false, ..plan.clone() });
+    let result = partition.open(context, plan);
+    match &result {
+        Ok(_) => {
+            partition.clear_unopened();
+            // The operator may have brought its files back.
+            partition.clear_damage_report();
+            partition.report_missing();
+        }
+        Err(error) => partition.report_open_error(error, retry_plan, context.clock.monotonic()),
+    }
+
+    // A retry has no receiver.
+    let _ = reply.send(result);
 }
 
 fn configure(partition: &Arc<Partition>, settings: TopicSettings) {
