@@ -32,15 +32,20 @@ pub(super) fn gather(appends: &mut Gathered, requests: impl IntoIterator<Item = 
 pub(super) fn append_all(clock: Clock, appends: Gathered) -> Vec<(Arc<Partition>, SyncWork)> {
     let mut works = Vec::with_capacity(appends.len());
     for (partition, requests) in appends {
-        // Lock the log first. Once the route is empty, later batches may go to another thread, which must wait for these.
-        let writer = partition.writer();
-        partition.route.unqueue(requests.len());
-
-        if let Some(work) = append(clock, &partition, writer, requests) {
+        if let Some(work) = append_queued(clock, &partition, requests) {
             works.push((partition, work));
         }
     }
     works
+}
+
+/// Appends batches that the partition's route has counted, and returns the sync that they need.
+pub(super) fn append_queued(clock: Clock, partition: &Arc<Partition>, requests: AppendRequests) -> Option<SyncWork> {
+    // Lock the log first. Once the route is empty, later batches may go to another thread, which must wait for these.
+    let writer = partition.writer();
+    partition.route.unqueue(requests.len());
+
+    append(clock, partition, writer, requests)
 }
 
 /// Appends batches to one partition with one write, and returns the sync that they need.

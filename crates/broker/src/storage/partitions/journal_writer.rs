@@ -16,7 +16,7 @@ use stream_log::journal::Journal;
 use stream_log::{AppendOrigin, LogError};
 use stream_types::{Monotonic, limits};
 
-use super::append::{Gathered, append_all, gather};
+use super::append::{Gathered, append_queued, gather};
 use super::flusher::{Flusher, Job, PendingSync};
 use super::round_pacing::{Progress, RoundPacing};
 use super::worker::AppendRequest;
@@ -69,6 +69,7 @@ struct State {
 /// The lists of the current round. They are reused, so that a round does not allocate them.
 #[derive(Debug, Default)]
 struct Round {
+    appends: Vec<AppendRequest>,
     syncs: Vec<PendingSync>,
     /// For each sync, whether the journal has made it durable.
     committed: Vec<bool>,
@@ -209,13 +210,36 @@ impl JournalWriter {
 
         // The second pass takes what arrived during the first. Without a limit, steady traffic would starve the fsync.
         for _ in 0..2 {
-            let requests = mem::take(&mut self.state.lock().appends);
-            let mut appends = Gathered::new();
-            gather(&mut appends, requests);
-            flusher.submit(append_all(flusher.clock(), appends));
+            let mut state = self.state.lock();
+            round.syncs.append(&mut state.syncs);
+            if state.appends.is_empty() {
+                return;
+            }
+            mem::swap(&mut state.appends, &mut round.appends);
+            drop(state);
+
+            self.append_batches(flusher, round);
         }
 
-        mem::swap(&mut self.state.lock().syncs, &mut round.syncs);
+        round.syncs.append(&mut self.state.lock().syncs);
+    }
+
+    /// Writes the round's batches to their segments, and adds the syncs that they need to the round.
+    fn append_batches(&self, flusher: &Flusher, round: &mut Round) {
+        let mut by_partition = Gathered::new();
+        gather(&mut by_partition, round.appends.drain(..));
+
+        for (partition, requests) in by_partition {
+            // A log that has a sync in flight returns no second one. `commit` extends that sync, or the next follows it.
+            let Some(work) = append_queued(flusher.clock(), &partition, requests) else { continue };
+
+            if work.journal().is_some_and(|journal| Arc::ptr_eq(journal, &self.journal)) {
+                round.syncs.push((partition, work));
+            } else {
+                // The log has rolled, has appended too much for the journal, or has moved to another log directory.
+                flusher.submit([(partition, work)]);
+            }
+        }
     }
 
     /// Makes the round durable, and reports the result to its partitions. Returns when the fsync ended.
