@@ -1,4 +1,4 @@
-"""`server --ephemeral`: serves at once on free ports, ends with whoever started it, and leaves nothing behind; and the lines of docs/test-suites.md."""
+"""`server --ephemeral`: serves at once on free ports, ends with whoever started it, and leaves nothing behind; and the lines of docs/containers.md."""
 
 import os
 import re
@@ -101,8 +101,8 @@ def test_it_takes_no_data_directory(tmp_path):
 
 
 def lines_for(language: str) -> str:
-    """What docs/test-suites.md tells people to write."""
-    [lines] = re.findall(rf"^```{language}\n(.*?)^```$", (REPOSITORY / "docs" / "test-suites.md").read_text(), re.MULTILINE | re.DOTALL)
+    """What docs/containers.md tells people to write."""
+    [lines] = re.findall(rf"^```{language}\n(.*?)^```$", (REPOSITORY / "docs" / "containers.md").read_text(), re.MULTILINE | re.DOTALL)
     return lines
 
 

@@ -1,4 +1,4 @@
-"""Takes the README's pictures of the console, on a secured cluster under a few minutes of load.
+"""Takes the pictures of the console for the README and the manual, on a secured cluster under a few minutes of load.
 
     cd tests && ../.tools/python/bin/python -m console.screenshots [--seconds N] [--all DIRECTORY]
 

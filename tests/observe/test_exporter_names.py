@@ -81,6 +81,6 @@ def test_the_manual_lists_exactly_the_names_that_the_key_adds(own_broker):
         broker = own_broker(settings)
         broker.start()
         names.append(re.findall(r"^# TYPE (\S+)", scrape(broker.http_port), re.M))
-    rows = re.findall(r"^\| `(kafka_\w*)` \| (.*?) \|", (REPOSITORY / "docs/moving-from-kafka.md").read_text(), re.M)
+    rows = re.findall(r"^\| `(kafka_\w*)` \| (.*?) \|", (REPOSITORY / "docs/reference/migration.md").read_text(), re.M)
     listed = [prefix + name for prefix, cell in rows for name in re.findall(r"`(\w+)`", cell)]
     assert sorted(names[1]) == sorted(names[0] + listed)

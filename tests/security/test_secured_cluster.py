@@ -1,4 +1,4 @@
-"""The commands of docs/secured-cluster.md, as they stand there, in an empty directory."""
+"""The `sh` blocks of docs/security.md, as they stand there, in an empty directory."""
 
 import os
 import re
@@ -63,7 +63,7 @@ def check_one_login_for_all_consoles(directory, port: str) -> None:
 
 
 def commands_of_the_page() -> str:
-    page = (REPOSITORY / "docs/secured-cluster.md").read_text()
+    page = (REPOSITORY / "docs/security.md").read_text()
     commands = "".join(re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
     commands = commands.replace("\necho hello", KNOWN_EVERYWHERE.format(user="billing") + "echo hello")
     return commands + KNOWN_EVERYWHERE.format(user="reports") + ADDED_USER

@@ -1,4 +1,4 @@
-"""Our own command line: its JSON is what docs/cli.md says, and the manual page can be read."""
+"""Our own command line: its JSON is what docs/reference/json.md says, and the manual page can be read."""
 
 import json
 import re
@@ -18,8 +18,8 @@ def run(*arguments: str, stdin: str = "") -> str:
 
 
 def documented() -> dict[str, object]:
-    """The table of docs/cli.md: shapes by command."""
-    text = (REPOSITORY / "docs" / "cli.md").read_text()
+    """The table of docs/reference/json.md: shapes by command."""
+    text = (REPOSITORY / "docs" / "reference" / "json.md").read_text()
     for name, shape in re.findall(r"^\| `([A-Z]\w+)` \| `(\{.*\})` \|$", text, re.MULTILINE):
         text = text.replace(f"[{name}]", f"[{shape}]")
     rows = re.findall(r"^\| `([a-z -]+)` \| `([\[{].*[\]}])` \|$", text, re.MULTILINE)

@@ -17,6 +17,7 @@ from lib.broker import REPOSITORY, release_binary
 
 PAGES = "catalog cli registry operations production cluster upgrade storage recovery troubleshooting moving-from-kafka security".split()
 PAGES += ["reference/cluster", "reference/storage", "reference/versions"]
+PAGES += ["reference/catalog", "reference/json", "reference/migration", "reference/producing", "reference/security"]
 DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 # What is not run here, and why. Each has to be told somewhere.
 LEFT_OUT = {

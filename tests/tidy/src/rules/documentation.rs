@@ -70,7 +70,7 @@ fn metrics(repository: &Repository) -> Vec<Offence> {
     let mut in_code = BTreeSet::new();
     for file in &repository.files {
         let exports = file.path.starts_with("crates/http/src/") || file.path.starts_with("crates/broker/src/");
-        // docs/moving-from-kafka.md has these, and tests/observe/test_exporter_names.py compares them.
+        // docs/reference/migration.md has these, and tests/observe/test_exporter_names.py compares them.
         let is_alias = file.path.contains("/exporter_names/");
         // Loggers are named after crates.
         let has_loggers = file.path.ends_with("/telemetry/levels.rs");
