@@ -25,6 +25,8 @@ pub fn place(api: ApiKey, version: i16) -> Option<Place> {
         | ApiKey::SaslAuthenticate
         | ApiKey::DescribeQuorum
         | ApiKey::WriteTxnMarkers
+        | ApiKey::NodeMessage
+        | ApiKey::TopicProblems
         | ApiKey::InitializeShareGroupState
         | ApiKey::ReadShareGroupState
         | ApiKey::WriteShareGroupState
