@@ -150,5 +150,7 @@ mod tests {
         assert_eq!(place(ApiKey::ApiVersions, 0), None);
         assert_eq!(place(ApiKey::DescribeQuorum, 2), None);
         assert_eq!(place(ApiKey::Vote, 2), None);
+        assert_eq!(place(ApiKey::NodeMessage, 0), None);
+        assert_eq!(place(ApiKey::TopicProblems, 0), None);
     }
 }
