@@ -43,6 +43,12 @@ impl Scanner {
         Scanner { file, position, end, chunk, buffer: Vec::new(), filled: 0, buffer_at: position }
     }
 
+    /// Walks `bytes`, which were read from `file` at `position`, without reading them again.
+    pub(crate) fn of_bytes(file: Arc<dyn DiskFile>, position: u64, bytes: Vec<u8>) -> Scanner {
+        let filled = bytes.len();
+        Scanner { file, position, end: position + filled as u64, chunk: 0, buffer: bytes, filled, buffer_at: position }
+    }
+
     /// Exchanges the buffer, so that a caller can use one for many walks.
     pub(crate) fn swap_buffer(&mut self, buffer: Vec<u8>) -> Vec<u8> {
         self.filled = 0;

@@ -74,15 +74,43 @@ impl LogReader {
         position: u64,
         len: usize,
     ) -> Result<EmptyControlBatches, RangeError> {
-        let (bounds, end) = (self.bounds_of(offset, file), position + len as u64);
-        let mut scanner = Scanner::new(Arc::clone(file), position, end, WALK_CHUNK_BYTES.min(len));
+        let mut scanner = Scanner::new(Arc::clone(file), position, position + len as u64, WALK_CHUNK_BYTES.min(len));
         scanner.swap_buffer(BUFFER.take());
-        let mut empty = EmptyControlBatches::new();
-        let verified = self.verify_batches(&mut scanner, file, bounds.as_ref(), &mut empty);
-        let trusted_end = empty.first().map_or(scanner.position(), |(position, _)| *position);
+        let verified = self.verify_range(offset, file, &mut scanner);
         BUFFER.set(
             Some(scanner.swap_buffer(Vec::new())).filter(|buffer| buffer.len() <= WALK_CHUNK_BYTES).unwrap_or_default(),
         );
+        verified
+    }
+
+    /// As [`LogReader::verify`], for the `bytes` of a range that the caller has just read. Returns them.
+    ///
+    /// # Errors
+    /// What is wrong with the first batch that is damaged.
+    pub fn verify_bytes(
+        &self,
+        offset: Offset,
+        file: &Arc<dyn DiskFile>,
+        position: u64,
+        bytes: Vec<u8>,
+    ) -> Result<Vec<u8>, RangeError> {
+        let mut scanner = Scanner::of_bytes(Arc::clone(file), position, bytes);
+        self.verify_range(offset, file, &mut scanner)?;
+        Ok(scanner.swap_buffer(Vec::new()))
+    }
+
+    fn verify_range(
+        &self,
+        offset: Offset,
+        file: &Arc<dyn DiskFile>,
+        scanner: &mut Scanner,
+    ) -> Result<EmptyControlBatches, RangeError> {
+        let bounds = self.bounds_of(offset, file);
+        let position = scanner.position();
+        let mut empty = EmptyControlBatches::new();
+        let verified = self.verify_batches(scanner, file, bounds.as_ref(), &mut empty);
+
+        let trusted_end = empty.first().map_or(scanner.position(), |(position, _)| *position);
         match verified {
             Ok(()) => file.trusted().into_iter().for_each(|trusted| trusted.add_verified(position..trusted_end)),
             // It was truncated or replaced meanwhile.

@@ -259,7 +259,9 @@ impl LogCut {
         let is_full = |chunk: &Chunk| chunk.bytes.len() >= bytes_max || Some(chunk.end) == stop;
         while chunk.end < self.end && !is_full(&chunk) {
             let (offset, size) = (chunk.end, READ_BYTES.min(bytes_max - chunk.bytes.len()));
-            for batch in self.read_intact(offset, size)? {
+            let batches = self.read_intact(offset, size)?;
+            chunk.bytes.reserve(batches.iter().map(|batch| batch.bytes().len()).sum());
+            for batch in batches {
                 let header = batch.header();
                 if header.base_offset >= self.end {
                     chunk.end = self.end;

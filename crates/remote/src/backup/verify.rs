@@ -3,9 +3,11 @@
 //! A batch's checksum covers neither its base offset nor its leader epoch, and that of a piece only shows what was uploaded. Releases
 //! up to 0.6.0 uploaded a damaged epoch as it was.
 
+use std::io;
+
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchHeader, BatchIter, HEADER_BYTES, check_checksum};
-use stream_log::{LogReader, ReadBound, ReadError, SlicePart};
+use stream_log::{LogReader, RangeError, ReadBound, ReadError, SlicePart};
 use stream_types::{LeaderEpoch, Offset};
 
 use super::manifest::{PartitionId, Piece};
@@ -45,6 +47,12 @@ impl From<ReadError> for ReadFailure {
         } else {
             ReadFailure::Other(error.to_string())
         }
+    }
+}
+
+impl From<RangeError> for ReadFailure {
+    fn from(error: RangeError) -> ReadFailure {
+        ReadFailure::Damaged(error.to_string())
     }
 }
 
@@ -104,19 +112,27 @@ pub(super) fn read_verified(log: &LogReader, offset: Offset, bytes_max: usize) -
         log.suspect(offset);
         ReadFailure::Damaged(reason)
     };
+    let unreadable = |error: io::Error| ReadFailure::Other(format!("cannot read its log: {error}"));
 
+    // A read returns either one range of a file, or batches from memory.
     let slice = log.read(offset, bytes_max, ReadBound::LogEnd, true)?;
-    // Also a range that a Fetch would trust: these bytes may replace the only other copy.
-    for part in &slice.parts {
-        let SlicePart::File { file, position, len } = part else { continue };
-        log.verify(offset, file, *position, *len).map_err(|error| ReadFailure::Damaged(error.to_string()))?;
-        if file.len().is_ok_and(|size| size < *position + *len as u64) {
-            return Err(damaged("a log file has become shorter".to_owned()));
+    let bytes = match (slice.parts.as_slice(), slice.to_bytes()) {
+        // Also a range that a Fetch would trust: these bytes may replace the only other copy.
+        ([SlicePart::File { file, position, .. }], Ok(bytes)) => {
+            Bytes::from(log.verify_bytes(offset, file, *position, Vec::from(bytes))?)
         }
-    }
+        ([SlicePart::File { file, position, len }], Err(error)) => {
+            // The log knows which I/O errors are damage.
+            log.verify(offset, file, *position, *len)?;
+            if file.len().is_ok_and(|size| size < *position + *len as u64) {
+                return Err(damaged("a log file has become shorter".to_owned()));
+            }
+            return Err(unreadable(error));
+        }
+        (_, bytes) => bytes.map_err(unreadable)?,
+    };
 
-    // This is a second read, and `verify` leaves I/O errors to it, so its checksums are compared too.
-    let bytes = slice.to_bytes().map_err(|error| ReadFailure::Other(format!("cannot read its log: {error}")))?;
+    // The log has not verified batches from memory, and may have stopped early in a segment that was deleted meanwhile.
     let mut batches = Vec::new();
     for batch in BatchIter::new(bytes) {
         let checked = batch.and_then(|batch| check_checksum(batch.bytes(), batch.header()).map(|()| batch));
