@@ -55,8 +55,9 @@ def touch_memory(size: int = 640 << 20) -> None:
 
 @dataclass(frozen=True)
 class Setup:
-    """`settings` and `has_registry` apply to hanzo-stream only. `has_tls` adds a listener, which requires SASL if there are `users`.
+    """`settings`, `has_registry` and `has_metrics` apply to hanzo-stream only.
 
+    `has_tls` adds a listener, which requires SASL if there are `users`. `launcher` is a command that execs the broker's command.
     `has_hosts` gives each node a network namespace, which needs root. `volume` holds the log directories, and nothing else.
     """
 
@@ -66,7 +67,9 @@ class Setup:
     has_tls: bool = False
     users: tuple[str, ...] = ()
     has_registry: bool = False
+    has_metrics: bool = False
     has_hosts: bool = False
+    launcher: tuple[str, ...] = ()
     parent: Path = ROOT / "benches"
     volume: Path | None = None
 
@@ -85,6 +88,7 @@ class Brokers:
             self.plaintext, self.controllers = ([f"{host}:{port}" for host in hosts] for port in (9092, 9093))
         self.bootstrap, self.tls_bootstrap = ",".join(self.plaintext), ",".join(self.tls)
         self.registry = next(addresses) if setup.has_registry else ""
+        self.http = next(addresses) if setup.has_metrics else ""
         self.directory = Path(tempfile.mkdtemp(prefix="compare-", dir=setup.parent))
         self.commands: list[list[str]] = []
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
@@ -97,6 +101,7 @@ class Brokers:
                 security.make_certificates(self.directory)
             self.commands = [self._command(node) for node in range(self.setup.nodes)]
         prefix = [] if cpus == CPUS else ["taskset", "-c", ",".join(map(str, cpus))]
+        prefix += self.setup.launcher
         started = time.monotonic()
         with open(self.directory / "log", "a") as log:
             for node, command in enumerate(self.commands):
@@ -231,7 +236,7 @@ class Brokers:
         if is_cluster:
             lines += ["default.replication.factor=3", "min.insync.replicas=2"]
         if self.binary:
-            lines += ["hanzo.http.listener=", f"hanzo.registry.listener={self.registry}", *setup.settings]
+            lines += [f"hanzo.http.listener={self.http}", f"hanzo.registry.listener={self.registry}", *setup.settings]
             lines += ["hanzo.cluster.id=compare"] if is_cluster else []
         else:
             lines += [f"offsets.topic.replication.factor={setup.nodes}", "log.segment.delete.delay.ms=500", *setup.kafka_settings]

@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import select
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -122,6 +123,11 @@ class Generator:
     def begin(self, *words: object) -> None:
         self.await_ready()
         print(*words, file=self.process.stdin, flush=True)
+
+    def ends_within(self, seconds: float) -> bool:
+        """Waits at most so long for the end of the run."""
+        assert self.process.stdout
+        return bool(select.select([self.process.stdout], [], [], max(seconds, 0))[0])
 
     def result(self) -> Figures:
         return dict(json.loads(self._line()))

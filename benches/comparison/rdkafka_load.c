@@ -7,7 +7,8 @@
 //     connect,-,0,0                                 new clients in turn; latency is from connect() to a Metadata response
 //     KEY=VALUE                                     a librdkafka setting for the clients after it
 //     @FILE                                         JSON envelopes (standard.py) for the clients after it, instead of EVENTS_FILE
-//     --abandon                                     for a single run: events that are unacknowledged a second after it do not count
+//     --abandon                                     events that are unacknowledged a second after a run do not count; latency is to the
+//                                                   acknowledgement, and the groups' lag is reported instead of awaited
 //   rdkafka_load --version
 //
 // EVENTS_FILE holds 4,096 events of one size.
@@ -215,8 +216,9 @@ static void *consume_in_group(void *argument) {
         rd_kafka_message_t *message = rd_kafka_consumer_poll(handle, 1000);
         if (!message) continue;
         check(message->err);
-        sample(client, message);
-        client->completed++;
+        if (is_end_to_end) sample(client, message);
+        // A record without a key is the harness's probe of a new topic.
+        if (message->key) client->completed++;
         sem_post(&consumed);
         rd_kafka_message_destroy(message);
     }
@@ -251,7 +253,7 @@ static void start(Client *client) {
         client->topic_handle = rd_kafka_topic_new(client->handle, client->topic, NULL);
         for (int partition = 0; partition < client->count; partition++) send_event(client, partition);
     } else if (is(client, "group")) {
-        is_end_to_end = true;
+        is_end_to_end = !abandons;
         for (int member = 0; member < client->count; member++) pthread_create(&client->thread, NULL, consume_in_group, client);
     } else if (is(client, "connect")) {
         client->run = connect_repeatedly;
@@ -285,10 +287,29 @@ static void await_groups(void) {
     }
 }
 
+// The acknowledged events that the groups have not consumed.
+static int64_t group_lag(void) {
+    int64_t lag = 0;
+    for (Client *group = clients; group < clients_end; group++) {
+        int64_t acknowledged = 0, consumed_events = group->completed;
+        for (Client *other = clients; other < clients_end; other++)
+            if (is(other, "produce") && strcmp(other->topic, group->topic) == 0) acknowledged += other->completed;
+        if (is(group, "group") && acknowledged > consumed_events) lag += acknowledged - consumed_events;
+    }
+    return lag;
+}
+
+static void flush_producers(void) {
+    for (Client *client = clients; client < clients_end; client++)
+        if (is(client, "produce")) check(rd_kafka_flush(client->handle, TIMEOUT_MS));
+}
+
 static int ascending(const void *left, const void *right) { return *(const int32_t *)left - *(const int32_t *)right; }
 
 static void run(double seconds) {
-    run_events = sample_count = 0;
+    // What the previous run has abandoned is no part of this one.
+    if (abandoned_events) flush_producers();
+    run_events = abandoned_events = sample_count = 0;
     start_us = now_us();
     end_us = start_us + seconds * 1e6;
     for (Client *client = clients; client < clients_end; client++)
@@ -296,11 +317,12 @@ static void run(double seconds) {
     for (Client *client = clients; client < clients_end; client++)
         if (client->run) pthread_join(client->thread, NULL);
     double elapsed = (now_us() - start_us) / 1e6;
-    await_groups();
+    int64_t lag = group_lag();
+    if (!abandons) await_groups();
     size_t count = sample_count < SAMPLES_MAX ? sample_count : SAMPLES_MAX;
     qsort(samples_us, count, sizeof *samples_us, ascending);
     printf("{\"events\": %" PRId64 ", \"bytes\": %" PRId64 ", \"seconds\": %f, ", run_events, run_events * event_bytes, elapsed);
-    if (abandons) printf("\"abandoned\": %" PRId64 ", ", abandoned_events);
+    if (abandons) printf("\"abandoned\": %" PRId64 ", \"consumer_lag\": %" PRId64 ", ", abandoned_events, lag);
     printf("\"p50_ms\": %f, \"p99_ms\": %f, \"p999_ms\": %f, \"max_ms\": %f}\n", samples_us[count / 2] / 1e3,
            samples_us[count * 99 / 100] / 1e3, samples_us[count * 999 / 1000] / 1e3, samples_us[count ? count - 1 : 0] / 1e3);
 }
@@ -331,8 +353,7 @@ int main(int argc, char **argv) {
         require(sscanf(*text, "%15[^,],%249[^,],%d,%d", client->kind, client->topic, &client->count, &client->parameter) == 4, *text);
         if (is(client, "produce")) start(client);
     }
-    for (Client *client = clients; client < clients_end; client++)
-        if (is(client, "produce")) check(rd_kafka_flush(client->handle, TIMEOUT_MS));
+    flush_producers();
     // Only now is every topic known to have its leaders.
     for (Client *client = clients; client < clients_end; client++)
         if (!is(client, "produce")) start(client);

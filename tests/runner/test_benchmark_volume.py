@@ -13,6 +13,9 @@ PAGE = (REPOSITORY / "docs" / "benchmarks.md").read_text()
 BEGIN, END = "<!-- written by benches/compare --volume -->\n", "<!-- end -->\n"
 FIGURES = ["p50_ms", "p99_ms", "mb_per_second", "background_mb_per_second", "iops", "serving_seconds", "read_mb", "written_mb"]
 VALUES = {"hanzo": [40, 30, 36], "kafka": [80, 75, 60], "kafka-sync": [4, 5, 3]}
+POD_BEGIN = "<!-- written by benches/compare --volume --pod -->\n"
+POD_FIGURES = {"mb_per_second": 48, "p50_ms": 9, "p99_ms": 20, "cpu_percent": 70, "peak_mib": 90, "consumer_lag": 3, "idle_percent": 10}
+POD_UPLOADS = {"stored_mb": 100, "backup_mb": 200, "backup_lag_seconds": 2, "checkpoints": 3, "store_errors": 0}
 
 
 class Checkout:
@@ -35,9 +38,15 @@ class Checkout:
         result = {"name": load, "date": "2026-01-02", "conditions": "some commit", "binary_sha256": binary, "rounds": rounds}
         (self.results / f"{load}.json").write_text(json.dumps(result))
 
-    def write(self) -> subprocess.CompletedProcess:
+    def save_pod(self, load: str, contestant: str, binary: str = "pod", **changed: float) -> None:
+        name = f"pod-{load}-{contestant}"
+        figures = POD_FIGURES | {"abandoned": 0} | (POD_UPLOADS if contestant in ("backup", "shipped") else {}) | changed
+        result = {"name": name, "date": "2026-01-03", "conditions": "one round", "binary_sha256": binary, "rounds": {contestant: [figures]}}
+        (self.results / f"{name}.json").write_text(json.dumps(result))
+
+    def write(self, *flags: str) -> subprocess.CompletedProcess:
         command = [sys.executable, self.path / "benches" / "compare", "--volume", "--report", "--write", "--results", self.path]
-        return subprocess.run(command, capture_output=True, text=True, check=False)
+        return subprocess.run([*command, *flags], capture_output=True, text=True, check=False)
 
 
 @pytest.fixture
@@ -73,3 +82,55 @@ def test_results_of_two_binaries_are_not_mixed(checkout):
     done = checkout.write()
     assert done.returncode == 1 and "flat and crash" in done.stderr
     assert checkout.page.read_text() == PAGE
+
+
+@pytest.fixture
+def with_pod(checkout):
+    for load in ("5", "25", "50", "flat"):
+        for contestant in ("hanzo", "kafka", "shipped"):
+            checkout.save_pod(load, contestant)
+    return checkout
+
+
+def test_the_pod_leads_the_page_and_shows_what_fell_behind(with_pod):
+    (with_pod.results / "crash.json").unlink()
+    with_pod.save_pod("50", "kafka", abandoned=1)
+    with_pod.save_pod("50", "backup", backup_lag_seconds=float("inf"))
+
+    done = with_pod.write("--pod")
+    assert done.returncode == 0, done.stderr
+    before, rest = with_pod.page.read_text().split(POD_BEGIN)
+    block, after = rest.split(END, 1)
+    assert END not in before
+    assert PAGE.startswith(before + POD_BEGIN)
+    assert PAGE.endswith(END + after)
+
+    brokers, uploads, conditions = block.split("\n\n")
+    assert "| 50 MB/s | hanzo-stream | 48 | 9 | 20 | 70 | 90 | 3 | 10 |\n|  | Kafka | 48 | falls behind | falls behind |" in brokers
+    assert "| Flat out | hanzo-stream | 48 | – | – | 70 |" in brokers
+    assert "| 50 MB/s | hanzo-stream, backup | 100 | 200 | unknown | 3 | – | – | 0 |" in uploads
+    assert conditions == "Measured on 2026-01-03, one round.\n"
+
+
+def test_the_pod_is_published_only_complete_and_from_one_binary(with_pod):
+    (with_pod.results / "pod-25-kafka.json").unlink()
+    assert "repeat the run with --contestants kafka --loads 25\n" in with_pod.write("--pod").stderr
+
+    with_pod.save_pod("25", "kafka", binary="another")
+    assert "and pod-25-kafka" in with_pod.write("--pod").stderr
+    assert with_pod.page.read_text() == PAGE
+
+
+@pytest.mark.parametrize(
+    ("v2_controllers", "quota"),
+    [("cpuset io", {"v1/cpu.cfs_quota_us": "100000", "v1/cpu.cfs_period_us": "100000"}), ("cpu io", {"v2/cpu.max": "100000 100000"})],
+)
+def test_the_quota_goes_to_the_hierarchy_with_the_cpu_controller(tmp_path, v2_controllers, quota):
+    for name in ("v1", "v2"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "v2" / "cgroup.subtree_control").write_text(v2_controllers)
+    mounts = f"none {tmp_path}/other cgroup rw,cpuset\nnone {tmp_path}/v2 cgroup2 rw\nnone {tmp_path}/v1 cgroup rw,cpu,cpuacct\n"
+
+    script = f"from comparison.volume.pod.cgroup import cpu_hierarchy; cpu_hierarchy({mounts!r}).limit()"
+    subprocess.run([sys.executable, "-c", script], cwd=REPOSITORY / "benches", check=True)
+    assert {name: (tmp_path / name).read_text() for name in quota} == quota

@@ -17,6 +17,12 @@ PARTITION_FETCH_BYTES = 1 << 20
 Offsets = dict[int, int]
 
 
+class ProduceError(RuntimeError):
+    def __init__(self, partition: int, code: int) -> None:
+        super().__init__(f"Produce to partition {partition} failed with error {code}")
+        self.code = code
+
+
 class Connection:
     def __init__(self, address: str) -> None:
         self.socket = socket.create_connection(host_and_port(address), PATIENCE_SECONDS)
@@ -63,7 +69,7 @@ class Connection:
         offsets = {}
         for partition, error, offset in struct.iter_unpack(">ihq8x", partition_entries(self._receive()[:-4])):
             if error:
-                raise RuntimeError(f"Produce to partition {partition} failed with error {error}")
+                raise ProduceError(partition, error)
             offsets[partition] = offset
         return offsets
 

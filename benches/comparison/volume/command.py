@@ -3,6 +3,7 @@
     benches/compare --volume --write                  every load with the dist binary, written into docs/benchmarks.md
     benches/compare --volume --write --loads crash    repeats one load of that run, and keeps the others
     benches/compare --volume --contestants hanzo --loads replay --rounds 1 --seconds 5 --binary BINARY      for tuning
+    benches/compare --volume --pod                    with one CPU; it has its own loads and options: --volume --pod --help
 
 The brokers inherit the environment. Writes Markdown to standard output, and each round's figures to standard error.
 """
@@ -15,8 +16,8 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Collection
-from contextlib import ExitStack, closing
+from collections.abc import Collection, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -45,19 +46,25 @@ def main() -> None:
     # Runs for tuning must not replace the results that a published run is completed from.
     directory = options.results / ("published" if options.write else "unpublished")
     if not options.report:
-        signal.signal(signal.SIGHUP, signal.default_int_handler)
-        try:
+        with exit_on_failure():
             run(options, directory)
-        except (RuntimeError, OSError) as error:
-            raise SystemExit(f"compare: {error}") from None
-        except KeyboardInterrupt:
-            raise SystemExit("compare: interrupted; the finished loads are saved") from None
     saved = Result.saved(directory)
     print(tables([result for result in saved if result.name in options.loads]))
     if options.write:
         publish(saved)
     elif missing := set(options.loads) - {result.name for result in saved}:
         raise SystemExit(f"compare: no results for {', '.join(sorted(missing))}")
+
+
+@contextmanager
+def exit_on_failure() -> Iterator[None]:
+    signal.signal(signal.SIGHUP, signal.default_int_handler)
+    try:
+        yield
+    except (RuntimeError, OSError) as error:
+        raise SystemExit(f"compare: {error}") from None
+    except KeyboardInterrupt:
+        raise SystemExit("compare: interrupted; the finished loads are saved") from None
 
 
 def names(known: Collection[str], text: str) -> list[str]:
@@ -68,26 +75,15 @@ def names(known: Collection[str], text: str) -> list[str]:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--volume", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--loads", type=partial(names, LOADS), default=list(LOADS), help=f"of {','.join(LOADS)}")
     parser.add_argument("--contestants", type=partial(names, CONTESTANTS), help="hanzo, and any of kafka,kafka-sync (all)")
     parser.add_argument("--rounds", type=int, default=3, help="of each load (3)")
     parser.add_argument("--seconds", type=float, default=10, help="of each round (10)")
     parser.add_argument("--warm-seconds", type=float, help="of each broker's warm-up (40; without Kafka 3)")
     parser.add_argument("--backlog-mb", type=int, help=f"in active segments ({BACKLOG_MB}; without crash or --write, what the loads read)")
-    parser.add_argument("--binary", type=Path, help="measure this hanzo-stream, and do not run cargo")
-    parser.add_argument("--commit", help="the commit that --binary was built from")
-    parser.add_argument("--profile", help="the Cargo profile that --binary was built with")
-    parser.add_argument("--baseline", type=Path, metavar="BINARY", help="an earlier hanzo-stream, which is added to the contestants")
-    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a broker setting of the measured build")
-    parser.add_argument("--write", action="store_true", help="replace the volume's results in docs/benchmarks.md, once every load is saved")
-    parser.add_argument("--results", type=Path, default=BUILD / "volume", metavar="DIR", help="where each load's rounds are saved")
-    parser.add_argument("--report", action="store_true", help="measure nothing: print, or --write, the saved results")
-    options = parser.parse_args()
+    options = parse_with_shared_options(parser)
     if options.write and (given := [name for name in ("contestants", "baseline", "set") if getattr(options, name)]):
         parser.error(f"--write publishes default settings beside Kafka, so it cannot be used with --{given[0]}")
-    if options.write and options.binary and not (options.commit and options.profile):
-        parser.error("--write with --binary needs --commit and --profile, which the page states")
     if options.rounds < 1 or options.seconds <= 0 or (options.backlog_mb is not None and options.backlog_mb < 1):
         parser.error("--rounds, --seconds and --backlog-mb must be positive")
     chosen = {"hanzo", *(options.contestants or KAFKAS), *(["baseline"] if options.baseline else [])}
@@ -100,6 +96,23 @@ def parse_options() -> argparse.Namespace:
     if options.backlog_mb is None:
         replayed_mb = int(1.2 * MODEL.mb_per_second * options.seconds) if "replay" in options.loads else 0
         options.backlog_mb = BACKLOG_MB if options.write or "crash" in options.loads else replayed_mb
+    return options
+
+
+def parse_with_shared_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Adds those that --pod has too."""
+    parser.add_argument("--volume", action="store_true", help=argparse.SUPPRESS)
+    parser.add_argument("--binary", type=Path, help="measure this hanzo-stream, and do not run cargo")
+    parser.add_argument("--commit", help="the commit that --binary was built from")
+    parser.add_argument("--profile", help="the Cargo profile that --binary was built with")
+    parser.add_argument("--baseline", type=Path, metavar="BINARY", help="an earlier hanzo-stream, which is added to the contestants")
+    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a broker setting of the measured build")
+    parser.add_argument("--write", action="store_true", help="replace these results in docs/benchmarks.md, once every load is saved")
+    parser.add_argument("--results", type=Path, default=BUILD / "volume", metavar="DIR", help="where each load's rounds are saved")
+    parser.add_argument("--report", action="store_true", help="measure nothing: print, or --write, the saved results")
+    options = parser.parse_args()
+    if options.write and options.binary and not (options.commit and options.profile):
+        parser.error("--write with --binary needs --commit and --profile, which the page states")
     return options
 
 
@@ -142,11 +155,19 @@ def build(options: argparse.Namespace) -> None:
 
 
 def conditions(options: argparse.Namespace) -> str:
+    rounds = f"{schedule(options)} after a warm-up of {options.warm_seconds:g} s"
+    return ", ".join([*versions(options), f"a backlog of {options.backlog_mb:,} MB", rounds])
+
+
+def versions(options: argparse.Namespace) -> list[str]:
     parts = [f"{len(CPUS)} cores", f"commit {options.commit or 'unknown'}", f"profile `{options.profile or 'unknown'}`", *options.set]
     parts += [f"Apache Kafka {kafka_version()}"] if options.has_kafka else []
-    parts += [f"librdkafka {output(rdkafka_program(is_old=True), '--version').strip()}", f"a backlog of {options.backlog_mb:,} MB"]
+    return [*parts, f"librdkafka {output(rdkafka_program(is_old=True), '--version').strip()}"]
+
+
+def schedule(options: argparse.Namespace) -> str:
     rounds = "one round" if options.rounds == 1 else f"{options.rounds} rounds"
-    return ", ".join([*parts, f"{rounds} of {options.seconds:g} s after a warm-up of {options.warm_seconds:g} s"])
+    return f"{rounds} of {options.seconds:g} s"
 
 
 def prepare(options: argparse.Namespace, cleanup: ExitStack) -> dict[str, Contestant]:
@@ -157,7 +178,7 @@ def prepare(options: argparse.Namespace, cleanup: ExitStack) -> dict[str, Contes
     if options.has_kafka:
         binaries["kafka"] = None
     size_mb = volume_mb(options)
-    require_memory(len(binaries) * size_mb + SPARE_MEMORY_MB)
+    require_memory(len(binaries) * size_mb + SPARE_MEMORY_MB, "--seconds or --backlog-mb")
     programs = Programs(options.binary.resolve(), RELEASE / "light")
     contestants = {}
     for name, binary in binaries.items():
@@ -182,10 +203,10 @@ def volume_mb(options: argparse.Namespace) -> int:
     return int(options.backlog_mb + ROOM_MB_PER_SECOND * longest_seconds + SPARE_VOLUME_MB)
 
 
-def require_memory(needed_mb: int) -> None:
+def require_memory(needed_mb: int, flags: str) -> None:
     available_mb = int(re.findall(r"MemAvailable: +(\d+)", Path("/proc/meminfo").read_text())[0]) * 1024 // 10**6
     if available_mb < needed_mb:
-        raise RuntimeError(f"the run needs {needed_mb:,} MB of memory, and {available_mb:,} are available: lower --seconds or --backlog-mb")
+        raise RuntimeError(f"the run needs {needed_mb:,} MB of memory, and {available_mb:,} are available: lower {flags}")
 
 
 def measure(name: str, contestants: dict[str, Contestant], options: argparse.Namespace) -> dict[str, list[Figures]]:

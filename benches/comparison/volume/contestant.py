@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from ..brokers import Brokers
 from ..clients import EVENT_BYTES, Generator
-from .bulk import Connection, Offsets, produce_request
+from .bulk import Connection, Offsets, ProduceError, produce_request
 from .device import Volume
 
 BACKLOG_TOPICS = [f"backlog_{number}" for number in range(4)]
@@ -90,6 +90,20 @@ class Contestant:
             return written
 
         return self._retry(probe)
+
+    def await_rejection(self, topic: str, code: int) -> None:
+        """Until a record that has no key and matches no schema gets this error."""
+
+        def probe(connection: Connection) -> None:
+            try:
+                list(connection.produce([produce_request(topic, [0], 1)], in_flight_max=1))
+            except ProduceError as error:
+                if error.code != code:
+                    raise
+            else:
+                raise RuntimeError(f"{topic} accepted an invalid record")
+
+        self._retry(probe)
 
     def _create(self, topic: str, partitions: int) -> None:
         settings = ["--config", "retention.bytes=-1", *(["--config", "flush.messages=1"] if self.syncs_each_batch else [])]

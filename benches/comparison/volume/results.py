@@ -10,6 +10,7 @@ from ..report import markdown, number
 from .loads import LATENCY, LOADS
 
 BEGIN = "<!-- written by benches/compare --volume -->\n"
+UNCHANGED = f"compare: {page.PATH.name} is unchanged"
 # The titles of each rival's table and column, in the order of the page.
 RIVALS = {
     "kafka": ("Default settings", "Kafka"),
@@ -99,12 +100,15 @@ def tables(results: list[Result]) -> str:
 
 
 def publish(results: list[Result]) -> None:
-    unchanged = f"compare: {page.PATH.name} is unchanged"
     if missing := [name for name in LOADS if all(result.name != name for result in results)]:
-        raise SystemExit(f"{unchanged}, because results are missing: repeat the run with --loads {','.join(missing)}")
+        raise SystemExit(f"{UNCHANGED}, because results are missing: repeat the run with --loads {','.join(missing)}")
+    require_one_run(results)
+    page.replace_block(BEGIN, tables(results))
+
+
+def require_one_run(results: list[Result]) -> None:
     groups: dict[tuple[str, str], list[str]] = {}
     for result in results:
         groups.setdefault((result.binary_sha256, result.conditions), []).append(result.name)
     if len(groups) > 1:
-        raise SystemExit(f"{unchanged}, because the binary or the options differ between {' and '.join(map(','.join, groups.values()))}")
-    page.replace_block(BEGIN, tables(results))
+        raise SystemExit(f"{UNCHANGED}, because the binary or the options differ between {' and '.join(map(','.join, groups.values()))}")
