@@ -222,6 +222,28 @@ def test_topic_changes_are_bounded(bootstrap, topic_name):
         quota(bootstrap, "--alter", "--entity-type", "clients", "--entity-name", "wire-test", "--delete-config", "controller_mutation_rate")
 
 
+def test_a_topic_that_is_named_twice_is_rejected_before_the_quota(bootstrap, topic_name):
+    """Otherwise the quota would reject the second entry, and the first would be carried out."""
+    existing = {"name": topic_name(), "num_partitions": 8, "replication_factor": 1, "assignments": [], "configs": []}
+    new = existing | {"name": topic_name()}
+    grown = {"name": existing["name"], "count": 16, "assignments": None}
+    options = {"timeout_ms": 60_000, "validate_only": False}
+    with Connection(bootstrap, timeout=60) as connection:
+        assert connection.ask("CreateTopics", 7, topics=[existing], **options).topics[0].error_code == 0
+
+    set_quota(bootstrap, "clients", "wire-test", "controller_mutation_rate=0.1")
+    try:
+        with Connection(bootstrap, timeout=60) as connection:
+            results = connection.ask("DeleteTopics", 5, topic_names=[existing["name"]] * 2, timeout_ms=60_000).responses
+            assert [result.error_code for result in results] == [42]
+            results = connection.ask("CreatePartitions", 3, topics=[grown] * 2, **options).results
+            assert [result.error_code for result in results] == [42]
+            results = connection.ask("CreateTopics", 7, topics=[new] * 2, **options).topics
+            assert [result.error_code for result in results] == [42]
+    finally:
+        quota(bootstrap, "--alter", "--entity-type", "clients", "--entity-name", "wire-test", "--delete-config", "controller_mutation_rate")
+
+
 ANY_CLIENT = [{"entity_type": "client-id", "entity_name": None}]
 UNKNOWN_TOPIC = 3
 

@@ -8,7 +8,6 @@
 //! - v3: what is above `controller_mutation_rate` is THROTTLING_QUOTA_EXCEEDED (KIP-599).
 //! - The answer leaves when this broker can serve the new partitions.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use stream_codec::Str;
@@ -20,6 +19,7 @@ use stream_wire::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
 };
 
+use super::duplicates::remove_duplicates;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::net::Pending;
@@ -30,17 +30,23 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Ok(body) => body,
         Err(pending) => return pending,
     };
-    let mut counts: HashMap<Str, usize> = HashMap::new();
-    for topic in &body.topics {
-        *counts.entry(topic.name.clone()).or_default() += 1;
+
+    let mut topics = body.topics;
+    let mut denied = Vec::new();
+    for name in remove_duplicates(&mut topics, |topic| topic.name.clone()) {
+        let message = format!("topic {name} is in the request more than once");
+        denied.push(result(name, ErrorCode::InvalidRequest, Some(message)));
     }
-    // What is named twice is for the controller to refuse.
-    let may_grow = |topic: &CreatePartitionsTopic| {
-        counts[&topic.name] > 1 || broker.may(&request.session, Operation::Alter, ResourceType::Topic, &topic.name)
-    };
-    let (asked, denied): (Vec<_>, Vec<_>) = body.topics.into_iter().partition(may_grow);
-    let denied = denied.into_iter().map(|topic| result(topic.name, ErrorCode::TopicAuthorizationFailed, None));
-    let mut denied: Vec<_> = denied.collect();
+
+    let mut asked = Vec::new();
+    for topic in topics {
+        if broker.may(&request.session, Operation::Alter, ResourceType::Topic, &topic.name) {
+            asked.push(topic);
+        } else {
+            denied.push(result(topic.name, ErrorCode::TopicAuthorizationFailed, None));
+        }
+    }
+
     let client = (&request.session, request.client_id.as_deref());
     let image = broker.image();
     let sorted = broker.quotas.sort_changes(request.version() >= 3, client, asked, |topic| {

@@ -24,6 +24,7 @@ use stream_wire::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
 
+use super::duplicates::remove_duplicates;
 use super::list_answer::ListAnswer;
 use super::request::Request;
 use crate::broker::{Broker, OtherKeys};
@@ -39,9 +40,15 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
 
-    // Checked before the quota, so that a topic that is rejected here does not count against it.
+    let mut topics = body.topics;
     let mut rejected = Vec::new();
-    let topics = authorize(broker, &request.session, body.topics, &mut rejected);
+    for name in remove_duplicates(&mut topics, |topic| topic.name.clone()) {
+        let message = format!("topic {name} is in the request more than once");
+        rejected.push(error_with_message(&name, ErrorCode::InvalidRequest, message.into()));
+    }
+
+    // Checked before the quota, so that a topic that is rejected here does not count against it.
+    let topics = authorize(broker, &request.session, topics, &mut rejected);
     let topics = check_names_and_dead_letters(broker, &request.session, topics, &mut rejected);
 
     // Older versions do not know the error code: their topics are created, and the client is throttled afterwards.
@@ -108,16 +115,9 @@ fn authorize(
         return topics;
     }
 
-    let mut occurrences: HashMap<Str, usize> = HashMap::new();
-    for topic in &topics {
-        *occurrences.entry(topic.name.clone()).or_default() += 1;
-    }
-
     let mut authorized = Vec::new();
     for topic in topics {
-        // The controller rejects a name that its command has more than once.
-        let is_duplicate = occurrences[&topic.name] > 1;
-        if is_duplicate || broker.may(session, Operation::Create, ResourceType::Topic, &topic.name) {
+        if broker.may(session, Operation::Create, ResourceType::Topic, &topic.name) {
             authorized.push(topic);
         } else {
             rejected.push(error_result(&topic.name, ErrorCode::TopicAuthorizationFailed));

@@ -6,7 +6,6 @@
 //! - v3: TOPIC_DELETION_DISABLED (KIP-322). Older clients do not know that code, and get INVALID_REQUEST.
 //! - The answer leaves when this broker no longer serves the topics.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use stream_codec::Str;
@@ -16,6 +15,7 @@ use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Uuid};
 use stream_wire::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 
+use super::duplicates::remove_duplicates;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::net::{Pending, Session};
@@ -70,28 +70,34 @@ fn sort_out(
     session: &Session,
     topics: impl Iterator<Item = TopicSelector>,
 ) -> (Vec<TopicSelector>, Vec<DeletableTopicResult>) {
+    let mut topics: Vec<TopicSelector> = topics.collect();
+    let mut denied = Vec::new();
+    for topic in remove_duplicates(&mut topics, TopicSelector::clone) {
+        let message = match &topic {
+            TopicSelector::Name(name) => format!("topic {name} is in the request more than once"),
+            TopicSelector::Id(id) => format!("the topic id {id} is in the request more than once"),
+        };
+        let result = refused(topic, ErrorCode::InvalidRequest);
+        denied.push(DeletableTopicResult { error_message: Some(message.into()), ..result });
+    }
+
     if broker.would_let_on_cluster(session, Operation::Delete) {
-        return (topics.collect(), Vec::new());
+        return (topics, denied);
     }
+
     let image = broker.image();
-    let topics: Vec<TopicSelector> = topics.collect();
-    let mut counts: HashMap<TopicSelector, usize> = HashMap::new();
-    for topic in &topics {
-        *counts.entry(topic.clone()).or_default() += 1;
-    }
-    let (mut allowed, mut denied) = (Vec::new(), Vec::new());
+    let mut allowed = Vec::new();
     for topic in topics {
         let found = match &topic {
             TopicSelector::Name(name) => image.topic(name),
             TopicSelector::Id(id) => image.topics().by_id(*id),
         };
         let name = match (&topic, found) {
-            // What is named twice is for the controller to refuse, an unknown id to call unknown.
-            _ if counts[&topic] > 1 => None,
             (TopicSelector::Name(name), _) => Some(name.as_str()),
             (TopicSelector::Id(_), found) => found.map(|found| &*found.name),
         };
         let Some(name) = name else {
+            // The controller reports an unknown id.
             allowed.push(topic);
             continue;
         };

@@ -11,6 +11,7 @@ const HANDLERS: &str = "crates/broker/src/handlers/";
 const SHARED: &[&str] = &[
     "mod",
     "by_topic",
+    "duplicates",
     "error_map",
     "in_process",
     "leaders",
