@@ -64,7 +64,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     })
 }
 
-/// Parts the topics into those that the client may delete, or may know not to be there, and the answers for the others.
+/// Returns the topics that the client may delete, and the results for the others. Only the former go to the controller, because it
+/// may know a new topic that this broker does not, and would delete it.
 fn sort_out(
     broker: &Broker,
     session: &Session,
@@ -97,21 +98,20 @@ fn sort_out(
             (TopicSelector::Id(_), found) => found.map(|found| &*found.name),
         };
         let Some(name) = name else {
-            // The controller reports an unknown id.
-            allowed.push(topic);
+            denied.push(unknown(topic));
             continue;
         };
         let may_describe = broker.would_let(session, Operation::Describe, ResourceType::Topic, name);
         let may_delete = broker.would_let(session, Operation::Delete, ResourceType::Topic, name);
-        let is_allowed = match (&topic, found) {
-            (TopicSelector::Name(_), None) => may_describe,
-            (TopicSelector::Name(_), Some(_)) => may_describe && may_delete,
-            (TopicSelector::Id(_), _) => may_delete,
-        };
-        if is_allowed {
+        if may_delete && (may_describe || matches!(topic, TopicSelector::Id(_))) {
             allowed.push(topic);
             continue;
         }
+        if may_describe && found.is_none() {
+            denied.push(unknown(topic));
+            continue;
+        }
+
         broker.audit.denied(session, Operation::Delete, ResourceType::Topic, name);
         // Whoever may not describe a topic does not learn the name that belongs to its id.
         let known_name = may_describe.then(|| Str::from(name));
@@ -136,6 +136,14 @@ fn result(version: i16, topic: DeletedTopic) -> DeletableTopicResult {
         error_code: error_code.code(),
         error_message,
     }
+}
+
+fn unknown(topic: TopicSelector) -> DeletableTopicResult {
+    let (error, message) = match &topic {
+        TopicSelector::Name(name) => (ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")),
+        TopicSelector::Id(id) => (ErrorCode::UnknownTopicId, format!("no topic has the id {id}")),
+    };
+    DeletableTopicResult { error_message: Some(message.into()), ..refused(topic, error) }
 }
 
 fn refused(topic: TopicSelector, error: ErrorCode) -> DeletableTopicResult {
