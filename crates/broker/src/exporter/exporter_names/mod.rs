@@ -1,4 +1,4 @@
-//! Our signals under the names of Kafka's usual exporters (`hanzo.metrics.exporter.names`). docs/moving-from-kafka.md lists them.
+//! Our signals under the names of Kafka's usual exporters (`hanzo.metrics.exporter.names`). docs/reference/migration.md lists them.
 //!
 //! Their dashboards add samples up, so exactly one node reports each fact of the cluster: a partition's leader, a group's coordinator,
 //! and otherwise the active controller.

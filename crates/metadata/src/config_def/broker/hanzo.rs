@@ -29,7 +29,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("hanzo.backup.interval.ms", "60000")
         .from(0)
         .honoured()
-        .doc("How often a broker with tiered storage or a continuous backup uploads a checkpoint; 0 turns backups off.")
+        .doc("How often a broker with tiered storage or a continuous backup uploads a backup checkpoint; 0 turns backups off.")
         .note("See docs/backup.md."),
     long("hanzo.backup.retention.ms", "86400000")
         .from(0)

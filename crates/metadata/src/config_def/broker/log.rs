@@ -43,7 +43,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .per_broker()
         .live()
         .doc("Log directories that take no new partitions, or * for all.")
-        .note("To keep new partitions off a whole broker, set * at run time, or use `cluster drain`."),
+        .note("To keep new partitions off a whole broker, set * at run time, or use `cluster reassign --remove-broker`."),
     unset("create.topic.policy.class.name", ConfigType::Class)
         .low()
         .doc("A class that may reject new topics.")
