@@ -84,7 +84,7 @@ def test_the_list_counts_pending_dead_letters(production):
     add("second", 1)
     expect(3)
 
-    production.command("dead-letters", "replay", letters, "--yes")
+    production.command("dead-letters", "replay", letters, "--topic", "first", "--topic", "second", "--yes")
     expect(0)
     assert "Pending" in console_of(production).request("/dead-letters")[2]
 

@@ -104,8 +104,8 @@ def test_selectors_compare_fields_exactly_and_keep_indexes_and_lengths(node, top
     produce(node, topic, *lines)
 
     for where, expected in [
-        ("$[?@[0] == @[-1]]", lines[:1]),
-        ("$[?length($.v2) == 2 && count(@[0,-1]) > 1.5 && @[0] < @[-1]]", lines[1:]),
+        ("$[?@[0] == @[1]]", lines[:1]),
+        ("$[?length($.v2) == 2 && count(@[-2,-1]) > 1.5 && @[0] < @[1]]", lines[1:]),
     ]:
         assert consume(node, topic, "--decimals", "--where", where) == expected, where
 

@@ -61,7 +61,7 @@ def test_a_timeout_behind_a_byte_quota_names_it(node):
     node.create_topic("events")
     node.command("configs", "alter", "--client", "hanzo-stream", "--set", "producer_byte_rate=1")
 
-    done = node.run("produce", "events", "--timeout", "5s", "--rate", "2", stdin=("x" * 100_000 + "\n") * 12)
+    done = node.run("produce", "events", "--timeout", "5s", "--rate", "2", stdin=("x" * 600_000 + "\n") * 6)
 
     assert done.returncode == 3, done.stderr
     assert THROTTLED in done.stderr
