@@ -27,7 +27,7 @@ CRC_START, ATTRIBUTES_START, RECORDS_START = 17, 21, 61
 
 
 class Workload:
-    """An idempotent producer with acks=all, and a consumer without a fetch session. Each request finds the broker idle."""
+    """An idempotent producer with acks=all, and a consumer without a fetch session. Each write finds the broker idle."""
 
     def __init__(self, pid: int, producer: Any, consumer: Any) -> None:
         self.pid = pid
@@ -36,19 +36,31 @@ class Workload:
         self.random = random.Random(0)
         self.end_offsets = [0] * PARTITIONS
         self.partition = 0
+        self.unsent: list[tuple[bytes, int]] = []
 
         response = producer.ask("InitProducerId", 1, transactional_id=None, transaction_timeout_ms=60_000)
         assert response.error_code == 0, response
         self.producer_id = response.producer_id
 
-    def append(self, records: int) -> None:
-        """Produces one batch to the next partition."""
+    def append(self, records: int, in_flight: int = 1) -> None:
+        """Produces one batch to the next partition. The requests are held back until `in_flight` can be sent together."""
         self.partition = (self.partition + 1) % PARTITIONS
-        response = produce.produce(self.producer, TOPIC, self._batch(records), partition=self.partition)
-        assert response.error_code == 0, f"Produce failed with error {response.error_code}"
-        assert response.base_offset == self.end_offsets[self.partition]
-
+        request = produce.produce_request(TOPIC, self._batch(records), partition=self.partition)
+        self.unsent.append((request, self.end_offsets[self.partition]))
         self.end_offsets[self.partition] += records
+
+        if len(self.unsent) >= in_flight:
+            self.flush()
+
+    def flush(self) -> None:
+        """Sends the requests that were held back, and checks their responses."""
+        self.producer.send_raw(b"".join(request for request, _ in self.unsent))
+        for _, base_offset in self.unsent:
+            response = produce.receive_produced(self.producer)
+            assert response.error_code == 0, f"Produce failed with error {response.error_code}"
+            assert response.base_offset == base_offset
+
+        self.unsent.clear()
         wait_until_idle(self.pid)
 
     def wake_fetch(self) -> None:

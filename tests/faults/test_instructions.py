@@ -22,7 +22,7 @@ def test_the_counts_follow_the_work(tmp_path):
         _, case, instructions, allocations, _, calls = line.strip("|").split("|")
         rates = {name: float(rate) for name, rate in map(str.split, calls.split(","))}
         rows[case.strip()] = {"instructions": int(instructions.replace(",", "")), "allocations": float(allocations), **rates}
-    assert list(rows) == ["produce-1k", "produce-16k", "fetch"]
+    assert list(rows) == ["produce-1k", "pipelined-1k", "produce-16k", "fetch"]
 
     # Background work only adds to a count, so lower bounds also hold on a busy machine.
     for case in ("produce-1k", "produce-16k"):
@@ -31,6 +31,6 @@ def test_the_counts_follow_the_work(tmp_path):
         assert rows[case]["fdatasync"] >= 1
 
     # Each request has one response. The Fetch's row leaves out that of the Produce which wakes it.
-    for case, row in rows.items():
-        assert row["writev"] == 1
+    for case in ("produce-1k", "produce-16k", "fetch"):
+        assert rows[case]["writev"] == 1
         assert "totals:" in (tmp_path / f"hanzo-{case}.callgrind").read_text()
