@@ -13,6 +13,8 @@ use crate::compression::{Compression, CompressionError};
 pub const OPENED_WHOLE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Largest record of such a body (bytes).
 const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// A compressed body up to this size is expected to fit the buffer of [`Compression::open_small`] (bytes).
+const SMALL_BODY_BYTES_MAX: usize = 16 * 1024;
 /// Decompressed at a time (bytes).
 const PIECE_BYTES: usize = 16 * 1024;
 
@@ -40,6 +42,14 @@ impl<'a> OpenedRecords<'a> {
         if compression == Compression::None {
             return Ok(OpenedRecords { header, body: Some(stored.clone()), stored, limit });
         }
+
+        // Copying from the thread's buffer is cheaper than a new decoder, or than zeroing a whole LZ4 block of 64 KiB.
+        if stored.len() <= SMALL_BODY_BYTES_MAX
+            && let Some(body) = compression.open_small(&stored, limit, Bytes::copy_from_slice)
+        {
+            return Ok(OpenedRecords { header, stored, body: Some(body), limit });
+        }
+
         let body = match compression.decompress(&stored, limit.min(OPENED_WHOLE_BYTES_MAX)) {
             Ok(body) => Some(body.into()),
             Err(CompressionError::TooLarge { .. }) if limit > OPENED_WHOLE_BYTES_MAX => None,
