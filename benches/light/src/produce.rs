@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
-use stream_codec::Records;
 use stream_codec::batch::BatchBuilder;
 use stream_codec::compression::Compression;
 use stream_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -170,7 +169,7 @@ fn frame(options: &Options, partition: i32) -> io::Result<Vec<u8>> {
 pub(crate) fn request(topic: &str, acks: i16, partitions: &[i32], records: &Bytes) -> ProduceRequest {
     let partition_data = partitions
         .iter()
-        .map(|partition| PartitionProduceData { index: *partition, records: Some(Records::from(records.clone())) });
+        .map(|partition| PartitionProduceData { index: *partition, records: Some(records.clone()) });
     ProduceRequest {
         transactional_id: None,
         acks,

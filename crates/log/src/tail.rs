@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use stream_types::Offset;
 
 use crate::memory::MemoryBudget;
@@ -41,6 +42,9 @@ impl Recent {
         1 + usize::from(!self.body.is_empty())
     }
 }
+
+/// Batches that have left the cache. Once it is full, an append usually evicts one.
+pub(crate) type Evicted = SmallVec<[Recent; 2]>;
 
 /// A contiguous run of the newest batches, at most so many bytes of them.
 #[derive(Debug)]
@@ -85,7 +89,7 @@ impl Tail {
     }
 
     /// Adds batches that follow the last; returns what had to go, to be freed without a lock held.
-    pub(crate) fn extend(&mut self, batches: impl Iterator<Item = Recent>) -> Vec<Recent> {
+    pub(crate) fn extend(&mut self, batches: impl Iterator<Item = Recent>) -> Evicted {
         let before = self.pinned;
         for batch in batches {
             self.charge(batch.pinned);
@@ -104,7 +108,7 @@ impl Tail {
     }
 
     /// Gives up memory that others need, to be freed without a lock held; and whether there is something left to ask for.
-    pub(crate) fn give_way(&mut self) -> (Vec<Recent>, bool) {
+    pub(crate) fn give_way(&mut self) -> (Evicted, bool) {
         let left = if std::mem::take(&mut self.has_grown) { self.pinned / 2 } else { 0 };
         let given = self.shrink_to(left);
         if self.batches.is_empty() {
@@ -114,8 +118,8 @@ impl Tail {
         (given, self.is_keeper)
     }
 
-    fn shrink_to(&mut self, bytes: usize) -> Vec<Recent> {
-        let mut evicted = Vec::new();
+    fn shrink_to(&mut self, bytes: usize) -> Evicted {
+        let mut evicted = Evicted::new();
         while self.pinned > bytes {
             let Some(batch) = self.batches.pop_front() else { break };
             self.release(batch.pinned);

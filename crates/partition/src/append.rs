@@ -166,7 +166,7 @@ impl<Token: Appender> Writer<'_, Token> {
         drop(gaps);
 
         // The state is unlocked during the write, so a slow disk blocks no Fetch. The role cannot change: that needs this `Writer`.
-        let results = log.append_each(now, epoch, batches.into_iter());
+        let mut results = log.append_each(now, epoch, batches.drain(..));
         let log_end = reader.log_end();
         assert!(results.len() == waiting.len(), "every batch has its own result");
 
@@ -178,7 +178,7 @@ impl<Token: Appender> Writer<'_, Token> {
         }
 
         // A duplicate has the offsets of its original, and so is not acknowledged before that is.
-        for (result, (acks, token, header)) in results.into_iter().zip(waiting) {
+        for (result, (acks, token, header)) in results.drain(..).zip(waiting.drain(..)) {
             let appended = match result.map_err(Refusal::Log) {
                 Ok(appended) => appended,
                 Err(refusal) => {

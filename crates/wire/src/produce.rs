@@ -1,6 +1,7 @@
 //! Produce (key 0): appends record batches to partitions.
 
-use stream_codec::{Records, Str, messages};
+use bytes::Bytes;
+use stream_codec::{Str, messages};
 use stream_types::Uuid;
 
 use crate::api::request;
@@ -22,7 +23,7 @@ messages! {
     }
     PartitionProduceData {
         index: i32;
-        records: Option<Records> = Some(Records::empty());
+        records: Option<Bytes> = Some(Bytes::new());
     }
 
     /// Response of Produce.

@@ -200,7 +200,7 @@ pub fn record(key: Option<&str>, value: Option<&str>) -> Bytes {
 
 /// A Produce of one batch with acks=all.
 pub fn produce_request(topic: &str, index: i32, batch: &Bytes) -> ProduceRequest {
-    let partition_data = vec![PartitionProduceData { index, records: Some(Records::from(batch.clone())) }];
+    let partition_data = vec![PartitionProduceData { index, records: Some(batch.clone()) }];
     ProduceRequest {
         transactional_id: None,
         acks: -1,

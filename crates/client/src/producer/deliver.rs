@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use stream_codec::Records;
 use stream_types::{ErrorCode, Uuid};
 use stream_wire::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -128,7 +127,7 @@ async fn send(
 fn request(shared: &Shared, batches: &[ReadyBatch], ids: &Ids) -> ProduceRequest {
     let mut topics: BTreeMap<&Arc<str>, Vec<PartitionProduceData>> = BTreeMap::new();
     for batch in batches {
-        let records = Some(Records::from(batch.batch.clone()));
+        let records = Some(batch.batch.clone());
         topics.entry(&batch.topic).or_default().push(PartitionProduceData { index: batch.partition, records });
     }
     let topic_data = topics

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use stream_codec::Records;
 use stream_codec::batch::BatchBuilder;
 use stream_log::CheckedBatch;
 use stream_rpc::{Backoff, Call, CallError, Content, KafkaRequest, NodeRequest, Peer, Route};
@@ -182,7 +181,7 @@ impl AppendRequest {
     }
 
     async fn produce(&self, peer: Peer<'_>) -> Result<(), CallError> {
-        let records = Some(Records::from(self.batch.clone()));
+        let records = Some(self.batch.clone());
         let partition_data = vec![PartitionProduceData { index: self.partition.partition.get(), records }];
         let request = ProduceRequest {
             acks: -1,

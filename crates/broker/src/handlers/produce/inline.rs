@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_codec::Records;
 use stream_log::CheckedBatch;
 use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
@@ -64,7 +63,7 @@ impl Submission {
                 };
 
                 match partition {
-                    Ok(partition) => self.add(now, slot, partition, data.records, &mut budget),
+                    Ok(partition) => self.add(now, slot, partition, data.records.unwrap_or_default(), &mut budget),
                     Err(error) => {
                         if !is_denied {
                             self.record_early_rejection(now, topic.topic_id, &topic.name, &data);
@@ -92,10 +91,10 @@ impl Submission {
         now: Monotonic,
         slot: usize,
         partition: Arc<Partition>,
-        records: Option<Records>,
+        records: Bytes,
         budget: &mut InlineBudget,
     ) {
-        let header = records.as_ref().and_then(idempotent_header);
+        let header = idempotent_header(&records);
         if let Some(header) = &header {
             self.broker.partitions.early_rejections.transfer(now, &partition, header);
             if header.attributes.is_transactional() {
@@ -121,19 +120,17 @@ impl Submission {
     fn validate_inline(
         &self,
         partition: &Partition,
-        records: Option<Records>,
+        records: Bytes,
         budget: &mut InlineBudget,
     ) -> Result<InlineValidation, AppendOutcome> {
-        may_append(&self.broker, partition, records.as_ref())?;
+        may_append(&self.broker, partition, records.len())?;
 
         // In a corrupt batch the codec bits mean nothing, so that is left to the checksum below.
-        if self.version < ZSTD_VERSION && records.as_ref().is_some_and(|records| is_zstd(records) && is_intact(records))
-        {
+        if self.version < ZSTD_VERSION && is_zstd(&records) && is_intact(&records) {
             let message = format!("zstd needs Produce version {ZSTD_VERSION} or above");
             return Err(AppendOutcome::refused(ErrorCode::UnsupportedCompressionType, message));
         }
 
-        let records = records.and_then(|records| records.to_bytes()).unwrap_or_default();
         let now = self.broker.clock.wall();
         let decompressed_before = budget.decompressed;
         let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.decompressed);
@@ -157,7 +154,7 @@ impl Submission {
 }
 
 /// Rejects writes to internal topics, and to a full log directory.
-fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>) -> Result<(), AppendOutcome> {
+fn may_append(broker: &Broker, partition: &Partition, bytes: usize) -> Result<(), AppendOutcome> {
     let topic = &partition.id.topic;
     match InternalTopic::named(broker, topic).map(InternalTopic::writers) {
         Some(Writers::Coordinator) => {
@@ -172,7 +169,6 @@ fn may_append(broker: &Broker, partition: &Partition, records: Option<&Records>)
     }
 
     // The reserve is for Kafka's own topics and the metadata log.
-    let bytes = records.map_or(0, Records::len);
     if !broker.disk_space.admits(partition, bytes) {
         let message = "the log directory is full; records are accepted again when space is free".to_owned();
         return Err(AppendOutcome::refused(ErrorCode::KafkaStorageError, message));
