@@ -167,9 +167,8 @@ fn frame(options: &Options, partition: i32) -> io::Result<Vec<u8>> {
 
 /// The same records for each of the partitions.
 pub(crate) fn request(topic: &str, acks: i16, partitions: &[i32], records: &Bytes) -> ProduceRequest {
-    let partition_data = partitions
-        .iter()
-        .map(|partition| PartitionProduceData { index: *partition, records: Some(records.clone()) });
+    let partition_data =
+        partitions.iter().map(|partition| PartitionProduceData { index: *partition, records: Some(records.clone()) });
     ProduceRequest {
         transactional_id: None,
         acks,
