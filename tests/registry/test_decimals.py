@@ -83,6 +83,8 @@ def test_filters_compare_exactly(node, topic_name):
         ("amount=1e2", ["100.00"]),
         (f"amount={LARGE}", [LARGE]),
         (f"amount>{LARGE}", [LARGER]),
+        ("amount>1,000", []),
+        ('amount>"100"', []),
         ("amount=c58=", ["295.99"]),
         ("$[?@ > 100]", AMOUNTS[4:]),
         (f"$[?@ > {LARGE}]", [LARGER]),
@@ -96,6 +98,9 @@ def test_filters_compare_exactly(node, topic_name):
         found = console_of(node).api().get(f"/topics/{topic}/messages?" + urlencode({"where": where, "order": "oldest"}))
         assert [AMOUNTS[message["offset"]] for message in found["records"]] == expected, where
     assert consume(node, topic, "--decode", "--where", "amount=295.99") == payments('"c58="')
+
+    for where, read_as in [("amount>1,000", 'amount > "1,000"'), (f"amount={LARGE}5", f"amount = {LARGE}5")]:
+        assert f"read as {read_as}; one record has -300.00 there" in node.run("consume", topic, "-e", "--where", where).stderr
 
 
 def test_selectors_compare_fields_exactly_and_keep_indexes_and_lengths(node, topic_name):
@@ -125,6 +130,7 @@ def test_input_is_never_rounded_and_a_string_is_base64(node, topic_name):
     [warning] = produce(node, topic, *payments("1250", '"1250"', '"c58="', "1.500", "125E-1")).splitlines()
     assert 'line 2: in the value at /amount, "1250" is read as base64 and stands for -26587.00' in warning
     assert consume(node, topic, "--decimals") == payments("1250.00", "-26587.00", "295.99", "1.50", "12.50")
+    assert '/amount, "" is stored as an empty decimal' in produce(node, topic, *payments('""'))
 
 
 def test_a_refused_key_is_not_retried_as_base64(node, topic_name):

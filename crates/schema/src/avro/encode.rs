@@ -205,6 +205,10 @@ impl Encoder<'_> {
         };
 
         // Exports contain such strings too, so they cannot be refused.
+        if bytes.is_empty() && self.warnings.len() < VIOLATIONS_MAX {
+            let message = "\"\" is stored as an empty decimal, which consumers may fail to read; write a number";
+            self.warnings.push(self.violation(message.to_owned()));
+        }
         if let Some(text) = value.as_str().filter(|text| ExactNumber::parse(text).is_some())
             && self.warnings.len() < VIOLATIONS_MAX
             && let Some(stored) = decimal.decode(&bytes)

@@ -86,8 +86,10 @@ impl Comparison {
 
     pub(super) fn holds(&self, value: &RecordJson) -> bool {
         let is_numeric = matches!(&self.test, Some((_, Operand { json: Some(Value::Number(_)), .. })));
-        let json = value.form(is_numeric);
-        let fields = value.select(&self.path, is_numeric);
+        // The order of base64 says nothing about a decimal, so only `=` and `!=` see that form.
+        let shows_decimals = is_numeric || self.test.as_ref().is_some_and(|(operator, _)| operator.is_ordering());
+        let json = value.form(shows_decimals);
+        let fields = value.select(&self.path, shows_decimals);
         let Some((operator, operand)) = &self.test else { return !fields.is_empty() };
 
         fields.iter().any(|field| {
@@ -111,7 +113,13 @@ impl fmt::Display for Comparison {
             Operator::Greater => ">",
             Operator::GreaterOrEqual => ">=",
         };
-        write!(f, "{} {spelling} {}", self.path, json.clone().unwrap_or_else(|| text.as_str().into()))
+        let operand = match json {
+            // The parsed number may be rounded.
+            Some(Value::Number(_)) => text.clone(),
+            Some(json) => json.to_string(),
+            None => Value::from(text.as_str()).to_string(),
+        };
+        write!(f, "{} {spelling} {operand}", self.path)
     }
 }
 
