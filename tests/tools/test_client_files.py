@@ -66,6 +66,8 @@ def test_a_bad_jaas_file_matters_only_if_it_is_needed(production, without_login,
         (SERVER, "no section KafkaClient"),
         (CLIENT.replace("Plain", "Krb5"), "no PlainLoginModule"),
         (CLIENT.replace('";', '"'), "semicolon"),
+        (CLIENT.replace(";", ""), "section KafkaClient must end with a semicolon"),
+        (CLIENT.replace("};", ""), "a closing brace"),
     ]:
         jaas.write_text(text)
         assert error in hanzo("topics", "list", *without_login, options=options, status=2)

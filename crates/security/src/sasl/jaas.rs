@@ -52,6 +52,11 @@ pub enum JaasError {
         /// The name that was read last.
         after: String,
     },
+    /// A section of a file does not end with `};`.
+    OpenSection {
+        /// The section's name.
+        name: String,
+    },
 }
 
 impl fmt::Display for JaasError {
@@ -64,7 +69,10 @@ impl fmt::Display for JaasError {
             JaasError::OpenQuote { after } => write!(f, "a quotation mark after {after} is not closed"),
             JaasError::NoSemicolon => f.write_str("it does not end with a semicolon"),
             JaasError::NoSection { after } => {
-                write!(f, "after {after} there is no section such as KafkaServer {{ ... }};")
+                write!(f, "after {after} there is no section such as KafkaServer {{ ... }}; or KafkaClient {{ ... }};")
+            }
+            JaasError::OpenSection { name } => {
+                write!(f, "section {name} must end with a semicolon, a closing brace and another semicolon")
             }
         }
     }
@@ -129,21 +137,22 @@ pub fn sections(text: &str) -> Result<Vec<(String, &str)>, JaasError> {
         if reader.rest.is_empty() {
             return Ok(sections);
         }
-        let no_section = |reader: &Reader<'_>| JaasError::NoSection { after: reader.after.clone() };
-        let (name, rest) = reader.rest.split_once('{').ok_or_else(|| no_section(&reader))?;
+        let Some((name, rest)) = reader.rest.split_once('{') else {
+            return Err(JaasError::NoSection { after: reader.after });
+        };
         let name = name.trim().trim_matches('"').to_owned();
         reader.after.clone_from(&name);
         reader.rest = rest;
         reader.skip_blanks();
         let body = reader.rest;
         while !reader.rest.starts_with('}') {
-            reader.next()?.ok_or_else(|| no_section(&reader))?;
+            reader.next()?.ok_or_else(|| JaasError::OpenSection { name: name.clone() })?;
             reader.skip_blanks();
         }
         sections.push((name, &body[..body.len() - reader.rest.len()]));
         reader.rest = &reader.rest[1..];
         if reader.next()? != Some(Token::Semicolon) {
-            return Err(no_section(&reader));
+            return Err(JaasError::OpenSection { name: reader.after });
         }
     }
 }
