@@ -84,6 +84,9 @@ def test_tombstones_reach_the_keys_that_librdkafka_wrote(node, topic_name):
     assert len(records) == 200
     assert len({(record["key"], record["partition"]) for record in records}) == 100
 
+    produce_json(node, topic, [{"key": "", "value": None}], "--partitioner", "librdkafka")
+    assert [record["partition"] for record in stored(node, topic) if record["key"] == ""] == [0]
+
 
 def test_consume_ends_at_a_time_or_an_offset(node, topic_name):
     topic = node.create_topic(topic_name(), 3, config={"retention.ms": "-1"})
@@ -99,6 +102,7 @@ def test_consume_ends_at_a_time_or_an_offset(node, topic_name):
         ("--until-offset 1", "0 1 other"),
         ("-o 2 --until-offset 3", "2 3"),
         ("-p 1 --until-offset 99 --until 2999-01-01", "other"),
+        ("-p 1 --until now", "other"),
     ]:
         assert sorted(node.command("consume", topic, *flags.split()).split()) == expected.split(), flags
     for flags in ("--at 1h --until 2h", "-o 2 --until-offset 1", "--until soon", "--until-offset -1", "--until 1h --group g"):
@@ -121,6 +125,9 @@ def test_consume_filters_by_headers(node, topic_name):
         ("--header source --tail 1", "one"),
     ]:
         assert node.command("consume", topic, "-e", *flags.split()).split() == expected.split(), flags
+
+    assert "no record matched; none has the header 'source:job'" in node.run("consume", topic, "-e", "--header", "source:job").stderr
+    assert "none has the header" not in node.run("consume", topic, "-e", "--header", "source", "--key", "other").stderr
 
 
 def outlast_a_session(cluster, topic: str) -> None:

@@ -49,9 +49,12 @@ fn plain_duration(text: &str, units: &[(&str, u64)]) -> Option<u64> {
 }
 
 /// Reads a moment as milliseconds since 1970: RFC 3339 with or without time and zone (without one it is UTC),
-/// the same without separators, another number as [`epoch_millis`] does, or a duration before `now`.
+/// the same without separators, another number as [`epoch_millis`] does, a duration before `now`, or the word "now".
 pub fn parse_moment(text: &str, now: i64) -> Result<i64, String> {
     let text = text.trim();
+    if text.eq_ignore_ascii_case("now") {
+        return Ok(now);
+    }
     if let Ok(number) = text.parse::<i64>() {
         return compact_date(text).map_or_else(|| epoch_millis(number), Ok);
     }
@@ -207,6 +210,7 @@ mod tests {
         check_moment("1772366400000", Some(1_772_366_400_000));
         check_moment("1h", Some(10_000_000 - 3_600_000));
         check_moment("1772366400", Some(1_772_366_400_000));
+        check_moment("now", Some(10_000_000));
         check_moment("0", Some(0));
         check_moment("20260301", Some(1_772_323_200_000));
         check_moment("202603011200", Some(1_772_366_400_000));

@@ -19,12 +19,14 @@ pub(super) struct Filter<'a> {
     hint: MissHint,
     undecodable: u64,
     not_json: u64,
+    /// Whether any record has passed `--header`; none before the first record.
+    found_headers: Option<bool>,
 }
 
 impl<'a> Filter<'a> {
     pub(super) fn new(client: &'a Client, arguments: &'a ConsumeArguments) -> Filter<'a> {
         let decoder = Decoder::new(client, &arguments.connection, arguments.registry.as_deref());
-        Filter { arguments, decoder, hint: MissHint::default(), undecodable: 0, not_json: 0 }
+        Filter { arguments, decoder, hint: MissHint::default(), undecodable: 0, not_json: 0, found_headers: None }
     }
 
     /// The record as it is printed; none if it does not match.
@@ -36,8 +38,10 @@ impl<'a> Filter<'a> {
         let ConsumeArguments { key, headers, wheres, decimals, .. } = self.arguments;
         let decodes = self.arguments.decode || *decimals;
         if !headers.iter().all(|wanted| has_header(&record, wanted)) {
+            self.found_headers = self.found_headers.or(Some(false));
             return Ok(None);
         }
+        self.found_headers = Some(true);
 
         let wanted_key = key.as_deref().map(str::as_bytes);
         let mut has_key = key.is_none() || record.key.as_deref() == wanted_key;
@@ -89,6 +93,13 @@ impl<'a> Filter<'a> {
         }
         if printed > 0 {
             return;
+        }
+        if self.found_headers == Some(false) {
+            let wanted = self.arguments.headers.join("' and '");
+            eprintln!(
+                "hanzo-stream: no record matched; none has the header '{}' (--header takes NAME or NAME=VALUE)",
+                escaped(&wanted)
+            );
         }
         if self.not_json > 0 {
             eprintln!(
