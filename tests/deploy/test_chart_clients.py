@@ -38,6 +38,20 @@ def test_other_namespaces_reach_only_the_client_ports(selector):
     assert OPEN in notes
 
 
+def test_label_values_are_text():
+    values = ["matchLabels.kafka=true", "matchLabels.tier=1"]
+    values += [f"matchExpressions[0].{field}" for field in ("key=zone", "operator=In", "values={a,2}")]
+    objects, _ = install(" ".join(f"--set networkPolicy.namespaceSelector.{value}" for value in values))
+
+    expression = {"key": "zone", "operator": "In", "values": ["a", "2"]}
+    selector = {"matchLabels": {"kafka": "true", "tier": "1"}, "matchExpressions": [expression]}
+    assert [{"namespaceSelector": selector}] in [rule["from"] for rule in rules(objects)]
+
+
+def test_an_empty_selector_needs_set_json():
+    assert "--set-json 'networkPolicy.namespaceSelector={}'" in refusal("--set networkPolicy.namespaceSelector={}")
+
+
 def test_no_release_is_renamed_or_opened():
     flags = "--set fullnameOverride=kafka,service.type=ClusterIP,networkPolicy.allowExternal=true,networkPolicy.namespaceSelector=null"
     objects, notes = install(flags)

@@ -79,6 +79,10 @@ single: [image.registry, image.repository, image.tag, image.digest, image.pullPo
 {{- else if has $kind (list "map" "slice") }}
 {{- $expected = "a single value" }}
 {{- end }}
+{{- /* Helm's --set reads braces as a list. */}}
+{{- if and (eq $path "networkPolicy.namespaceSelector") (eq $kind "slice") }}
+{{- fail (printf "%s must be a map, but is a list: to admit all namespaces, write --set-json '%s={}'" $path $path) }}
+{{- end }}
 {{- with $expected }}
 {{- fail (printf "%s must be %s, but is %s: see values.yaml" $path . (get $kinds $kind | default "a number")) }}
 {{- end }}

@@ -22,9 +22,21 @@ spec:
         - {protocol: TCP, port: 8082}
         {{- end }}
     {{- if kindIs "map" .Values.networkPolicy.namespaceSelector }}
+    {{- /* Label values are text, but Helm reads `true` and `1` as other types. */}}
+    {{- $selector := deepCopy .Values.networkPolicy.namespaceSelector }}
+    {{- range $name, $value := $selector.matchLabels | default dict }}
+    {{- if not (has (kindOf $value) (list "string" "invalid" "map" "slice")) }}{{ $_ := set $selector.matchLabels $name (toJson $value) }}{{ end }}
+    {{- end }}
+    {{- range $expression := $selector.matchExpressions | default list }}
+    {{- if kindIs "slice" $expression.values }}
+    {{- $texts := list }}
+    {{- range $expression.values }}{{ $texts = append $texts (kindIs "string" . | ternary . (toJson .)) }}{{ end }}
+    {{- $_ := set $expression "values" $texts }}
+    {{- end }}
+    {{- end }}
     # Kafka clients in other namespaces.
     - from:
-        - namespaceSelector: {{ toJson .Values.networkPolicy.namespaceSelector }}
+        - namespaceSelector: {{ toJson $selector }}
       ports:
         {{- range include "hanzo-stream.listeners" . | fromYamlArray }}
         - {protocol: TCP, port: {{ .client.port }}}
