@@ -168,7 +168,8 @@ fn one_line(text: &str) -> String {
 /// What to do about an error.
 fn advice(error: &ClientError) -> &'static str {
     use ErrorCode::*;
-    const THROTTLED: &str = "use a longer --timeout, or raise the quota with 'hanzo-stream configs alter'";
+    const THROTTLED: &str =
+        "use a longer --timeout, or raise the quota: 'hanzo-stream configs describe --quotas' lists quotas";
     match error {
         ClientError::NoAnswer { is_throttled: true, .. } => THROTTLED,
         ClientError::Connect { reason, .. } if reason.contains("TLS") => "",
