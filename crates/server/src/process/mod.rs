@@ -12,7 +12,7 @@ use std::sync::Arc;
 use stream_broker::linux_host;
 use stream_broker::logging;
 use stream_broker::{Node, NodeError, serve_capture};
-use stream_config::{Arguments, CaptureProcessConfig, FlushPolicy, ServerConfig};
+use stream_config::{Arguments, CaptureProcessConfig, ServerConfig};
 use stream_host::Host;
 
 use self::limits::{leave_no_core, raise_file_limit};
@@ -30,9 +30,9 @@ pub fn run_server(config: ServerConfig) -> ExitCode {
     leave_no_core();
     let host = linux_host();
 
-    // Without syncs, one of these threads may be inside a write (partitions/direct.rs). Otherwise a spare thread only costs CPU:
-    // the runtime wakes it whenever a storage thread completes a request.
-    let threads = host.cpus() + usize::from(config.flush_policy == FlushPolicy::Never);
+    // One thread may wait for the disk: in a direct append, in `sendfile`, or to open a segment. The spare one costs wake-ups, but
+    // without it such a wait would stop the probes and heartbeats of a broker with one CPU.
+    let threads = host.cpus() + 1;
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return report(cannot("start the runtime's threads")(error)),
