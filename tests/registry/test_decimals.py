@@ -5,12 +5,14 @@ import html
 import io
 import json
 import random
+import subprocess
 from decimal import Decimal
 from urllib.parse import urlencode
 
 import fastavro
 import pytest
 
+from lib.broker import release_binary
 from lib.console import console_of
 
 MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 2}
@@ -69,6 +71,16 @@ def test_another_library_reads_the_same_numbers(node, topic_name, seed):
     for line, stored in zip(lines, map(json.loads, printed), strict=True):
         value = stored["value"].encode() if "value" in stored else base64.b64decode(stored["value_base64"])
         assert fastavro.schemaless_reader(io.BytesIO(value[5:]), schema) == json.loads(line, parse_float=Decimal)
+
+
+def test_a_selector_does_not_copy_a_long_key_for_each_field(node, topic_name):
+    topic = topic_with(node, topic_name(), record(amount=MONEY, counts={"type": "map", "values": {"type": "array", "items": "int"}}))
+    produce(node, topic, json.dumps({"amount": 1, "counts": {"k" * 100_000: [1] * 20_000}}))
+
+    # The copies would take 2 GB.
+    limited = ["prlimit", f"--data={2**30}", release_binary(), "consume", topic, "-b", node.brokers[1].bootstrap, "-e"]
+    found = subprocess.check_output([*limited, "--where", "$.counts.*[?@ > 0]"], timeout=120)
+    assert len(found.splitlines()) == 1
 
 
 def test_filters_compare_exactly(node, topic_name):

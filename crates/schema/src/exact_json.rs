@@ -61,7 +61,7 @@ impl ExactJson {
     }
 }
 
-fn address(field: &Value) -> usize {
+pub(crate) fn address(field: &Value) -> usize {
     std::ptr::from_ref(field).addr()
 }
 

@@ -1,5 +1,6 @@
 //! Paths into JSON values: RFC 9535, and the shorter spellings of JavaScript, jq and JSON Pointer.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -8,7 +9,7 @@ use serde_json_path::JsonPath;
 
 use super::exact_selector::{compares_only_text, with_short_numbers};
 use super::{FILTER_BYTES_MAX, syntax};
-use crate::exact_json::ExactJson;
+use crate::exact_json::{ExactJson, address};
 
 /// `$.a.b`, `a.b`, `a.$b`, `a."b c"`, `items[0].price`, `items.0.price`, `items[].price` or `/items/0/price`.
 #[derive(Clone, Debug)]
@@ -61,16 +62,21 @@ impl FieldPath {
         self.path.query(value).all()
     }
 
-    /// JSON Pointers to the fields that its selectors choose; none if it has no selector.
-    pub(super) fn locate(&self, plain: &Value, with_decimals: &ExactJson) -> Option<Vec<String>> {
-        let standard = self.with_selector.as_deref()?;
+    /// As [`FieldPath::select`] on `root`, which is one of a value's two forms. Selectors compare in the form that suits them.
+    pub(super) fn select_exactly<'a>(
+        &self,
+        root: &'a Value,
+        plain: &Value,
+        with_decimals: &ExactJson,
+    ) -> Vec<&'a Value> {
+        let Some(standard) = &self.with_selector else { return self.select(root) };
         if compares_only_text(standard) {
-            return Some(pointers(&self.path, plain));
+            return counterparts(&self.path, plain, root);
         }
-        Some(match with_short_numbers(standard, with_decimals) {
-            Some((path, value)) => pointers(&path, &value),
-            None => pointers(&self.path, with_decimals.root()),
-        })
+        match with_short_numbers(standard, with_decimals) {
+            Some((path, value)) => counterparts(&path, &value, root),
+            None => counterparts(&self.path, with_decimals.root(), root),
+        }
     }
 
     /// An upper bound of the steps for a value of this size.
@@ -86,8 +92,22 @@ impl FieldPath {
     }
 }
 
-fn pointers(path: &JsonPath, value: &Value) -> Vec<String> {
-    path.query_located(value).locations().map(|location| location.to_json_pointer()).collect()
+/// The fields of `target` in the places that `path` selects in `source`. Both have the same shape.
+///
+/// One walk pairs the fields. Following each field's location instead would read a long key again for every field below it.
+fn counterparts<'a>(path: &JsonPath, source: &Value, target: &'a Value) -> Vec<&'a Value> {
+    let mut by_address = BTreeMap::new();
+    let mut unvisited = vec![(source, target)];
+    while let Some((field, counterpart)) = unvisited.pop() {
+        by_address.insert(address(field), counterpart);
+        match (field, counterpart) {
+            (Value::Array(items), Value::Array(others)) => unvisited.extend(items.iter().zip(others)),
+            (Value::Object(members), Value::Object(others)) => unvisited.extend(members.values().zip(others.values())),
+            _ => {}
+        }
+    }
+
+    path.query(source).all().into_iter().filter_map(|field| by_address.get(&address(field)).copied()).collect()
 }
 
 /// Rewrites a short spelling in RFC 9535.

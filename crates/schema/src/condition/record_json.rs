@@ -32,8 +32,8 @@ impl RecordJson {
     /// The fields at a path, within one form. A selector chooses the same fields in both.
     pub(super) fn select(&self, path: &FieldPath, shows_decimals: bool) -> Vec<&Value> {
         let root = self.form(shows_decimals).root();
-        match self.with_decimals.as_ref().and_then(|json| path.locate(self.plain.root(), json)) {
-            Some(pointers) => pointers.iter().filter_map(|pointer| root.pointer(pointer)).collect(),
+        match &self.with_decimals {
+            Some(json) => path.select_exactly(root, self.plain.root(), json),
             None => path.select(root),
         }
     }

@@ -210,10 +210,12 @@ fn json_of(
     steps: impl Fn(usize) -> Option<usize>,
 ) -> Result<Option<RecordJson>, String> {
     let Some(stored) = &record.value else { return Ok(None) };
-    let parse = |text: &[u8]| match text.len() > JSON_BYTES_MAX || steps(text.len()) > Some(STEPS_MAX) {
+    let check_size = |bytes: usize| match bytes > JSON_BYTES_MAX || steps(bytes) > Some(STEPS_MAX) {
         true => Err("the value is too large for this JSON path".to_owned()),
-        false => Ok(parse_json(text)),
+        false => Ok(()),
     };
+    let parse = |text: &[u8]| check_size(text.len()).map(|()| parse_json(text));
+
     let (value, with_decimals) = match decoder.value(record) {
         Ok(Some(decoded)) => (parse(decoded.json.as_bytes())?, decoded.with_decimals),
         Ok(None) => (parse(stored)?, None),
@@ -223,5 +225,10 @@ fn json_of(
             (Some(object.ok_or(reason)?), None)
         }
     };
+
+    // A large scale makes this form much longer than the other.
+    if let Some(text) = &with_decimals {
+        check_size(text.len())?;
+    }
     Ok(value.map(|value| RecordJson::new(value, with_decimals.as_deref())))
 }
