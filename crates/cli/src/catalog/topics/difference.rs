@@ -182,6 +182,7 @@ pub(in crate::catalog) fn is_same(key: &str, one: &str, other: &str) -> bool {
     let items = |text: &str| {
         let mut items: Vec<String> = text.split(',').map(|item| item.trim().to_ascii_lowercase()).collect();
         items.sort();
+        items.dedup();
         items
     };
     items(one) == items(other)
