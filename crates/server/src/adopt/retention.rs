@@ -52,8 +52,8 @@ impl Forecast {
         let (now, mut forecast) = (clock::wall_millis(), Forecast::default());
         for dir in dirs {
             let starts = checkpoint::read(disk, &dir.path, checkpoint::LOG_START)?;
-            // Only a hint, so a damaged file does not stop the adoption.
-            let compacted = checkpoint::read(disk, &dir.path, checkpoint::CLEANER).unwrap_or_default();
+            // If this file is damaged, Kafka may have compacted any log.
+            let compacted = checkpoint::read(disk, &dir.path, checkpoint::CLEANER).ok();
             for (partition, path) in dir.partitions.iter().filter(|(it, _)| image.topic(&it.topic).is_some()) {
                 let topic = effective_topic_config(image, &configured, &partition.topic);
                 if !topic.cleanup_policy.delete {
@@ -73,7 +73,7 @@ impl Forecast {
                 // A limit in the metadata is the one that Kafka had. But if Kafka compacted the log and we would not, a static
                 // `log.cleanup.policy` may be lost, under which that limit never applied.
                 let entries = describe_topic(image, &configured, &partition.topic);
-                let may_have_lost_policy = compacted.contains_key(partition)
+                let may_have_lost_policy = compacted.as_ref().is_none_or(|logs| logs.contains_key(partition))
                     && !topic.cleanup_policy.compact
                     && !is_stored(&entries, "cleanup.policy");
                 let may_differ = |key: &str| may_have_lost_policy || !is_stored(&entries, key);
