@@ -139,7 +139,8 @@ def test_limits_in_kafkas_metadata_suspend_nothing(tmp_path):
     checkpoint.write_text("0\n1\nshort 0 0\n")
     assert "does not explain 1 of them (in short)" in forecast(kafka.data, {})
     checkpoint.write_text("damaged")
-    assert "does not explain 3 of them" in forecast(kafka.data, {})
+    refused = adopt(kafka.data, "--dry-run")
+    assert refused.returncode == 4 and checkpoint.name in refused.stderr
     checkpoint.unlink()
 
     with running(kafka.data, {}) as broker:
