@@ -166,6 +166,10 @@ pub fn check(metadata: &str) -> Vec<Offence> {
         for target in package["targets"].as_array().into_iter().flatten() {
             let kinds = target["kind"].as_array().into_iter().flatten().filter_map(|kind| kind.as_str());
             for kind in kinds.filter(|kind| matches!(*kind, "custom-build" | "proc-macro")) {
+                // It only passes arguments to the linker: docs/contributors/adr/2027-01-02-static-name-services.md.
+                if (from, kind) == ("server", "custom-build") {
+                    continue;
+                }
                 offences.push(Offence::new(
                     &manifest,
                     0,
