@@ -16,8 +16,8 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Collection, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Callable, Collection
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -43,12 +43,7 @@ SPARE_MEMORY_MB = 3000
 
 def main() -> None:
     options = parse_options()
-    # Runs for tuning must not replace the results that a published run is completed from.
-    directory = options.results / ("published" if options.write else "unpublished")
-    if not options.report:
-        with exit_on_failure():
-            run(options, directory)
-    saved = Result.saved(directory)
+    saved = Result.saved(run_unless_report(options, run))
     print(tables([result for result in saved if result.name in options.loads]))
     if options.write:
         publish(saved)
@@ -56,15 +51,21 @@ def main() -> None:
         raise SystemExit(f"compare: no results for {', '.join(sorted(missing))}")
 
 
-@contextmanager
-def exit_on_failure() -> Iterator[None]:
+def run_unless_report(options: argparse.Namespace, run_loads: Callable[[argparse.Namespace, Path], None]) -> Path:
+    """Returns the directory of the results."""
+    # Runs for tuning must not replace the results that a published run is completed from.
+    directory: Path = options.results / ("published" if options.write else "unpublished")
+    if options.report:
+        return directory
+
     signal.signal(signal.SIGHUP, signal.default_int_handler)
     try:
-        yield
+        run_loads(options, directory)
     except (RuntimeError, OSError) as error:
         raise SystemExit(f"compare: {error}") from None
     except KeyboardInterrupt:
         raise SystemExit("compare: interrupted; the finished loads are saved") from None
+    return directory
 
 
 def names(known: Collection[str], text: str) -> list[str]:

@@ -36,12 +36,7 @@ COPIES_IN_BUCKET = 3
 
 def main() -> None:
     options = parse_options()
-    directory = options.results / ("published" if options.write else "unpublished")
-    if not options.report:
-        with volume.exit_on_failure():
-            run(options, directory)
-
-    results = saved(directory)
+    results = saved(volume.run_unless_report(options, run))
     print(tables({key: results[key] for key in product(options.loads, options.contestants) if key in results}))
     if options.write:
         publish(results)
