@@ -254,7 +254,7 @@ impl Reading {
     async fn write(&mut self, shown: Vec<u8>) {
         if write_records(shown).await.is_err() {
             eprintln!("Unable to write to standard out, closing consumer.");
-            // Whoever read has had enough: that is the end, and no failure.
+            // The reader has closed the pipe, as `head` does, so stop without an error.
             self.max_messages = Some(self.count);
         }
     }
