@@ -22,8 +22,8 @@ use stream_types::{Monotonic, limits};
 use stream_wire::api::ApiKey;
 use tokio::sync::oneshot;
 
-use super::connection::{ListenerInfo, Session};
 use super::service::Service;
+use super::session::{ListenerInfo, Session};
 
 /// Kafka's shortest time between two re-authentications of a connection.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);

@@ -21,8 +21,8 @@ use stream_metadata::MetadataImage;
 use stream_security::quota::{QuotaTable, QuotaWindow, Rate, Remembered};
 use stream_types::{Monotonic, limits};
 
-use super::connection::{Closer, ListenerInfo};
 use super::pending_connections::{Accepted, PendingConnections, Scope};
+use super::session::{Closer, ListenerInfo};
 use crate::clock::Clock;
 
 /// Refused connections are logged at most this often.

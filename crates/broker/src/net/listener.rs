@@ -12,9 +12,10 @@ use stream_config::BindAddress;
 use stream_types::panics::isolated;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::connection::{self, ListenerInfo};
+use super::connection;
 use super::connection_quotas::ConnectionQuotas;
 use super::service::Service;
+use super::session::ListenerInfo;
 use crate::tasks;
 
 const BACKLOG_MAX: u32 = 4096;

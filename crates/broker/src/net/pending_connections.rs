@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::connection::{Closer, ListenerInfo};
+use super::session::{Closer, ListenerInfo};
 
 /// A limit that a connection counts for.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

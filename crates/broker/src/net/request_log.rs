@@ -9,8 +9,8 @@ use bytes::Bytes;
 use stream_codec::Decoder;
 use stream_wire::header;
 
-use super::connection::Session;
 use super::response_queue::{Received, ResponseAction};
+use super::session::Session;
 
 /// Longest part of a client id that is kept (bytes).
 const CLIENT_ID_BYTES_MAX: usize = 128;

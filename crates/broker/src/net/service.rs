@@ -10,11 +10,11 @@ use stream_types::Monotonic;
 use tokio::sync::Notify;
 
 use super::authentication::Authentication;
-use super::connection::Session;
 use super::connection_quotas::ConnectionQuotas;
 use super::frame_reader::Frame;
 use super::memory::Memory;
 use super::response_queue::Pending;
+use super::session::Session;
 use crate::clock::Clock;
 use crate::stopping::Stopping;
 use crate::telemetry::clients::Clients;
