@@ -117,6 +117,8 @@ fn held<'a>(broker: &'a Broker, wanted: Option<&[DescribableLogDirTopic]>) -> BT
         let key = (partition.id.topic.as_str(), partition.id.partition.get());
         wanted.as_ref().is_none_or(|wanted| wanted.contains(&key))
     };
+    // Before the partitions are read: a move that completes meanwhile must not look as if it had been abandoned.
+    let moves = broker.log_dirs.relocations.all();
     let image = broker.image();
     for partition in broker.partitions.all().iter().filter(|partition| is_wanted(partition)) {
         let Some(reader) = partition.reader() else { continue };
@@ -132,7 +134,7 @@ fn held<'a>(broker: &'a Broker, wanted: Option<&[DescribableLogDirTopic]>) -> BT
         };
         add(partition, reader.dir().parent(), described);
     }
-    for moving in broker.log_dirs.relocations.all().iter().filter(|moving| is_wanted(&moving.partition)) {
+    for moving in moves.iter().filter(|moving| is_wanted(&moving.partition)) {
         let Some(reader) = moving.partition.reader() else { continue };
         let described = DescribeLogDirsPartition {
             partition_index: moving.partition.id.partition.get(),

@@ -23,6 +23,12 @@ pub(super) async fn watch(broker: Arc<Broker>) {
             moving = broker.log_dirs.relocations.next() => moving,
             () = broker.stopping.requested() => return,
         };
+        // No other move runs now, so the partition's directory cannot change after this check.
+        if !moving.is_needed() {
+            broker.log_dirs.relocations.ended(&moving);
+            continue;
+        }
+
         let (in_thread, to_move) = (Arc::clone(&broker), Arc::clone(&moving));
         let (partition, to) = (&moving.partition.id, moving.to.display());
         // It ends early only with the runtime.

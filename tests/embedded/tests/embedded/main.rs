@@ -1,6 +1,7 @@
 //! Tests that run `Node::start`. They are one program, because each would link the whole broker.
 
 mod acks;
+mod alter_replica_log_dirs;
 mod backup;
 mod backup_lag;
 mod backup_restart;

@@ -5,13 +5,11 @@ use std::path::Path;
 use stream_client::ConfigResource;
 use stream_embedded::{Cluster, Operation, Scratch, eventually, on_virtual_host};
 
+use crate::alter_replica_log_dirs::{FIRST, SECOND};
 use crate::backup::{CONTINUOUS, commit, committed, set_store_down};
 use crate::repair::write_segments;
 
 const LOG: &str = "orders-0";
-/// It has the metadata log.
-const FIRST: &str = "/in-memory/a";
-const SECOND: &str = "/in-memory/b";
 
 /// Broker 1 is a single node if it is the voter.
 async fn two_disks(voter: i32, scratch: &Scratch) -> Cluster {

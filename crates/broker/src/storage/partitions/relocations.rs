@@ -35,6 +35,11 @@ impl Moving {
     pub(crate) fn is_cancelled(&self) -> bool {
         self.is_cancelled.load(Ordering::Relaxed)
     }
+
+    /// Whether the partition is in another log directory than the requested one.
+    pub(crate) fn is_needed(&self) -> bool {
+        self.partition.reader().is_some_and(|reader| reader.dir().parent() != Some(&self.to))
+    }
 }
 
 impl Relocations {
@@ -48,16 +53,16 @@ impl Relocations {
         if let Some(before) = requested.remove(&key) {
             before.is_cancelled.store(true, Ordering::Relaxed);
         }
-        if partition.reader().is_some_and(|reader| reader.dir().parent() != Some(to)) {
-            let (progress, is_cancelled) = (Arc::default(), AtomicBool::new(false));
-            requested.insert(key, Arc::new(Moving { partition, to: to.to_owned(), progress, is_cancelled }));
-            self.news.notify_one();
-        }
+
+        // Queued even if the partition is there now: the cancelled move may be switching already, and then completes.
+        let (progress, is_cancelled) = (Arc::default(), AtomicBool::new(false));
+        requested.insert(key, Arc::new(Moving { partition, to: to.to_owned(), progress, is_cancelled }));
+        self.news.notify_one();
     }
 
     /// All that are to move, or are being moved.
     pub(crate) fn all(&self) -> Vec<Arc<Moving>> {
-        self.requested.lock().values().cloned().collect()
+        self.requested.lock().values().filter(|moving| moving.is_needed()).cloned().collect()
     }
 
     /// Waits for one to move.

@@ -1,0 +1,61 @@
+//! A partition moves between the two disks of a broker.
+
+use stream_embedded::{Cluster, Operation, eventually, on_virtual_host};
+
+use crate::repair::{one_node, write_segments};
+
+/// It has the metadata log.
+pub(crate) const FIRST: &str = "/in-memory/a";
+pub(crate) const SECOND: &str = "/in-memory/b";
+
+async fn request_move(cluster: &Cluster, dir: &str) {
+    cluster.client.alter_replica_log_dir(1, ("orders", 0), dir).await.unwrap();
+}
+
+/// The directories that have the partition, or a copy in progress.
+async fn described_dirs(cluster: &Cluster) -> Vec<String> {
+    let mut paths = Vec::new();
+    for dir in cluster.client.describe_log_dirs(1).await.unwrap() {
+        let replicas = dir.replicas.iter().filter(|replica| replica.topic == "orders");
+        paths.extend(replicas.map(|_| dir.path.clone()));
+    }
+    paths
+}
+
+async fn wait_until_only_in(cluster: &Cluster, dir: &str) {
+    eventually("the partition is where it was last sent", async || described_dirs(cluster).await == [dir]).await;
+}
+
+/// Sends these requests when a move to the second disk can no longer be cancelled. The last one must take effect.
+async fn request_during_the_switch(dirs: &[&str]) {
+    let cluster = one_node("log.dirs={dir}/a,{dir}/b").await;
+    let values = write_segments(&cluster, &[1], "").await;
+    request_move(&cluster, FIRST).await;
+    wait_until_only_in(&cluster, FIRST).await;
+
+    let switch =
+        cluster.pause_disk(1, |operation, path, _| operation == Operation::Sync && path.ends_with("hanzo-moves"));
+    request_move(&cluster, SECOND).await;
+    switch.reached().await;
+    for dir in dirs {
+        request_move(&cluster, dir).await;
+    }
+    drop(switch);
+
+    let moved = format!("has moved to log directory {SECOND}");
+    cluster.wait_for_line(&moved).await;
+    wait_until_only_in(&cluster, dirs.last().unwrap()).await;
+    assert_eq!(cluster.logged(&moved).len(), 1);
+    assert_eq!(cluster.logged("cannot move"), [""; 0]);
+    assert_eq!(cluster.read("orders", 0).await, values);
+}
+
+#[test]
+fn a_move_that_is_cancelled_too_late_is_reversed() {
+    on_virtual_host(async || request_during_the_switch(&[FIRST]).await);
+}
+
+#[test]
+fn a_move_that_is_cancelled_too_late_and_requested_again_runs_once() {
+    on_virtual_host(async || request_during_the_switch(&[FIRST, SECOND]).await);
+}
