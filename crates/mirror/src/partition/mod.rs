@@ -69,6 +69,8 @@ pub struct PartitionMirror {
     copy_began: Option<WallMillis>,
     /// The epoch of the source's leader that served the first records of that copy.
     copy_epoch: LeaderEpoch,
+    /// The source's end when that copy began. Zero if another process began it.
+    copy_end: Offset,
     /// Since when the source ends below this log.
     short_since: Option<Monotonic>,
     /// Since when the source returns nothing below this high watermark.
@@ -134,6 +136,7 @@ impl PartitionMirror {
             last_copied: None,
             copy_began: observed.complete.is_none().then_some(stored.copy_began),
             copy_epoch: previous.map_or(observed.leader_epoch, |previous| previous.copy_epoch),
+            copy_end: previous.map_or(Offset::ZERO, |previous| previous.copy_end),
             short_since: None,
             empty_since: None,
             schema_sample: None,

@@ -14,7 +14,7 @@ use crate::batch::{BatchSummary, abort_markers, has_all_records, placeholder, sc
 
 /// How long a compacted source has to return nothing below its high watermark before those offsets count as removed.
 const EMPTY_TAIL_WAIT: Duration = Duration::from_secs(10);
-/// A copy of a compacted partition may take this long, however short `delete.retention.ms` is.
+/// Copying the existing records of a compacted partition may take this long, however short `delete.retention.ms` is.
 const COPY_WINDOW_MILLIS_MIN: i64 = 10_000;
 
 /// How often a record is searched for schema ids.
@@ -56,6 +56,7 @@ impl PartitionMirror {
             self.batches_to_append(now, request, fetched).map_err(|event| self.event = Some(event)).ok()??;
         if !self.overlaps_source() {
             (self.copy_began, self.copy_epoch) = (Some(request.sent_at), request.source_epoch);
+            self.copy_end = fetched.high_watermark;
         }
         (self.phase, self.error) = (Phase::Copy, None);
         self.source_start = self.source_start.max(fetched.log_start);
@@ -110,7 +111,7 @@ impl PartitionMirror {
                 batches.extend(end.filter(|end| *end > log_end).map(placeholder));
             }
         }
-        if self.may_have_missed_tombstones(now.wall) && has_gaps(log_end, &batches) {
+        if last_gap_end(log_end, &batches).is_some_and(|gap_end| self.may_have_missed_tombstones(now.wall, gap_end)) {
             return Err(LeaderEvent::Outdated { log_end });
         }
         if position > log_end { self.after_missed_range(now.wall, batches).map(Some) } else { Ok(Some(batches)) }
@@ -154,11 +155,14 @@ impl PartitionMirror {
     }
 
     /// The source keeps a tombstone or a marker for `delete.retention.ms` after the records that it applies to.
-    fn may_have_missed_tombstones(&self, now: WallMillis) -> bool {
+    fn may_have_missed_tombstones(&self, now: WallMillis, gap_end: Offset) -> bool {
         let Some(retention_ms) = self.tombstone_retention_ms.filter(|_| self.overlaps_source()) else { return false };
         match self.copy_began {
             // Replicas compact independently: this leader may have removed the tombstone of a value that the last one served.
             Some(_) if self.source_epoch > self.copy_epoch => true,
+            // A tombstone that was written during the copy may delete a value that is here already.
+            Some(began) if gap_end > self.copy_end => now.0 - began.0 > retention_ms,
+            // Every compacted log has older gaps. Without more time for those, a large one could never be copied.
             Some(began) => now.0 - began.0 > retention_ms.max(self.stored.copy_window_ms).max(COPY_WINDOW_MILLIS_MIN),
             None => self.observed.complete.is_none_or(|(at, _)| now.0 - at.0 > retention_ms),
         }
@@ -179,12 +183,18 @@ impl PartitionMirror {
     }
 }
 
-/// Whether compaction has removed any offset from `next` on.
-fn has_gaps(mut next: Offset, batches: &[Batch]) -> bool {
-    let mut headers = batches.iter().map(Batch::header);
-    headers.any(|header| {
-        std::mem::replace(&mut next, header.next_offset()) < header.base_offset || !has_all_records(header)
-    })
+/// An upper bound of the offsets from `next` on that compaction has removed, if there are any.
+fn last_gap_end(mut next: Offset, batches: &[Batch]) -> Option<Offset> {
+    let mut gap_end = None;
+    for header in batches.iter().map(Batch::header) {
+        if !has_all_records(header) {
+            gap_end = Some(header.next_offset());
+        } else if next < header.base_offset {
+            gap_end = Some(header.base_offset);
+        }
+        next = header.next_offset();
+    }
+    gap_end
 }
 
 fn diverged(log_end: Offset) -> LeaderEvent {

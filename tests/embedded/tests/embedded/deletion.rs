@@ -9,7 +9,9 @@ use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, 
 use tokio::time::sleep;
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
+use crate::repair::one_node;
 
+const COMPACTED: &str = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// One DeleteRecords, which waits for the followers.
@@ -52,26 +54,59 @@ fn deleted_records_stay_deleted_when_a_killed_follower_leads() {
     });
 }
 
+/// Deletes the key `deleted`, and waits until this broker's compaction has removed the tombstone too.
+async fn delete_without_trace(cluster: &Cluster, broker: i32) {
+    let tombstone = cluster.produce_batch("orders", 0, &record(Some("deleted"), None)).await;
+    eventually("the tombstone is removed", async || {
+        cluster.produce_batch("orders", 0, &record(Some("other"), Some("filler"))).await;
+        !cluster.stored(broker, "orders-0").contains_key(&tombstone)
+    })
+    .await;
+}
+
 #[test]
 fn a_follower_that_has_missed_a_tombstone_does_not_bring_its_key_back() {
     on_virtual_host(async || {
         let cluster = Cluster::with_controller("").await;
-        let config = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
-        cluster.create_topic("orders", &[&[1, 2]], &format!("{config} min.insync.replicas=1")).await;
+        cluster.create_topic("orders", &[&[1, 2]], &format!("{COMPACTED} min.insync.replicas=1")).await;
         cluster.produce_batch("orders", 0, &record(Some("kept"), Some("first"))).await;
         cluster.produce_batch("orders", 0, &record(Some("deleted"), Some("second"))).await;
         cluster.stop(&[2]).await;
-        let tombstone = cluster.produce_batch("orders", 0, &record(Some("deleted"), None)).await;
-        eventually("the leader removes the tombstone", async || {
-            cluster.produce_batch("orders", 0, &record(Some("other"), Some("filler"))).await;
-            !cluster.stored(1, "orders-0").contains_key(&tombstone)
-        })
-        .await;
+        delete_without_trace(&cluster, 1).await;
         cluster.start(&[2]).await;
         cluster.elect("orders", 0, 2).await;
         let values = cluster.read("orders", 0).await;
         assert_eq!((&*values[&0], values.get(&1)), ("first", None), "the key stays deleted");
     });
+}
+
+/// The key `deleted` is at offset 0, and forty other keys follow.
+async fn write_keys(source: &Cluster, replicas: &[i32]) {
+    source.create_topic("orders", &[replicas], COMPACTED).await;
+    source.produce_batch("orders", 0, &record(Some("deleted"), Some("first"))).await;
+    for key in 0..40 {
+        source.produce_batch("orders", 0, &record(Some(&key.to_string()), Some("kept"))).await;
+    }
+    eventually("the cleaner's initial delay is over", async || {
+        source.produce_batch("orders", 0, &record(Some("other"), Some("filler"))).await;
+        !source.logged("compacted").is_empty()
+    })
+    .await;
+}
+
+/// Returns when the mirror has its first records. The others take it far longer than `delete.retention.ms`.
+async fn start_slow_mirror(scratch: &Scratch, source: &Cluster) -> Cluster {
+    scratch.set_source("target", source);
+    let target = one_node(&format!("{} hanzo.mirror.bytes.per.second=1000", scratch.source_file("target"))).await;
+    target.change_mirrors(Change::Start(StartOptions::default())).await;
+    eventually("a record is copied", async || !target.read("orders", 0).await.is_empty()).await;
+    target
+}
+
+async fn assert_key_stays_deleted(target: &Cluster) {
+    target.catch_up().await;
+    let values = target.read("orders", 0).await;
+    assert_eq!((values.get(&0), &*values[&1]), (None, "kept"), "the key stays deleted");
 }
 
 #[test]
@@ -82,29 +117,51 @@ fn a_mirror_starts_over_if_the_sources_next_leader_has_compacted_further() {
         source.stop(&[1]).await;
         source.change_settings("log.cleaner.enable=false");
         source.start(&[1]).await;
-        let config = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
-        source.create_topic("orders", &[&[1, 2]], config).await;
-        source.produce_batch("orders", 0, &record(Some("deleted"), Some("first"))).await;
-        for key in 0..40 {
-            source.produce_batch("orders", 0, &record(Some(&key.to_string()), Some("kept"))).await;
-        }
-        let tombstone = source.produce_batch("orders", 0, &record(Some("deleted"), None)).await;
-        eventually("the follower removes the tombstone", async || {
-            source.produce_batch("orders", 0, &record(Some("other"), Some("filler"))).await;
-            !source.stored(2, "orders-0").contains_key(&tombstone)
-        })
-        .await;
+        write_keys(&source, &[1, 2]).await;
+        delete_without_trace(&source, 2).await;
 
-        let settings = format!("{} hanzo.mirror.bytes.per.second=1000", scratch.source_file("target"));
-        let target = Cluster::new(&[1], &[1], &settings);
-        scratch.set_source("target", &source);
-        target.start_all().await;
-        target.change_mirrors(Change::Start(StartOptions::default())).await;
-        eventually("the value is copied", async || !target.stored_anywhere(1, "orders-0").is_empty()).await;
+        let target = start_slow_mirror(&scratch, &source).await;
         source.elect("orders", 0, 2).await;
-        target.catch_up().await;
-        let values = target.read("orders", 0).await;
-        assert_eq!((values.get(&0), &*values[&1]), (None, "kept"), "the key stays deleted");
+        assert_key_stays_deleted(&target).await;
+    });
+}
+
+#[test]
+fn a_mirror_starts_over_if_a_tombstone_comes_and_goes_during_its_first_copy() {
+    on_virtual_host(async || {
+        let (scratch, source) = (Scratch::create(), one_node("").await);
+        write_keys(&source, &[1]).await;
+
+        let target = start_slow_mirror(&scratch, &source).await;
+        delete_without_trace(&source, 1).await;
+        assert_key_stays_deleted(&target).await;
+    });
+}
+
+#[test]
+fn a_mirror_starts_over_if_a_tombstone_comes_and_goes_while_its_first_copy_is_interrupted() {
+    on_virtual_host(async || {
+        let (scratch, source) = (Scratch::create(), one_node("").await);
+        write_keys(&source, &[1]).await;
+
+        let target = start_slow_mirror(&scratch, &source).await;
+        target.kill(&[1]).await;
+        delete_without_trace(&source, 1).await;
+        target.start(&[1]).await;
+        assert_key_stays_deleted(&target).await;
+    });
+}
+
+#[test]
+fn a_slow_mirror_does_not_start_over_for_an_earlier_compaction() {
+    on_virtual_host(async || {
+        let (scratch, source) = (Scratch::create(), one_node("").await);
+        write_keys(&source, &[1]).await;
+        delete_without_trace(&source, 1).await;
+
+        let target = start_slow_mirror(&scratch, &source).await;
+        assert_key_stays_deleted(&target).await;
+        assert_eq!(target.logged("copies the partition again"), [""; 0]);
     });
 }
 
