@@ -47,7 +47,8 @@ impl Relocations {
     pub(crate) fn request(&self, partition: Arc<Partition>, to: &Path) {
         let key = (partition.topic_id, partition.id.partition);
         let mut requested = self.requested.lock();
-        if requested.get(&key).is_some_and(|moving| moving.to == to) {
+        // A replica that has left this broker and returned is another `Partition`, which the earlier request would not move.
+        if requested.get(&key).is_some_and(|moving| moving.to == to && Arc::ptr_eq(&moving.partition, &partition)) {
             return;
         }
         if let Some(before) = requested.remove(&key) {
