@@ -122,13 +122,12 @@ impl Run {
         let millis = random.between(3_500, 5_000);
         self.is_idle.take();
         if let Some(standby) = &self.standby {
+            // The standby lists no end while it copies a partition again. If that takes longer than `delete.retention.ms`, it starts
+            // over until the producers pause.
+            self.is_idle.set([self.plan.has(Feature::Compaction); 2]);
             let outage = async {
+                self.is_idle.take();
                 sleep_ms(millis).await;
-                if self.plan.has(Feature::Compaction) {
-                    // A mirror allows its first copy ten seconds, however short `delete.retention.ms` is.
-                    self.is_idle.set([true; 2]);
-                    sleep_ms(6_500).await;
-                }
             };
             return self.pass_standby(standby, &down, outage).await;
         }
