@@ -9,13 +9,13 @@ pub(crate) const FIRST: &str = "/in-memory/a";
 pub(crate) const SECOND: &str = "/in-memory/b";
 
 async fn request_move(cluster: &Cluster, dir: &str) {
-    cluster.client.alter_replica_log_dir(1, ("orders", 0), dir).await.unwrap();
+    cluster.client.alter_replica_log_dir(1, ("orders", 0), dir).await.expect("the move is accepted");
 }
 
 /// The directories that have the partition, or a copy in progress.
 async fn described_dirs(cluster: &Cluster) -> Vec<String> {
     let mut paths = Vec::new();
-    for dir in cluster.client.describe_log_dirs(1).await.unwrap() {
+    for dir in cluster.client.describe_log_dirs(1).await.expect("the broker responds") {
         let replicas = dir.replicas.iter().filter(|replica| replica.topic == "orders");
         paths.extend(replicas.map(|_| dir.path.clone()));
     }
@@ -44,7 +44,7 @@ async fn request_during_the_switch(dirs: &[&str]) {
 
     let moved = format!("has moved to log directory {SECOND}");
     cluster.wait_for_line(&moved).await;
-    wait_until_only_in(&cluster, dirs.last().unwrap()).await;
+    wait_until_only_in(&cluster, dirs.last().expect("there is a request")).await;
     assert_eq!(cluster.logged(&moved).len(), 1);
     assert_eq!(cluster.logged("cannot move"), [""; 0]);
     assert_eq!(cluster.read("orders", 0).await, values);
