@@ -1,5 +1,7 @@
 //! A partition moves between the two disks of a broker.
 
+use std::time::Duration;
+
 use stream_embedded::{Cluster, Operation, eventually, on_virtual_host};
 
 use crate::repair::{one_node, write_segments};
@@ -45,6 +47,9 @@ async fn request_during_the_switch(dirs: &[&str]) {
     let moved = format!("has moved to log directory {SECOND}");
     cluster.wait_for_line(&moved).await;
     wait_until_only_in(&cluster, dirs.last().expect("there is a request")).await;
+
+    // DescribeLogDirs would not show a needless second move. Virtual time passes only while the broker is idle, so one would have ended.
+    tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(cluster.logged(&moved).len(), 1);
     assert_eq!(cluster.logged("cannot move"), [""; 0]);
     assert_eq!(cluster.read("orders", 0).await, values);
