@@ -82,3 +82,24 @@ fn differing_field(source: &Record, own: &Record) -> Option<&'static str> {
     ];
     fields.into_iter().find_map(|(name, differs)| differs.then_some(name))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(offset: i64, value: Option<&'static str>) -> Record {
+        let (key, value) = (Some(Bytes::from("key")), value.map(Bytes::from));
+        Record { offset, timestamp: 0, key, value, headers: Vec::new(), is_committed: Some(true) }
+    }
+
+    #[test]
+    fn a_key_that_the_source_has_deleted_differs_unless_its_tombstone_is_here() {
+        let mut comparison = Comparison::new(true);
+        comparison.add(None, Some(&record(0, Some("value")))).unwrap();
+        let difference = "a key's last value is absent in the source, and at offset 0 here";
+        assert_eq!(comparison.differing_key().as_deref(), Some(difference));
+
+        comparison.add(None, Some(&record(1, None))).unwrap();
+        assert_eq!(comparison.differing_key(), None);
+    }
+}
