@@ -62,18 +62,25 @@ def test_acknowledged_records_survive_power_loss(disk, own_broker, topic_name, r
     broker.kill()
 
 
-def test_batches_in_flight_survive_power_loss(disk, own_broker, topic_name, tmp_path, long_run, seed):
+# The journal's thread appends the batches of a few partitions itself, between its syncs. Only workers append during a sync: they get
+# the batches of further partitions, and all batches if there is no journal.
+@pytest.mark.parametrize(
+    ("partitions", "settings"),
+    [(PARTITIONS, {}), (24, {}), (PARTITIONS, {"hanzo.journal.bytes": "0"})],
+    ids=["few-partitions", "many-partitions", "no-journal"],
+)
+def test_batches_in_flight_survive_power_loss(disk, own_broker, topic_name, tmp_path, long_run, seed, partitions, settings):
     """The worst moments: syncs are slow, so that records are written while others are synced, and the power goes just after an answer, or
     after the broker has noted how far its logs are synced."""
     if reason := strace.why_not(tmp_path):
         pytest.skip(reason)
     chance = random.Random(seed)
-    broker = own_broker({"log.flush.offset.checkpoint.interval.ms": "100"}, data=disk.mountpoint / "data")
+    broker = own_broker({"log.flush.offset.checkpoint.interval.ms": "100", **settings}, data=disk.mountpoint / "data")
     broker.start()
-    topic = create_topic(broker.bootstrap, topic_name(), PARTITIONS)
+    topic = create_topic(broker.bootstrap, topic_name(), partitions)
     checkpoint = broker.data / "recovery-point-offset-checkpoint"
-    logs = [broker.data / f"{topic}-{partition}" / f"{0:020}.log" for partition in range(PARTITIONS)] + [broker.data / "hanzo-journal"]
-    writers = Writers(topic, PARTITIONS, seed)
+    logs = [broker.data / f"{topic}-{partition}" / f"{0:020}.log" for partition in range(partitions)] + [broker.data / "hanzo-journal"]
+    writers = Writers(topic, partitions, seed)
     for number in range(50 if long_run else 4):
         # Late on the way in and out, as on a slow disk: what is written while a sync ends is on the disk only when the next one has worked.
         # Other files are synced as ever.
@@ -82,6 +89,7 @@ def test_batches_in_flight_survive_power_loss(disk, own_broker, topic_name, tmp_
             writers.start(broker.bootstrap)
             writers.wait_for_progress(chance.randint(500, 900))
             if number % 2 == 0:
+                wait_for(checkpoint.exists, 60, "the first checkpoint")
                 before = checkpoint.read_bytes()
                 wait_for(lambda before=before: checkpoint.read_bytes() != before, 60, "another checkpoint", every=0.001)
             else:
