@@ -11,7 +11,7 @@ import pytest
 
 from runner.test_runner import TESTS, run
 
-SCRIPTS = ("lib.sh", "cached-build.sh", "cached-build.toml", "copy-sources", "dependencies")
+SCRIPTS = ("lib.sh", "cached-build.sh", "cached-build.toml", "copy-sources", "list-sources", "dependencies")
 WORD = "crates/words/src/word.rs"
 ASSET = "config/asset.txt"
 MANIFEST = """package = { name = "stream-sample", edition = "2024" }

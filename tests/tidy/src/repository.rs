@@ -53,12 +53,10 @@ impl Repository {
     /// Reads the working tree around this crate.
     pub fn load() -> Repository {
         let root = root();
-        let listed = Command::new("git")
-            .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-            .current_dir(&root)
-            .output()
-            .expect("git is needed to know which files belong to the repository");
-        assert!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
+        let script = root.join("tests/setup/list-sources");
+        let listed = Command::new("bash").arg(script).arg(&root).output().expect("the tests need bash");
+        assert!(listed.status.success(), "cannot list the sources: {}", String::from_utf8_lossy(&listed.stderr));
+
         let names = String::from_utf8(listed.stdout).expect("paths of this repository are UTF-8");
         let mut files: Vec<File> = names.split_terminator('\0').filter_map(|path| read(&root, path)).collect();
         files.sort_by(|left, right| left.path.cmp(&right.path));
@@ -120,10 +118,15 @@ fn read(root: &Path, path: &str) -> Option<File> {
     Some(File { path: path.to_owned(), text })
 }
 
-/// The top of the checkout. The cached build is a copy without git's files, so `tests/run` names the original.
+/// The checkout of a contributor who runs the tests in the cached build, which is a copy of it.
+pub fn original_checkout() -> Option<PathBuf> {
+    std::env::var_os("STREAM_CHECKOUT").map(PathBuf::from)
+}
+
+/// The top of the checkout.
 pub fn root() -> PathBuf {
-    if let Some(checkout) = std::env::var_os("STREAM_CHECKOUT") {
-        return checkout.into();
+    if let Some(checkout) = original_checkout() {
+        return checkout;
     }
 
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));

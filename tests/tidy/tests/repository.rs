@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use stream_tidy::repository::{Offence, Repository, root};
+use stream_tidy::repository::{Offence, Repository, original_checkout, root};
 use stream_tidy::rules::{
     deletions, dependencies, documentation, handlers, links, machine_paths, modules, names, planted, purity, size,
     structure, test_programs, todo, traps, unused, unwrap,
@@ -87,7 +87,7 @@ fn what_is_left_to_do_is_an_issue() {
 
 #[test]
 fn nothing_names_a_machine() {
-    assert_none("machine paths", machine_paths::check(&Repository::load(), &root()));
+    assert_none("machine paths", machine_paths::check(&Repository::load(), original_checkout().as_deref()));
 }
 
 #[test]

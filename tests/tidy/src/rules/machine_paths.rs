@@ -5,10 +5,10 @@ use std::path::Path;
 use crate::repository::{Offence, Repository};
 
 /// Places of people and of build machines. Put together here so that this file does not break its own rule.
-fn banned_places(root: &Path) -> Vec<String> {
+fn banned_places(checkout: Option<&Path>) -> Vec<String> {
     let mut places: Vec<String> = ["root", "Users"].iter().map(|name| format!("/{name}/")).collect();
     // The folder that holds this checkout, unless that is a place that every machine has.
-    let parent = root.parent().map(|parent| parent.display().to_string()).unwrap_or_default();
+    let parent = checkout.and_then(Path::parent).map(|parent| parent.display().to_string()).unwrap_or_default();
     if !["", "/", "/tmp", "/home", "/opt", "/srv", "/var/tmp"].contains(&parent.as_str()) {
         places.push(format!("{parent}/"));
     }
@@ -21,8 +21,11 @@ const PACKAGE_FILES: &[&str] =
 const ADDRESSES: &[&str] = &["\"resolved\": \"http", "<repository>", "--index-url", "--find-links", "registry="];
 
 /// Paths of a machine in any file, and download addresses in package files.
-pub fn check(repository: &Repository, root: &Path) -> Vec<Offence> {
-    let places = banned_places(root);
+///
+/// `checkout` is where the files were written. A user who only runs the tests has none: that copy may lie in a
+/// directory that the manual names.
+pub fn check(repository: &Repository, checkout: Option<&Path>) -> Vec<Offence> {
+    let places = banned_places(checkout);
     let mut offences = Vec::new();
     for file in repository.files.iter().filter(|file| file.path != "Cargo.lock") {
         let is_package_file = PACKAGE_FILES.iter().any(|name| file.path.ends_with(name));
@@ -54,7 +57,7 @@ mod tests {
     use super::*;
 
     fn offences(path: &str, text: &str) -> usize {
-        check(&Repository::of(&[(path, text)]), Path::new("/somewhere/checkout")).len()
+        check(&Repository::of(&[(path, text)]), Some(Path::new("/somewhere/checkout"))).len()
     }
 
     #[test]
