@@ -65,12 +65,24 @@ pub fn isolate(command: &mut std::process::Command) {
     // SAFETY: the closure only makes system calls, and touches no memory of the parent.
     unsafe {
         command.pre_exec(|| {
-            libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+            disable_address_randomization();
             // A large `ulimit -s` moves every mapping.
             libc::setrlimit(libc::RLIMIT_STACK, &libc::rlimit { rlim_cur: 8 << 20, rlim_max: 8 << 20 });
             Ok(())
         })
     };
+}
+
+/// Whether a seed repeats its run here. A container's default seccomp profile keeps [`isolate`] from fixing addresses.
+pub fn can_repeat() -> bool {
+    // On a thread of its own, which takes the setting with it when it ends.
+    IS_SUPPORTED && std::thread::spawn(disable_address_randomization).join().unwrap_or(false)
+}
+
+/// For the programs that this thread starts. Returns whether the system allows it.
+fn disable_address_randomization() -> bool {
+    // SAFETY: it takes no pointer.
+    unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) != -1 }
 }
 
 /// The run so far; `None` outside [`run`].

@@ -1,6 +1,8 @@
 //! The virtual host keeps its promise: a seed repeats its run.
 
 use std::collections::BTreeSet;
+use std::io::Write;
+use std::sync::Once;
 
 use stream_embedded::{Cluster, VirtualHost};
 
@@ -14,6 +16,20 @@ async fn produce_fail_over_and_fetch() {
     assert_eq!([&values[&first], &values[&second]], ["before", "after"]);
 }
 
+/// Whether two runs of a seed must be equal. If not, it says so, or fails where `tests/run` requires the comparison.
+fn can_compare_schedules() -> bool {
+    static NOTICE: Once = Once::new();
+    if stream_scheduler::can_repeat() {
+        return true;
+    }
+
+    let notice = "could not compare schedules: this system refuses to turn off address randomization";
+    assert!(std::env::var_os("STREAM_COMPARE_SCHEDULES").is_none(), "{notice}");
+    // Not `eprintln`, whose output is hidden when a test passes.
+    NOTICE.call_once(|| _ = writeln!(std::io::stderr(), "\nvirtual_time ran its scenarios, but {notice}"));
+    false
+}
+
 /// `STREAM_REPEATS` is the number of runs.
 #[test]
 fn a_seed_repeats_its_trace_and_another_seed_does_not() {
@@ -21,12 +37,18 @@ fn a_seed_repeats_its_trace_and_another_seed_does_not() {
     let first = host.run(1, "");
     first.assert_passed();
     assert!(first.output.contains("elected leader: broker 1 is fenced"), "{}", first.output);
+    let other = host.run(2, "");
+    other.assert_passed();
+    if !can_compare_schedules() {
+        return;
+    }
+
     for _ in 1..std::env::var("STREAM_REPEATS").map_or(3, |count| count.parse().expect("a number")) {
         let again = host.run(1, "");
         let difference = first.output.lines().zip(again.output.lines()).find(|(first, again)| first != again);
         assert_eq!(again.fingerprint, first.fingerprint, "{difference:?}");
     }
-    let fingerprints = BTreeSet::from([first.fingerprint, host.run(2, "").fingerprint]);
+    let fingerprints = BTreeSet::from([first.fingerprint, other.fingerprint]);
     assert_eq!(fingerprints.len(), 2);
 }
 
@@ -36,6 +58,10 @@ fn a_seed_of_the_ledger_repeats_in_any_shell() {
     const EXPECTED: &str = "STREAM_EXPECTED_FINGERPRINT";
     let report = crate::ledger::virtual_ledger().run(0, "");
     report.assert_passed();
+    if !can_compare_schedules() {
+        return;
+    }
+
     if let Ok(expected) = std::env::var(EXPECTED) {
         return assert_eq!(report.fingerprint.to_string(), expected);
     }
