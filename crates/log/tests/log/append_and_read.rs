@@ -49,7 +49,9 @@ fn a_log_takes_no_more_space_than_its_records() {
     append(&mut log, records("a", 3, 1000));
     log.sync_now().expect("syncs");
     let file = log.reader().segment_paths().pop().expect("there is a segment");
-    assert!(std::fs::metadata(file).expect("it is there").blocks() * 512 <= 16 * 1024, "most logs of many stay small");
+    let metadata = std::fs::metadata(file).expect("it is there");
+    // A file takes at least one block, which can be a page of 64 KiB.
+    assert!(metadata.blocks() * 512 <= metadata.blksize().max(16 * 1024), "most logs of many stay small");
 }
 
 #[test]
