@@ -14,6 +14,14 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup default 1.95
       - run: tests/run
+  lints:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup default 1.95
+      - run: rustup component add rustfmt clippy
+      - run: tests/run format clippy
   macos:
     runs-on: macos-15
     timeout-minutes: 45

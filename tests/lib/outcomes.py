@@ -34,6 +34,7 @@ ALLOWED_SKIPS = (
 def pytest_addoption(parser):
     parser.addoption("--timing", choices=("only", "exclude"), help="select or leave out the tests that measure time")
     parser.addoption("--counts", metavar="FILE", help="write the numbers of passed and failed tests there, for tests/run")
+    parser.addoption("--failed-list", metavar="FILE", help="with --counts, write the ids of the failed tests there")
 
 
 def pytest_configure(config):
@@ -85,6 +86,9 @@ def _write_counts(terminalreporter, path):
     passed = {report.nodeid for report in stats.get("passed", [])} - failed
     with open(path, "w") as counts:
         print(len(passed), len(failed), file=counts)
+    if list_path := terminalreporter.config.getoption("--failed-list"):
+        with open(list_path, "w") as names:
+            names.writelines(f"{name}\n" for name in sorted(failed))
 
 
 def _fail_unlisted_skip(config, report):

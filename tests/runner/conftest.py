@@ -29,8 +29,17 @@ case $call in
   'cargo metadata'*) printf '{"target_directory":"%s","version":1}\n' "$CHECKOUT/elsewhere" ;;
   'cargo build'*) install -D /dev/null "$CHECKOUT/elsewhere/release/hanzo-stream" ;;
   *--no-run*) ;;
-  'cargo test'*) printf 'test result: ok. %d passed; %d failed; 0 ignored\n' 100 "$status" 20 "$status" ;;
-  *--counts=*) [ "$status" -eq 5 ] || echo "3 $status" >"${3#--counts=}" ;;
+  'cargo test'*)
+    for passed in 100 20; do
+      echo '     Running unittests'
+      [ "$status" -eq 0 ] || printf 'failures:\n    tests::of_%d\n\n' "$passed"
+      printf 'test result: ok. %d passed; %d failed; 0 ignored\n' "$passed" "$status"
+    done
+    ;;
+  *--counts=*)
+    [ "$status" -eq 5 ] || echo "3 $status" >"${3#--counts=}"
+    [ "$status" -ne 1 ] || echo 'suite/test_file.py::test_it[a b]' >"${4#--failed-list=}"
+    ;;
 esac
 exit "$status"
 """
@@ -54,7 +63,8 @@ def start(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(STAND_IN)
         (tmp_path / name).chmod(0o755)
-    for name in ("run", "setup/lib.sh", "setup/cached-build.sh", "setup/cached-build.toml"):
+    (tmp_path / "tests/lib").mkdir()
+    for name in ("run", "lib/cargo_results.py", "setup/lib.sh", "setup/cached-build.sh", "setup/cached-build.toml"):
         shutil.copy(TESTS / name, tmp_path / "tests" / name)
     (tmp_path / "bin/python3").symlink_to(os.path.realpath(sys.executable))
     environment = {"CHECKOUT": str(tmp_path), "PATH": f"{tmp_path}/bin:{os.defpath}", "HANZO_STREAM_BINARY": "", "STREAM_SIM_SEEDS": ""}

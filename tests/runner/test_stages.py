@@ -1,9 +1,11 @@
 """What tests/run installs, runs and prints, in a checkout whose cargo, pytest and installers only record their calls."""
 
+import os
 import re
 import shutil
 import sys
 import tomllib
+from fnmatch import fnmatchcase
 
 import pytest
 
@@ -22,7 +24,7 @@ def test_the_default_run_uses_one_profile_and_one_installer(start):
 
 
 def test_the_default_run_needs_only_rust_a_c_compiler_git_and_python(tmp_path):
-    for program in ("bash", "dirname", "sort"):
+    for program in ("bash", "dirname", "sort", "find", "xargs", "flock", "grep", "sed"):
         (tmp_path / program).symlink_to(shutil.which(program))
     status, output = run(TESTS / "run", PATH=str(tmp_path))
     assert (status, re.findall(r"needs (\D+?)(?::| \d)", output)) == (2, ["Rust", "a C compiler", "git", "Python"])
@@ -60,6 +62,35 @@ def test_a_failed_stage_fails_the_run_and_is_counted(start, arguments, fails, st
     done = start(*arguments, FAILS=fails)
     assert done.status == 1 and count in done.lines, done.lines
     assert done.lines[done.lines.index(count) - 1].endswith(f" s: {stages}")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "fails", "name", "command"),
+    [
+        ([], "*--no-fail-fast*", "tests::of_20", "cargo test --locked -- --exact tests::of_20"),
+        ([], "*pytest*", "suite/test_file.py::test_it[a b]", "HANZO_STREAM_BINARY=*/debug/hanzo-stream *pytest tests/suite/*"),
+        ([], "*--no-run*", "compile: see the output above", "tests/run"),
+        (["sim"], "*seeds=all", "tests::of_20", "STREAM_SIM_SEEDS=all tests/cargo test *--release * --exact tests::of_20"),
+        (["wire", "--seed=7"], "*=exclude*", "suite/test_file.py::test_it[a b]", r"tests/run tests/suite/*a\ b* -- --seed=7"),
+        (["--all"], "cargo doc*", "doc: see the output above", "tests/run doc"),
+    ],
+)
+def test_a_failed_run_ends_with_the_failed_tests_and_their_command(start, arguments, fails, name, command):
+    lines = start(*arguments, FAILS=fails).lines
+    assert f"    {name}" in lines[lines.index("Failed:") :]
+    assert fnmatchcase(lines[-1].strip(), command), lines
+
+
+@pytest.mark.parametrize(("arguments", "is_required"), [([], False), (["rust"], False), (["--all"], True)])
+def test_only_a_full_run_requires_that_schedules_are_compared(start, arguments, is_required):
+    done = start(*arguments, HOOKED="*--no-fail-fast*", HOOK='test -n "$STREAM_COMPARE_SCHEDULES"')
+    assert (done.status == 0) == is_required, done.lines
+
+
+def test_a_c_compiler_that_cannot_link_is_a_missing_prerequisite(tmp_path):
+    (tmp_path / "cc").symlink_to(shutil.which("false"))
+    status, output = run(TESTS / "setup/prerequisites", PATH=f"{tmp_path}:{os.environ['PATH']}")
+    assert (status, re.findall(r"needs (.+?):", output)) == (2, ["a C compiler"])
 
 
 def test_some_stage_must_select_a_test(start):
@@ -127,11 +158,12 @@ def test_long_includes_all(start):
     assert done.matching("--test embedded planted::")
 
 
-@pytest.mark.parametrize(("arguments", "count"), [("--long", 1), ("fallbacks darwin", 1), ("--all", 0)])
-def test_long_checks_the_fallbacks_and_the_types_for_macos(start, arguments, count):
+@pytest.mark.parametrize(("arguments", "count"), [("--long", 1), ("fallbacks darwin arm64", 1), ("--all", 0)])
+def test_long_checks_the_fallbacks_and_the_types_for_macos_and_arm64(start, arguments, count):
     done = start(*arguments.split())
     for call in ("setup/darwin", "cargo check .*--target aarch64-apple-darwin", "pytest .* smoke .*fallbacks=yes"):
         assert len(done.matching(call)) == count, call
+    assert len(done.matching("cargo check .*--all-targets --target aarch64-unknown-linux-gnu")) == count
 
 
 def test_setup_runs_no_test(start):
