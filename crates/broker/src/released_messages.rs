@@ -25,6 +25,7 @@ use crate::features::topic_restore::RestorePeerRequest;
 use crate::features::{mirror, registry, retention_groups, share};
 use crate::monitoring::health::duplicate_broker::DuplicateBrokerRequest;
 use crate::monitoring::reports;
+use crate::replication::has_room::HasRoomRequest;
 use crate::replication::leader_logs::LeaderLogsRequest;
 use crate::replication::log_ranges::{LogRange, LogRangeRequest};
 use crate::security::audit;
@@ -70,6 +71,19 @@ fn a_request_and_a_response_of_every_kind_are_as_in_b86c5f6() {
 #[test]
 fn a_request_and_a_response_of_every_kind_are_as_in_10e1386() {
     check_exchanges(include_str!("../../../tests/released/10e1386/node-messages.txt"), 60);
+}
+
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_7283db2() {
+    check_exchanges(include_str!("../../../tests/released/7283db2/node-messages.txt"), 60);
+}
+
+/// Only a node with a full disk sends it, so the recording has none.
+#[test]
+fn replica_has_room_is_as_in_7283db2() {
+    let request = Bytes::from(r#"{"topic_id":"hDlrUWPDQr-s_MyMP6P0aA","partition":1}"#);
+
+    check_call::<HasRoomRequest>(MessageKind::from_code(121).unwrap(), &request, &Bytes::from_static(&[1]));
 }
 
 /// Requests and their responses, as tests/released/record_messages.py captured them between nodes.
