@@ -3,6 +3,7 @@
 import json
 import shutil
 
+from lib import audit
 from lib.broker import wait_for
 from lib.committed import read_committed
 from lib.health import status
@@ -43,6 +44,7 @@ def test_segments_that_compaction_had_replaced_are_set_aside(tmp_path):
             assert reason in node.run("cluster", "set-aside", *flags).stderr
         assert "deleted 1 set-aside copy" in node.command("cluster", "set-aside", "--delete", entry.name)
         assert not entry.exists()
+        assert audit.changes(node, "DeleteSetAside") == [f"User:ANONYMOUS directory {entry} bytes={size}"]
         wait_for(lambda: "records-set-aside" not in str(status(node)["notes"]), 30, "the note ends")
         broker.restart()
         assert read_committed(node.client(), KEYS) == compacted

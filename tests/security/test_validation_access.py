@@ -21,6 +21,7 @@ from lib.wire import Connection
 BROKER_SETTINGS = {"group.initial.rebalance.delay.ms": "200"}
 TARGET = "hanzo.dead.letter.topic"
 TOPIC_AUTHORIZATION_FAILED, INVALID_REQUEST, INVALID_RECORD = 29, 42, 87
+TOPIC_EXISTS = 36
 JSON = {"Content-Type": "application/json"}
 NUMBERS = {"type": "object", "additionalProperties": {"type": "integer"}}
 
@@ -115,6 +116,68 @@ def test_diverting_records_needs_read_on_their_topic(production, api):
     for values in ({mode: "dead_letter"}, {TARGET: f"{user}_own"}):
         assert configure(production, user, api, topic, values) == TOPIC_AUTHORIZATION_FAILED, values
     assert configure(production, user, api, topic, {mode: "reject", f"{mode}.key": "id"}) == 0
+
+
+@pytest.mark.parametrize("api", ["CreateTopics", "AlterConfigs", "IncrementalAlterConfigs"])
+def test_the_effective_target_needs_write_when_diversion_begins_or_it_changes(production, api):
+    user = production.new_user()
+    production.allow(user, "--operation", "All", "--topic", f"{user}_", "--prefixed")
+    on = {"hanzo.validation": "dead_letter"}
+    # What is stored, and the change.
+    cases = {"default": ({}, on), "stored": ({TARGET: "dead_letter"}, on), "removed": (on | {TARGET: f"{user}_own"}, {TARGET: None})}
+    requests = {}
+    for name, (stored, change) in cases.items():
+        if api == "CreateTopics" and name == "stored":
+            continue
+        if api != "CreateTopics":
+            production.create_topic(f"{user}_{name}", config=stored)
+        requests[f"{user}_{name}"] = change if api == "IncrementalAlterConfigs" else stored | change
+
+    for topic, values in requests.items():
+        assert configure(production, user, api, topic, values) == TOPIC_AUTHORIZATION_FAILED, topic
+    unchanged = production.create_topic(f"{user}_unchanged", config=on)
+    assert configure(production, user, api, unchanged, on | {"retention.ms": "9000000"}) == (TOPIC_EXISTS if api == "CreateTopics" else 0)
+
+    production.allow(user, "--operation", "Write", "--topic", "dead_letter")
+    for topic, values in requests.items():
+        assert configure(production, user, api, topic, values) == 0, topic
+
+
+def test_two_allowed_requests_do_not_add_up_to_the_default_target(production):
+    user = production.new_user()
+    production.allow(user, "--operation", "All", "--topic", f"{user}_", "--prefixed")
+    topic = production.create_topic(f"{user}_raced")
+    resource = {"resource_type": 2, "resource_name": topic}
+    changes = [{"name": "hanzo.validation", "value": "dead_letter"}, {"name": TARGET, "value": None, "config_operation": 1}]
+
+    with production.connect(user=user) as first, production.connect(user=user) as second:
+        for _ in range(20):
+            assert set_target(production, user, "AlterConfigs", topic, f"{user}_own") == 0
+            for connection, change in zip((first, second), changes, strict=True):
+                connection.send("IncrementalAlterConfigs", 1, resources=[{**resource, "configs": [change]}])
+            first.receive_frame()
+            second.receive_frame()
+            [result] = first.ask("DescribeConfigs", 4, resources=[{**resource, "configuration_keys": ["hanzo.validation", TARGET]}]).results
+            values = {config.name: config.value for config in result.configs}
+            assert values.get("hanzo.validation") != "dead_letter" or values.get(TARGET) == f"{user}_own", values
+
+
+def test_importing_a_high_schema_id_needs_alter_configs_on_the_cluster(production):
+    user = production.new_user()
+    production.allow(user, "--operation", "All", "--topic", "imported")
+    registry = production.rest(user)
+    # In a context of its own, because the last import leaves no id there.
+    subject = ":.imports:imported-value"
+    assert registry.ask("PUT", f"/mode/{subject}", {"mode": "IMPORT"})[0] == 200
+
+    for schema_id in (2**30 + 1, 2**31 - 1):
+        status, _, message = registry.refused("POST", f"/subjects/{subject}/versions", {"schema": '"int"', "id": schema_id, "version": 1})
+        assert (status, "AlterConfigs on the cluster" in message) == (403, True)
+    assert registry.register(subject, '"int"', "AVRO", id=2**30, version=1) == 2**30
+    assert registry.register(":.imports:imported-key", '"long"', "AVRO") == 2**30 + 1
+
+    production.allow(user, "--operation", "AlterConfigs", "--cluster")
+    assert registry.register(subject, '"string"', "AVRO", id=2**31 - 1, version=2) == 2**31 - 1
 
 
 def test_dead_letters_are_validated_by_a_target_that_rejects(production, topic_name):

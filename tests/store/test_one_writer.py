@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from lib import archive, released
+from lib.audit import changes
 from lib.backups import SETTINGS, lose_volume, manifests, run, wait_for_backup
 from lib.broker import wait_for
 from lib.health import status, wait_for_problems
@@ -85,6 +86,7 @@ def test_of_identical_copies_one_writes_until_the_other_takes_over(node_on, stor
         # Both have tiered the same offsets in the same leader epoch afterwards.
         assert "would take over" in loser.command("backup", "takeover", "--dry-run")
         assert "has taken over" in loser.command("backup", "takeover")
+        assert [len(changes(cluster, "TakeOverStore")) for cluster in (winner, loser)] == [0, 1]
         wait_until_tiered(loser, "events", 2)
         wait_for_backup(loser)
         wait_for_problems(loser, [])
@@ -142,6 +144,7 @@ def test_a_rehearsal_on_a_copy_of_the_bucket_stays_out_of_the_archive(node_on, d
     archive.send(node, "events", ["moved"])
     assert "backup takeover --archive" in refusal(node, audit)
     assert "has taken over the archive" in node.command("backup", "takeover", "--archive")
+    assert len(changes(node, "TakeOverArchive")) == 1
     assert archive.values(archive.wait_for_archived(audit, "events", 2, prefix="")) == ["production", "moved"]
 
 

@@ -16,6 +16,24 @@ pub fn escaped_lines(text: &str) -> String {
     escape_except(text, &['\n', '\t'])
 }
 
+/// One word of a shell.
+pub fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._:/@%+=,[]".contains(c);
+    if !word.is_empty() && word.chars().all(|c| is_plain(c) && !matches!(c, '[' | ']')) {
+        return word.to_owned();
+    }
+    if word.chars().all(|c| c == ' ' || c.is_ascii_graphic() || c.is_alphanumeric()) {
+        return format!("'{}'", word.replace('\'', "'\\''"));
+    }
+    // What a terminal or an eye could take for something else.
+    let spelled = word.chars().map(|c| match c {
+        '\'' | '\\' => format!("\\{c}"),
+        ' '..='~' => c.to_string(),
+        _ => format!("\\U{:08x}", u32::from(c)),
+    });
+    format!("$'{}'", spelled.collect::<String>())
+}
+
 /// As [`escaped`], cut after `chars_max` characters.
 pub fn printable(text: &str, chars_max: usize) -> String {
     match text.char_indices().nth(chars_max) {

@@ -86,6 +86,8 @@ pub enum Access {
     },
     /// They may not, whoever they are: 403 with this line.
     Refused(String),
+    /// It cannot be decided yet: 503 with this line.
+    Unavailable(&'static str),
 }
 
 /// The broker behind the HTTP server. Its methods but one return at once: they read what is in memory and wait for no disk,

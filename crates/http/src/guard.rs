@@ -32,6 +32,7 @@ pub(crate) async fn guard(
     match backend.access(resource, caller).await {
         Access::Granted => next.run(request).await,
         Access::Refused(line) => (StatusCode::FORBIDDEN, format!("{line}\n")).into_response(),
+        Access::Unavailable(line) => retry_later(format!("{line}\n")),
         Access::Unknown { bearer } => {
             let mut response =
                 (StatusCode::UNAUTHORIZED, "authentication required: use a Kafka user with Describe on the cluster\n")
@@ -40,6 +41,11 @@ pub(crate) async fn guard(
             response
         }
     }
+}
+
+/// Gives a response the status 503, and tells the client to retry.
+pub(crate) fn retry_later(response: impl IntoResponse) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, [(header::RETRY_AFTER, "1")], response).into_response()
 }
 
 /// Says how to log in.

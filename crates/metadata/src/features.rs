@@ -46,8 +46,11 @@ const RESTORE_LEVEL: i16 = 3;
 /// The level of [`HANZO_VERSION`] that enables what release 0.5.0 cannot read or honour.
 const EVIDENCE_LEVEL: i16 = 4;
 
+/// The level of [`HANZO_VERSION`] that enables what release 0.7.0 cannot read or honour.
+const SUBNET_LEVEL: i16 = 5;
+
 /// The highest level of [`HANZO_VERSION`] that this release supports.
-pub const HANZO_VERSION_LATEST: i16 = EVIDENCE_LEVEL;
+pub const HANZO_VERSION_LATEST: i16 = SUBNET_LEVEL;
 
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
@@ -97,6 +100,11 @@ pub fn has_version_3(image: &MetadataImage) -> bool {
 /// Whether no node of release 0.5.0 can be in the cluster.
 pub fn has_version_4(image: &MetadataImage) -> bool {
     image.features().get(HANZO_VERSION).is_some_and(|level| *level >= EVIDENCE_LEVEL)
+}
+
+/// Whether no node of release 0.7.0 can be in the cluster.
+pub fn has_version_5(image: &MetadataImage) -> bool {
+    image.features().get(HANZO_VERSION).is_some_and(|level| *level >= SUBNET_LEVEL)
 }
 
 /// Refuses `what` while a node of release 0.4.0 could not read it, or would ignore it.
@@ -174,7 +182,7 @@ pub fn are_streams_groups_enabled(image: &MetadataImage) -> bool {
 /// The features that an upgraded cluster has not enabled yet, by name.
 pub fn disabled(image: &MetadataImage) -> Vec<&'static str> {
     let enabled = [
-        (HANZO_VERSION, has_version_4(image)),
+        (HANZO_VERSION, has_version_5(image)),
         (TRANSACTION_VERSION, are_transactions_enabled(image)),
         (GROUP_VERSION, are_consumer_groups_enabled(image)),
         (SHARE_VERSION, are_share_dead_letters_enabled(image)),

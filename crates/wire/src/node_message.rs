@@ -205,6 +205,10 @@ kinds! {
     100 DeclaredUsers: Broker, DescribeCluster, Apply;
     /// Which stored SCRAM credentials equal the passwords in a broker's configuration.
     101 RedundantCredentials: Any, ClusterAction, Exempt;
+    /// The ACLs that a broker's catalog declares, and so adds at each start.
+    102 DeclaredAcls: Broker, DescribeCluster, Apply;
+    /// The names of the PLAIN users in a broker's JAAS configuration.
+    103 JaasUsers: Broker, DescribeCluster, Apply;
     /// Starts, promotes or demotes mirror topics, for the mirror coordinator.
     110 MirrorChange: Broker, AlterCluster, Apply;
     /// The state of all mirrors, for the mirror coordinator.

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use stream_tidy::repository::{Offence, Repository, original_checkout, root};
 use stream_tidy::rules::{
-    deletions, dependencies, documentation, handlers, links, machine_paths, modules, names, planted, purity, size,
-    structure, test_programs, todo, traps, unused, unwrap,
+    deletions, dependencies, documentation, gate, handlers, links, machine_paths, modules, names, planted, purity,
+    size, structure, test_programs, todo, traps, unused, unwrap,
 };
 
 fn assert_none(rule: &str, mut offences: Vec<Offence>) {
@@ -33,6 +33,11 @@ fn modules_of_the_server_are_no_knot() {
 #[test]
 fn the_server_has_one_way_to_call_nodes_and_start_tasks() {
     assert_none("structure", structure::check(&Repository::load()));
+}
+
+#[test]
+fn requests_reach_the_controller_through_one_gate() {
+    assert_none("gate", gate::check(&Repository::load()));
 }
 
 #[test]

@@ -17,6 +17,6 @@ pub use letter::Letter;
 pub use pending::{Pending, PendingCounter};
 pub use plan::{Destination, Plan};
 pub use progress::REPLAY_GROUP;
-pub use read::{Range, Reader, Selection, Terminal};
+pub use read::{DEFAULT_TOPIC, Range, Reader, Selection, Terminal};
 pub use replay::{Outcome, Replay, ReplayOptions};
 pub use unattended::{LettersToReplay, Replayed, count_letters, replay_letters};

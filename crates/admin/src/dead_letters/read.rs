@@ -16,7 +16,7 @@ use crate::text::escaped;
 use crate::time::parse_moment;
 
 /// The default of `hanzo.dead.letter.topic`.
-const DEFAULT_TOPIC: &str = "dead_letter";
+pub const DEFAULT_TOPIC: &str = "dead_letter";
 /// After this long without a batch, the positions are checked: the rest of a partition may have no records.
 const SILENCE: Duration = Duration::from_millis(100);
 

@@ -34,6 +34,12 @@ impl Broker {
         self.would_let(session, operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }
 
+    /// Whether the client has Create on the cluster or on the topic. A denial is audited.
+    pub(crate) fn may_create_topic(&self, session: &Session, name: &str) -> bool {
+        self.would_let_on_cluster(session, Operation::Create)
+            || self.may(session, Operation::Create, ResourceType::Topic, name)
+    }
+
     /// Whether the client may do this to the configuration of the resource.
     ///
     /// # Errors

@@ -1,15 +1,11 @@
 //! What requests are served from: the context, and one field for each feature. `node` builds, starts and stops it.
 
-mod archive_keys;
 mod authorization;
 mod change;
-mod dead_letter_target;
 mod give_up;
-mod guarantee_keys;
 mod names;
 mod producer_ids;
 mod step_aside;
-mod subscription_selectors;
 
 use std::collections::BTreeSet;
 use std::ops::Deref;
@@ -49,7 +45,6 @@ use crate::telemetry::clients::Clients;
 use crate::telemetry::history::History;
 use crate::telemetry::metrics::Metrics;
 
-pub(crate) use dead_letter_target::OtherKeys;
 pub(crate) use producer_ids::ProducerIds;
 
 /// What every connection and handler of this node shares. It dereferences to its [`Context`].

@@ -10,7 +10,7 @@ impl Broker {
     ///
     /// # Errors
     /// One sentence that says what would be allowed.
-    pub(crate) fn check_new_topic(&self, name: &str) -> Result<(), String> {
+    pub(super) fn check_naming_rules(&self, name: &str) -> Result<(), String> {
         match &self.config.declared.name_rules {
             Some(rules) if !is_internal_topic(name) && name != SCHEMAS_TOPIC => rules.0.check_topic(name),
             _ => Ok(()),

@@ -25,6 +25,7 @@ use crate::clock;
 use crate::http::access::{self, HttpAccess};
 use crate::monitoring::reports::Viewer;
 use crate::net::{ListenerTls, Session};
+use crate::security::authorization::NOT_LOADED;
 
 /// A session expires this long after its login, however much it is used.
 const SESSION_MAX_MS: i64 = 12 * 60 * 60 * 1000;
@@ -102,12 +103,16 @@ impl ConsoleAuthenticator {
         }
     }
 
-    fn visit(&self, session: Session, host: Option<&str>, is_user: bool) -> Visit {
+    fn visit(&self, session: Session, host: Option<&str>, is_user: bool) -> Result<Visit, Refusal> {
+        if self.broker.authorization.must_wait(&session) {
+            return Err(Refusal::Unavailable(NOT_LOADED));
+        }
+
         let user = is_user.then(|| session.principal.to_string());
         let groups = session.principal.groups().unwrap_or_default().to_vec();
         let address = client_address(&self.broker.config, self.registry.as_deref(), host, is_user);
         let pages = Arc::new(Pages { viewer: Viewer { broker: Arc::clone(&self.broker), session }, address });
-        Visit {
+        Ok(Visit {
             console: Arc::clone(&pages) as Arc<dyn Console>,
             permissions: pages,
             user,
@@ -115,11 +120,11 @@ impl ConsoleAuthenticator {
             can_log_in: !is_user && self.access.has_users(),
             form_key: self.form_key.clone(),
             notice: None,
-        }
+        })
     }
 
     /// The visit of the cookie's session, unless that has ended or the user's credentials have changed.
-    fn resume(&self, cookie: &str, caller: &Caller, host: Option<&str>) -> Option<Visit> {
+    fn resume(&self, cookie: &str, caller: &Caller, host: Option<&str>) -> Option<Result<Visit, Refusal>> {
         let token = SessionToken::new(cookie);
         let id = token.id();
         let (stored, scope) = self.sessions.get(&id)?;
@@ -132,7 +137,7 @@ impl ConsoleAuthenticator {
         // ACLs apply to the address of this request, not to that of the login.
         let visit = self.visit(self.access.session_of(caller.peer, principal), host, true);
         let notice = (scope == Scope::Local && !self.broker.controller.is_alone()).then(|| self.local_notice());
-        Some(Visit { form_key: token.form_key(), notice, ..visit })
+        Some(visit.map(|visit| Visit { form_key: token.form_key(), notice, ..visit }))
     }
 
     fn local_notice(&self) -> String {
@@ -171,11 +176,11 @@ impl ConsoleAuthenticator {
             self.sessions.catch_up().await;
         }
         if let Some(visit) = session.and_then(|cookie| self.resume(&cookie, &caller, host)) {
-            return Ok(visit);
+            return visit;
         }
         let has_credentials = caller.credentials.is_some() || caller.certificate.is_some();
         if !has_credentials && admits_anonymous(&self.broker.config, route) {
-            return Ok(self.visit(self.access.anybody(caller.peer), host, false));
+            return self.visit(self.access.anybody(caller.peer), host, false);
         }
         if !is_private(&caller) || (!self.access.has_users() && !has_credentials) {
             return Err(self.closed_to_remote());
@@ -184,7 +189,7 @@ impl ConsoleAuthenticator {
             return Err(Refusal::Login { bearer: self.access.takes_tokens() });
         }
         let (session, _) = self.access.user(&self.broker, caller).await.map_err(refusal)?;
-        Ok(self.visit(session, host, true))
+        self.visit(session, host, true)
     }
 
     async fn create_session(&self, caller: Caller) -> Result<Zeroizing<String>, Refusal> {

@@ -31,11 +31,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let (broker, responder, session) = (Arc::clone(broker), request.responder, request.session.clone());
     Pending::later(async move {
         let node = NodeId(body.voter_id);
-        responder.respond(&match broker.controller.add_voter(node, body.voter_directory_id, wait).await {
-            Ok(()) => {
-                broker.audit.changed(&session, "AddRaftVoter", format_args!("node {node}"));
-                AddRaftVoterResponse { error_message: None, ..Default::default() }
-            }
+        responder.respond(&match broker.add_voter(&session, node, body.voter_directory_id, wait).await {
+            Ok(()) => AddRaftVoterResponse { error_message: None, ..Default::default() },
             Err(error) => refused(error.code, Some(error.message)),
         })
     })

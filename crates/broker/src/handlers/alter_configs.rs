@@ -4,9 +4,7 @@
 //!   topic name says whose; an empty broker name means every broker. Kafka's own tools use
 //!   IncrementalAlterConfigs since 2.3.
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
-//! - Keys that divert records to a dead-letter topic need Read on their own topic.
-//! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
-//! - The archive keys need Read on the topic and on the archive's group.
+//! - Dead letters, the archive, deduplication and retention groups need more permissions: see `broker/change`.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
 //! - The answer leaves when this broker works with the change.
 
@@ -22,8 +20,8 @@ use stream_wire::alter_configs::{
 };
 
 use super::request::Request;
-use crate::broker::{Broker, OtherKeys};
-use crate::net::{Pending, Session};
+use crate::broker::Broker;
+use crate::net::Pending;
 
 /// Replaces configurations.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -43,10 +41,6 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             responses.push(outcome(kind, name, error, None));
             continue;
         }
-        if let Err(message) = authorize_values(broker, &request.session, &resource) {
-            responses.push(outcome(kind, name, ErrorCode::TopicAuthorizationFailed, Some(message)));
-            continue;
-        }
         match wanted(resource) {
             Some(resource) => {
                 asked.push((kind, name));
@@ -58,15 +52,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             }
         }
     }
-    let mut command = AlterConfigs { resources, validate_only: body.validate_only };
+    let command = AlterConfigs { resources, validate_only: body.validate_only };
     let broker = Arc::clone(broker);
     let responder = request.responder;
     let session = request.session.clone();
     Pending::later(async move {
-        let denied =
-            refuse_redirections(&broker, &session, &mut command.resources, |(key, value)| (key, value.as_ref())).await;
-        asked.retain(|(kind, name)| denied.iter().all(|it| (it.0, &it.1) != (*kind, name)));
-        responses.extend(denied.into_iter().map(|(kind, name, error, text)| outcome(kind, name, error, Some(text))));
         match broker.change(&session, Command::AlterConfigs(command)).await {
             Ok(Reply::AlterConfigs(reply)) => responses.extend(decided(reply)),
             Ok(_) => responses.extend(refused(asked, ErrorCode::UnknownServerError)),
@@ -74,39 +64,6 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
         responder.respond(&AlterConfigsResponse { throttle_time_ms: 0, responses })
     })
-}
-
-/// Takes the groups whose dead letters the client may not redirect out of `resources`, and says why.
-pub(super) async fn refuse_redirections<T>(
-    broker: &Broker,
-    session: &Session,
-    resources: &mut Vec<(ConfigResource, Vec<T>)>,
-    key_and_value: fn(&T) -> (&String, Option<&String>),
-) -> Vec<(i8, Str, ErrorCode, String)> {
-    let mut refused = Vec::new();
-    for (resource, changes) in std::mem::take(resources) {
-        let configs = changes.iter().map(key_and_value).map(|(key, value)| (key.as_str(), value.map(String::as_str)));
-        let redirects =
-            resource.kind == ConfigResourceType::Group && broker.redirects_dead_letters(&resource.name, configs);
-        match if redirects { broker.authorize_redirection(session, &resource.name).await } else { Ok(()) } {
-            Ok(()) => resources.push((resource, changes)),
-            Err((error, message)) => refused.push((resource.kind.code(), resource.name.into(), error, message)),
-        }
-    }
-    refused
-}
-
-fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {
-    let configs = resource.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
-    match ConfigResourceType::from_code(resource.resource_type) {
-        Some(ConfigResourceType::Topic) => {
-            broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Removed)
-        }
-        Some(ConfigResourceType::Group) => {
-            broker.authorize_group_dead_letters(session, &resource.resource_name, configs)
-        }
-        _ => Ok(()),
-    }
 }
 
 fn wanted(resource: AlterConfigsResource) -> Option<(ConfigResource, Vec<ConfigValue>)> {

@@ -1,9 +1,7 @@
 //! CreateTopics (key 19), versions 2–7.
 //!
 //! - Needs Create on the cluster or on each topic; DescribeConfigs to get its configuration in the response.
-//! - Keys that divert records to a dead-letter topic need Read on their own topic.
-//! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
-//! - The archive keys need Read on the topic and on the archive's group.
+//! - Dead letters, the archive, deduplication and retention groups need more permissions: see `broker/change`.
 //! - Each topic has its own outcome; a bad one does not stop the others.
 //! - -1 partitions or replicas take the broker's default (KIP-464); a manual assignment needs both.
 //! - POLICY_VIOLATION for a name that `hanzo.catalog.enforce` does not allow.
@@ -27,7 +25,7 @@ use stream_wire::create_topics::{
 use super::duplicates::remove_duplicates;
 use super::list_answer::ListAnswer;
 use super::request::Request;
-use crate::broker::{Broker, OtherKeys};
+use crate::broker::Broker;
 use crate::net::{Pending, Session};
 
 /// Effective configurations, keyed by a topic's overrides. Most topics of one request have the same overrides.
@@ -49,7 +47,6 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 
     // Checked before the quota, so that a topic that is rejected here does not count against it.
     let topics = authorize(broker, &request.session, topics, &mut rejected);
-    let topics = check_names_and_dead_letters(broker, &request.session, topics, &mut rejected);
 
     // Older versions do not know the error code: their topics are created, and the client is throttled afterwards.
     let is_strict = request.version() >= 6;
@@ -66,9 +63,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         return request.ready(&CreateTopicsResponse { throttle_time_ms, topics: rejected });
     }
 
-    let names: Vec<Str> = topics.iter().map(|topic| topic.name.clone()).collect();
-    let command =
-        CreateTopics { topics: topics.into_iter().map(new_topic).collect(), validate_only: body.validate_only };
+    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let command = CreateTopics { topics, validate_only: body.validate_only };
     let broker = Arc::clone(broker);
     let responder = request.responder;
     let session = request.session.clone();
@@ -110,55 +106,25 @@ fn authorize(
     session: &Session,
     topics: Vec<CreatableTopic>,
     rejected: &mut Vec<CreatableTopicResult>,
-) -> Vec<CreatableTopic> {
-    if broker.would_let_on_cluster(session, Operation::Create) {
-        return topics;
-    }
-
+) -> Vec<NewTopic> {
     let mut authorized = Vec::new();
-    for topic in topics {
-        if broker.may(session, Operation::Create, ResourceType::Topic, &topic.name) {
-            authorized.push(topic);
-        } else {
-            rejected.push(error_result(&topic.name, ErrorCode::TopicAuthorizationFailed));
+    for topic in topics.into_iter().map(new_topic) {
+        match broker.authorize_new_topic(session, &topic) {
+            Ok(()) => authorized.push(topic),
+            Err(error) => rejected.push(error_with_message(&topic.name, error.code, error.message.into())),
         }
     }
     authorized
 }
 
-/// Returns the topics whose name and dead-letter settings are allowed, and adds the others to `rejected`.
-fn check_names_and_dead_letters(
-    broker: &Broker,
-    session: &Session,
-    topics: Vec<CreatableTopic>,
-    rejected: &mut Vec<CreatableTopicResult>,
-) -> Vec<CreatableTopic> {
-    let mut allowed = Vec::new();
-    for topic in topics {
-        if let Err(message) = broker.check_new_topic(&topic.name) {
-            rejected.push(error_with_message(&topic.name, ErrorCode::PolicyViolation, message.into()));
-            continue;
-        }
-
-        let configs = topic.configs.iter().map(|config| (&*config.name, config.value.as_deref()));
-        if let Err(message) = broker.authorize_dead_letters(session, &topic.name, configs, OtherKeys::Removed) {
-            rejected.push(error_with_message(&topic.name, ErrorCode::TopicAuthorizationFailed, message.into()));
-            continue;
-        }
-
-        allowed.push(topic);
-    }
-    allowed
-}
-
 /// How many partitions the topic will have, which is its cost against the quota.
-fn partition_count(topic: &CreatableTopic, default_count: i32) -> u32 {
+fn partition_count(topic: &NewTopic, default_count: i32) -> u32 {
     if !topic.assignments.is_empty() {
         u32::try_from(topic.assignments.len()).unwrap_or(u32::MAX)
-    } else if topic.num_partitions < 0 {
+    } else if topic.partition_count < 0 {
         default_count.unsigned_abs()
     } else {
-        topic.num_partitions.unsigned_abs()
+        topic.partition_count.unsigned_abs()
     }
 }
 
@@ -214,7 +180,7 @@ fn error_result(name: &str, error: ErrorCode) -> CreatableTopicResult {
 }
 
 fn error_with_message(name: &str, error: ErrorCode, message: Str) -> CreatableTopicResult {
-    CreatableTopicResult { error_message: Some(message), ..error_result(name, error) }
+    CreatableTopicResult { error_message: (!message.is_empty()).then_some(message), ..error_result(name, error) }
 }
 
 fn effective_configs(

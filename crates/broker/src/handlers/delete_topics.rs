@@ -8,17 +8,16 @@
 
 use std::sync::Arc;
 
-use stream_codec::Str;
 use stream_metadata::controller::{DeleteTopics, DeletedTopic, TopicSelector};
 use stream_metadata::{Command, Reply};
-use stream_security::acl::{Operation, ResourceType};
+use stream_security::acl::Operation;
 use stream_types::{ErrorCode, Uuid};
 use stream_wire::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 
 use super::duplicates::remove_duplicates;
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Pending, Session};
+use crate::net::Pending;
 
 /// Deletes topics.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -31,7 +30,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Some(name) => TopicSelector::Name(name.to_string()),
         None => TopicSelector::Id(topic.topic_id),
     });
-    let (topics, mut denied) = sort_out(broker, &request.session, by_name.chain(selected));
+    let (topics, mut denied) = authorize(broker, request, by_name.chain(selected));
     let client = (&request.session, request.client_id.as_deref());
     let image = broker.image();
     let sorted = broker.quotas.sort_changes(request.version() >= 5, client, topics, |topic| {
@@ -64,11 +63,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     })
 }
 
-/// Returns the topics that the client may delete, and the results for the others. Only the former go to the controller, because it
-/// may know a new topic that this broker does not, and would delete it.
-fn sort_out(
+/// Returns the topics that count against the client's quota, and the results for the others.
+fn authorize(
     broker: &Broker,
-    session: &Session,
+    request: &Request,
     topics: impl Iterator<Item = TopicSelector>,
 ) -> (Vec<TopicSelector>, Vec<DeletableTopicResult>) {
     let mut topics: Vec<TopicSelector> = topics.collect();
@@ -82,42 +80,17 @@ fn sort_out(
         denied.push(DeletableTopicResult { error_message: Some(message.into()), ..result });
     }
 
-    if broker.would_let_on_cluster(session, Operation::Delete) {
+    // For this client, `Broker::change` first looks for the ids that this broker does not know yet.
+    if broker.would_let_on_cluster(&request.session, Operation::Delete) {
         return (topics, denied);
     }
 
-    let image = broker.image();
     let mut allowed = Vec::new();
     for topic in topics {
-        let found = match &topic {
-            TopicSelector::Name(name) => image.topic(name),
-            TopicSelector::Id(id) => image.topics().by_id(*id),
-        };
-        let name = match (&topic, found) {
-            (TopicSelector::Name(name), _) => Some(name.as_str()),
-            (TopicSelector::Id(_), found) => found.map(|found| &*found.name),
-        };
-        let Some(name) = name else {
-            denied.push(unknown(topic));
-            continue;
-        };
-        let may_describe = broker.would_let(session, Operation::Describe, ResourceType::Topic, name);
-        let may_delete = broker.would_let(session, Operation::Delete, ResourceType::Topic, name);
-        if may_delete && (may_describe || matches!(topic, TopicSelector::Id(_))) {
-            allowed.push(topic);
-            continue;
+        match broker.authorize_deletion(&request.session, &topic) {
+            Ok(()) => allowed.push(topic),
+            Err(rejected) => denied.push(result(request.version(), rejected)),
         }
-        if may_describe && found.is_none() {
-            denied.push(unknown(topic));
-            continue;
-        }
-
-        broker.audit.denied(session, Operation::Delete, ResourceType::Topic, name);
-        // Whoever may not describe a topic does not learn the name that belongs to its id.
-        let known_name = may_describe.then(|| Str::from(name));
-        let mut refused = refused(topic, ErrorCode::TopicAuthorizationFailed);
-        refused.name = refused.name.or(known_name);
-        denied.push(refused);
     }
     (allowed, denied)
 }
@@ -127,6 +100,7 @@ fn result(version: i16, topic: DeletedTopic) -> DeletableTopicResult {
         Some(error) if error.code == ErrorCode::TopicDeletionDisabled && version < 3 => {
             (ErrorCode::InvalidRequest, None)
         }
+        Some(error) if error.message.is_empty() => (error.code, None),
         Some(error) => (error.code, Some(error.message.into())),
         None => (ErrorCode::None, None),
     };
@@ -136,14 +110,6 @@ fn result(version: i16, topic: DeletedTopic) -> DeletableTopicResult {
         error_code: error_code.code(),
         error_message,
     }
-}
-
-fn unknown(topic: TopicSelector) -> DeletableTopicResult {
-    let (error, message) = match &topic {
-        TopicSelector::Name(name) => (ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")),
-        TopicSelector::Id(id) => (ErrorCode::UnknownTopicId, format!("no topic has the id {id}")),
-    };
-    DeletableTopicResult { error_message: Some(message.into()), ..refused(topic, error) }
 }
 
 fn refused(topic: TopicSelector, error: ErrorCode) -> DeletableTopicResult {

@@ -18,8 +18,8 @@ use stream_wire::{frame, header};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::spawn_blocking;
 
+use super::begin_admitted;
 use super::request::{Request, Responder};
-use super::{handle_and_charge, long};
 use crate::broker::Broker;
 use crate::monitoring::reports::{self, GroupScope, Query};
 use crate::net::{ListenerInfo, OutputSegment, Pending, ResponseAction, Session};
@@ -188,11 +188,7 @@ async fn respond(broker: &Arc<Broker>, request: Request) -> io::Result<Bytes> {
 /// Runs a request as a connection does: with the same permissions, quotas and audit events.
 async fn execute(broker: &Arc<Broker>, request: Request) -> ResponseAction {
     broker.metrics.request(request.responder.api);
-    let mut pending = if long::is_long(broker, &request) {
-        long::begin(broker, request)
-    } else {
-        handle_and_charge(broker, &request)
-    };
+    let mut pending = begin_admitted(broker, request);
     loop {
         match pending {
             Pending::Ready(response) => return response,

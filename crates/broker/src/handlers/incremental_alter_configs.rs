@@ -3,9 +3,7 @@
 //! - SET (0) and DELETE (1) single keys; APPEND (2) to and SUBTRACT (3) from lists, which start from the key's default
 //!   (KIP-339).
 //! - Needs AlterConfigs on the topic or group, on the cluster for everything else.
-//! - Keys that divert records to a dead-letter topic need Read on their own topic.
-//! - A new `hanzo.dead.letter.topic` needs Write on that topic, and Create if it does not exist.
-//! - The archive keys need Read on the topic and on the archive's group.
+//! - Dead letters, the archive, deduplication and retention groups need more permissions: see `broker/change`.
 //! - Each resource has its own outcome; `validate_only` decides and changes nothing.
 //! - Keys that this broker cannot change while it runs are refused, as Kafka refuses its read-only ones; DescribeConfigs
 //!   calls the same keys read-only.
@@ -27,9 +25,8 @@ use stream_wire::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
-use super::alter_configs::refuse_redirections;
 use super::request::Request;
-use crate::broker::{Broker, OtherKeys};
+use crate::broker::Broker;
 use crate::net::{Pending, Session};
 use crate::telemetry::levels;
 
@@ -64,10 +61,6 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             given_up.push((kind, name, missing_dir(broker, &resource)));
             continue;
         }
-        if let Err(message) = authorize_values(broker, &request.session, &resource) {
-            responses.push(outcome(kind, name, ErrorCode::TopicAuthorizationFailed, Some(message)));
-            continue;
-        }
         match wanted(resource) {
             Ok(resource) => {
                 asked.push((kind, name));
@@ -80,13 +73,9 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if is_local {
         return request.ready(&IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses });
     }
-    let mut command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
+    let command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
     let (broker, responder, session) = (Arc::clone(broker), request.responder, request.session.clone());
     Pending::later(async move {
-        let denied =
-            refuse_redirections(&broker, &session, &mut command.resources, |it| (&it.name, it.value.as_ref())).await;
-        asked.retain(|(kind, name)| denied.iter().all(|it| (it.0, &it.1) != (*kind, name)));
-        responses.extend(denied.into_iter().map(|(kind, name, error, text)| outcome(kind, name, error, Some(text))));
         for (kind, name, dir) in given_up {
             let (error, message) = match dir {
                 Ok(dir) => give_up(&broker, &session, dir, command.validate_only).await,
@@ -172,22 +161,6 @@ async fn give_up(
             (ErrorCode::CoordinatorNotAvailable, Some(error.to_string()))
         }
         Err(error) => (ErrorCode::InvalidConfig, Some(error.to_string())),
-    }
-}
-
-fn authorize_values(broker: &Broker, session: &Session, resource: &AlterConfigsResource) -> Result<(), String> {
-    let configs = resource.configs.iter().map(|config| {
-        let is_deleted = ConfigOperation::from_code(config.config_operation) == Some(ConfigOperation::Delete);
-        (&*config.name, config.value.as_deref().filter(|_| !is_deleted))
-    });
-    match ConfigResourceType::from_code(resource.resource_type) {
-        Some(ConfigResourceType::Topic) => {
-            broker.authorize_dead_letters(session, &resource.resource_name, configs, OtherKeys::Kept)
-        }
-        Some(ConfigResourceType::Group) => {
-            broker.authorize_group_dead_letters(session, &resource.resource_name, configs)
-        }
-        _ => Ok(()),
     }
 }
 

@@ -4,7 +4,7 @@
 //!   handed to this broker (KIP-98, KIP-730).
 //! - Whoever may write to some topic may have one (KIP-679), and whoever has IdempotentWrite on the cluster.
 //! - With a transactional id, which needs Write: the next epoch. An open transaction is aborted first, with
-//!   CONCURRENT_TRANSACTIONS as the response.
+//!   CONCURRENT_TRANSACTIONS as the response. Unless that is the producer's own, it is audited: operators abort so.
 //! - v3: a producer bumps its own epoch (KIP-360). v4: PRODUCER_FENCED (KIP-588).
 //! - Version 6 is unstable in Kafka and not served.
 
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use stream_codec::Str;
 use stream_coordinator::TxnProducer;
-use stream_coordinator::transaction::{InitProducer, TxnCommand, TxnReply};
+use stream_coordinator::transaction::{InitProducer, TxnCommand, TxnReply, TxnState};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, ProducerEpoch, ProducerId};
 use stream_wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
@@ -29,11 +29,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
     let (broker, responder) = (Arc::clone(broker), request.responder);
-    let admitted = admit(&broker, &request.session, &body);
+    let session = request.session.clone();
+    let admitted = admit(&broker, &session, &body);
     Pending::later(async move {
         let result = match (admitted, &body.transactional_id) {
             (Err(error), _) => Err(error),
-            (Ok(()), Some(id)) => init_transactional(&broker, id, &body).await,
+            (Ok(()), Some(id)) => init_transactional(&broker, &session, id, &body).await,
             (Ok(()), None) => {
                 broker.producer_ids.next(&broker).await.map(|id| TxnProducer { id, epoch: ProducerEpoch(0) })
             }
@@ -61,7 +62,12 @@ fn admit(broker: &Broker, session: &Session, body: &InitProducerIdRequest) -> Re
     if has_only_one { Err(ErrorCode::InvalidRequest) } else { Ok(()) }
 }
 
-async fn init_transactional(broker: &Broker, id: &Str, body: &InitProducerIdRequest) -> Result<TxnProducer, ErrorCode> {
+async fn init_transactional(
+    broker: &Broker,
+    session: &Session,
+    id: &Str,
+    body: &InitProducerIdRequest,
+) -> Result<TxnProducer, ErrorCode> {
     let init = InitProducer {
         transactional_id: id.clone(),
         timeout_ms: body.transaction_timeout_ms,
@@ -69,7 +75,15 @@ async fn init_transactional(broker: &Broker, id: &Str, body: &InitProducerIdRequ
             .filter(|known| *known != TxnProducer::NONE),
         spare_id: broker.producer_ids.next(broker).await.ok(),
     };
+
+    let fenced = if init.producer.is_none() { producer_in_transaction(broker, id).await } else { None };
     let reply = broker.transactions.coordinator.request(id, TxnCommand::InitProducer(init)).await;
+    if let Some(producer) = fenced
+        && reply == Err(ErrorCode::ConcurrentTransactions)
+    {
+        broker.audit.changed(session, "AbortTransaction", format_args!("transaction {id} producer={}", producer.get()));
+    }
+
     if reply == Err(ErrorCode::PolicyViolation)
         && let Some(index) = broker.transactions.coordinator.partition_of(id)
     {
@@ -78,5 +92,13 @@ async fn init_transactional(broker: &Broker, id: &Str, body: &InitProducerIdRequ
     match reply? {
         TxnReply::Initialized(producer) => Ok(producer),
         _ => Err(ErrorCode::UnknownServerError),
+    }
+}
+
+/// The producer of the id's open transaction, if it has one.
+async fn producer_in_transaction(broker: &Broker, id: &Str) -> Option<ProducerId> {
+    match broker.transactions.coordinator.request(id, TxnCommand::Describe(id.clone())).await {
+        Ok(TxnReply::Described(described)) if described.state == TxnState::Ongoing => Some(described.producer.id),
+        _ => None,
     }
 }

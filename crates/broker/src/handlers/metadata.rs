@@ -17,10 +17,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{CreateTopics, check_topic_name};
+use stream_metadata::controller::{CreateTopics, NewTopic, check_topic_name};
 use stream_metadata::{Command, MetadataImage, PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::TOPICS_MADE_BY_ASKING_MAX;
+use stream_types::panics::isolated;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
@@ -29,7 +30,6 @@ use stream_wire::metadata::{
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::controller::LEADERLESS_MAX;
 use crate::coordinators::internal_topics::InternalTopic;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::net::{Pending, Session};
@@ -52,14 +52,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let missing = topics_to_create(broker, &request.session, request.version(), &body);
     let client = (&request.session, request.client_id.as_deref());
-    let missing = broker.quotas.granted_changes(client, missing, |name| {
-        let count = match &**name {
-            OFFSETS_TOPIC => broker.config.offsets.num_partitions,
-            TRANSACTIONS_TOPIC => broker.config.transactions.num_partitions,
-            SHARE_STATE_TOPIC => broker.config.share_state.num_partitions,
-            _ => broker.config.topics.num_partitions,
-        };
-        count.unsigned_abs()
+    let missing = broker.quotas.granted_changes(client, missing, |topic: &NewTopic| {
+        u32::try_from(topic.partition_count).unwrap_or(broker.config.topics.num_partitions.unsigned_abs())
     });
     if missing.is_empty() {
         let bytes = answer_bytes(&broker.image(), request.version(), &body);
@@ -71,7 +65,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let session = request.session.clone();
     let responder = request.responder;
     Pending::later(async move {
-        create(&broker, missing).await;
+        // Spawned, so that a client disconnect leaves no topic out of the audit log.
+        let _ = tokio::spawn(isolated(create(Arc::clone(&broker), session.clone(), missing))).await;
         responder.respond(&describe(&broker, &session, responder.version, &body))
     })
 }
@@ -105,42 +100,51 @@ fn wants_creation(broker: &Broker, version: i16, body: &MetadataRequest) -> bool
     broker.config.topics.auto_create && (version < 4 || body.allow_auto_topic_creation)
 }
 
-fn topics_to_create(broker: &Broker, session: &Session, version: i16, body: &MetadataRequest) -> Vec<Str> {
-    let wanted = wants_creation(broker, version, body);
-    let Some(topics) = body.topics.as_ref().filter(|_| wanted) else { return Vec::new() };
-    let may_create = |name: &Str| {
-        broker.would_let(session, Operation::Describe, ResourceType::Topic, name)
-            && (broker.would_let_on_cluster(session, Operation::Create)
-                || broker.may(session, Operation::Create, ResourceType::Topic, name))
-    };
+/// The unknown topics that the client may create. Only these count against its quota.
+fn topics_to_create(broker: &Broker, session: &Session, version: i16, body: &MetadataRequest) -> Vec<NewTopic> {
+    let mut topics = Vec::new();
+    if !wants_creation(broker, version, body) {
+        return topics;
+    }
+
     let image = broker.image();
-    topics
-        .iter()
-        .filter(|topic| topic.topic_id.is_zero())
-        .filter_map(|topic| topic.name.clone())
-        .filter(|name| image.topic(name).is_none() && check_topic_name(name).is_ok() && may_create(name))
-        .filter(|name| match broker.check_new_topic(name) {
-            Ok(()) => true,
-            Err(problem) => {
-                tracing::warn!("automatic topic creation was rejected: {problem}");
-                false
+    let by_name = body.topics.iter().flatten().filter(|topic| topic.topic_id.is_zero());
+    for name in by_name.filter_map(|topic| topic.name.as_deref()) {
+        let is_missing = image.topic(name).is_none() && check_topic_name(name).is_ok();
+        if !is_missing || !broker.would_let(session, Operation::Describe, ResourceType::Topic, name) {
+            continue;
+        }
+
+        let topic = new_topic(broker, name);
+        match broker.authorize_new_topic(session, &topic) {
+            Ok(()) => topics.push(topic),
+            Err(error) if error.code == ErrorCode::PolicyViolation => {
+                tracing::warn!("automatic topic creation was rejected: {}", error.message);
             }
-        })
-        .take(TOPICS_MADE_BY_ASKING_MAX)
-        .collect()
+            // The response reports the denial.
+            Err(_) => {}
+        }
+        if topics.len() == TOPICS_MADE_BY_ASKING_MAX {
+            break;
+        }
+    }
+    topics
 }
 
-async fn create(broker: &Broker, names: Vec<Str>) {
-    let topic = |name: &Str| match &**name {
+fn new_topic(broker: &Broker, name: &str) -> NewTopic {
+    match name {
         OFFSETS_TOPIC => InternalTopic::Offsets.settings(broker),
         TRANSACTIONS_TOPIC => InternalTopic::Transactions.settings(broker),
         SHARE_STATE_TOPIC => InternalTopic::ShareState.settings(broker),
         name => broker.default_topic(name),
-    };
-    let topics = names.iter().map(topic).collect();
+    }
+}
+
+async fn create(broker: Arc<Broker>, session: Session, topics: Vec<NewTopic>) {
+    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     let command = Command::CreateTopics(CreateTopics { topics, validate_only: false });
     // Whatever it says, the description that follows tells what exists. A stopping broker gets no reply, even after a success.
-    if let Err(error) = broker.controller.submit_within(command, LEADERLESS_MAX).await
+    if let Err(error) = broker.change(&session, command).await
         && !broker.stopping.is_requested()
     {
         tracing::warn!("automatic creation of {names:?} failed: {error}");

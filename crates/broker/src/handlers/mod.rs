@@ -12,6 +12,7 @@ mod request;
 mod share_groups;
 mod transactional;
 mod txn_offset_commit;
+mod wait_for_acls;
 
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
@@ -262,9 +263,14 @@ fn dispatch(
         ApiKey::SaslAuthenticate => sasl_authenticate::handle(broker, session, &request, authentication),
         ApiKey::SaslHandshake => sasl_handshake::handle(broker, &request, authentication),
         _ if authentication.is_pending() => handle(broker, &request),
-        _ if long::is_long(broker, &request) => long::begin(broker, request),
-        _ => handle_and_charge(broker, &request),
+        _ if wait_for_acls::is_needed(broker, &request) => wait_for_acls::begin(broker, request),
+        _ => begin_admitted(broker, request),
     }
+}
+
+/// Begins the request of an authenticated client, on this thread unless it may take long.
+fn begin_admitted(broker: &Arc<Broker>, request: Request) -> Pending {
+    if long::is_long(broker, &request) { long::begin(broker, request) } else { handle_and_charge(broker, &request) }
 }
 
 /// Handles a request, and charges the time of its first stage to the client's request quota.

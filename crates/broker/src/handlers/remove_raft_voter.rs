@@ -33,11 +33,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let (broker, responder, session) = (Arc::clone(broker), request.responder, request.session.clone());
     Pending::later(async move {
         let node = NodeId(body.voter_id);
-        responder.respond(&match broker.controller.remove_voter(node, body.voter_directory_id, WAIT).await {
-            Ok(()) => {
-                broker.audit.changed(&session, "RemoveRaftVoter", format_args!("node {node}"));
-                RemoveRaftVoterResponse { error_message: None, ..Default::default() }
-            }
+        responder.respond(&match broker.remove_voter(&session, node, body.voter_directory_id, WAIT).await {
+            Ok(()) => RemoveRaftVoterResponse { error_message: None, ..Default::default() },
             Err(error) => refused(error.code, Some(error.message)),
         })
     })

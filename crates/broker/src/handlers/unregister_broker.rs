@@ -36,11 +36,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         responder.respond(&match broker.change(&session, command).await {
             Ok(Reply::UnregisterBroker(Ok(_))) => {
                 // A voter stays one: that is another decision.
-                let _ = broker.controller.forget_observer(broker_id, WAIT).await;
+                let _ = broker.remove_observer(&session, broker_id, WAIT).await;
                 UnregisterBrokerResponse { error_message: None, ..Default::default() }
             }
             // A controller-only node has no registration, and remains an observer after its vote was removed.
-            Ok(Reply::UnregisterBroker(Err(error))) => match broker.controller.forget_observer(broker_id, WAIT).await {
+            Ok(Reply::UnregisterBroker(Err(error))) => match broker.remove_observer(&session, broker_id, WAIT).await {
                 Ok(true) => {
                     broker.audit.changed(&session, "UnregisterController", format_args!("node {broker_id}"));
                     UnregisterBrokerResponse { error_message: None, ..Default::default() }

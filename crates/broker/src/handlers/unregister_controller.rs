@@ -15,7 +15,7 @@ use stream_wire::unregister_controller::{UnregisterControllerRequest, Unregister
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::Pending;
+use crate::net::{Pending, Session};
 
 /// The request does not say how long it may take.
 const WAIT: Duration = Duration::from_secs(20);
@@ -33,7 +33,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let (broker, responder, session) = (Arc::clone(broker), request.responder, request.session.clone());
     Pending::later(async move {
         let id = NodeId(body.controller_id);
-        responder.respond(&match forget(&broker, id).await {
+        responder.respond(&match unregister(&broker, &session, id).await {
             Ok(()) => {
                 broker.audit.changed(&session, "UnregisterController", format_args!("node {id}"));
                 UnregisterControllerResponse { error_message: None, ..Default::default() }
@@ -48,10 +48,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 }
 
 /// Those of Apache Kafka registered, and are remembered in a directory that was its; ours follow the quorum.
-async fn forget(broker: &Broker, controller_id: NodeId) -> Result<(), ApiError> {
-    let followed = broker.controller.forget_observer(controller_id, WAIT).await?;
+async fn unregister(broker: &Broker, session: &Session, controller_id: NodeId) -> Result<(), ApiError> {
+    let followed = broker.remove_observer(session, controller_id, WAIT).await?;
     let command = Command::UnregisterController(UnregisterController { controller_id });
-    match broker.controller.submit(command).await {
+    match broker.change(session, command).await {
         Ok(Reply::UnregisterController(Err(_))) if followed => Ok(()),
         Ok(Reply::UnregisterController(reply)) => reply,
         Ok(_) => Err(ApiError::new(ErrorCode::UnknownServerError, "unexpected response from the controller")),

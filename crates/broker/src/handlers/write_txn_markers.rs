@@ -3,6 +3,7 @@
 //! - Sent by transaction coordinators, which have ClusterAction, and by `kafka-transactions.sh abort`, for which Alter on the cluster
 //!   is enough (KIP-664).
 //! - The response leaves when every marker is committed or has failed; see `transactions/append_markers` for the errors.
+//! - An operator's marker is audited, and a coordinator's is not.
 //! - An abort in a mirror topic is POLICY_VIOLATION.
 //! - v2: a marker of transaction version 2 needs a higher epoch than the transaction that it ends.
 
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use futures_util::future::OptionFuture;
 use stream_coordinator::{TxnMarker, TxnProducer};
 use stream_security::acl::Operation;
+use stream_types::panics::isolated;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, limits};
 use stream_wire::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -19,7 +21,7 @@ use stream_wire::write_txn_markers::{
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::Pending;
+use crate::net::{Pending, ResponseAction, Session};
 
 /// Ends transactions in partitions that this broker leads.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -33,11 +35,43 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     {
         return request.ready(&response(body, std::iter::repeat(ErrorCode::ClusterAuthorizationFailed)));
     }
-    let (broker, responder) = (Arc::clone(broker), request.responder);
-    Pending::later(async move {
+
+    // Coordinators name the transaction version. A client can do that too, but lacks their ClusterAction.
+    let is_coordinator = body.markers.iter().all(|marker| marker.transaction_version != 0)
+        && broker.would_let_on_cluster(session, Operation::ClusterAction);
+    let operator = (!is_coordinator).then(|| session.clone());
+    let broker = Arc::clone(broker);
+    let responder = request.responder;
+    let write = async move {
         let errors = write_all(&broker, &body).await;
+        if let Some(session) = &operator {
+            audit(&broker, session, &body, &errors);
+        }
         responder.respond(&response(body, errors.into_iter()))
+    };
+    if is_coordinator {
+        return Pending::later(write);
+    }
+
+    // Spawned, so that a client disconnect leaves no marker out of the audit log.
+    Pending::later(async {
+        tokio::spawn(isolated(write)).await.unwrap_or_else(|error| ResponseAction::Close(error.to_string()))
     })
+}
+
+fn audit(broker: &Broker, session: &Session, body: &WriteTxnMarkersRequest, errors: &[ErrorCode]) {
+    let mut errors = errors.iter();
+    for marker in &body.markers {
+        let action = if marker.transaction_result { "CommitTransaction" } else { "AbortTransaction" };
+        for topic in &marker.topics {
+            for index in &topic.partition_indexes {
+                if errors.next() == Some(&ErrorCode::None) {
+                    let what = format!("partition {}-{index} producer={}", topic.name, marker.producer_id);
+                    broker.audit.changed(session, action, what);
+                }
+            }
+        }
+    }
 }
 
 /// One code for each partition of each marker, in the request's order.

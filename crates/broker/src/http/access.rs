@@ -24,6 +24,7 @@ use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
 use crate::net::{ChannelThrottle, Closer, ListenerInfo, ListenerTls, Session};
+use crate::security::authorization::NOT_LOADED;
 use crate::telemetry::clients::Visit;
 
 /// Passwords that are checked at the same time, for metrics and for health each: a probe waits for no scrape.
@@ -108,6 +109,7 @@ impl HttpAccess {
         };
         match resource {
             Resource::Metrics if reads_metrics(broker, &session.principal) => Access::Granted,
+            Resource::Metrics if broker.authorization.must_wait(&session) => Access::Unavailable(NOT_LOADED),
             Resource::Metrics if !broker.may_on_cluster(&session, Operation::Describe) => {
                 Access::Refused(format!("{} may not Describe the cluster", session.principal))
             }

@@ -13,6 +13,7 @@ mod full_dirs;
 mod hung_disk;
 mod internal_topics;
 mod isolation;
+mod load_acls;
 mod membership;
 mod open_logs;
 mod owned_store;

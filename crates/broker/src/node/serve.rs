@@ -83,6 +83,11 @@ impl Node {
 /// Starts what writes by itself.
 async fn start_writing(broker: &Arc<Broker>) -> Result<(), NodeError> {
     register::declare_acls(broker).await?;
+    if broker.config.roles.broker {
+        // Not earlier: the catalog may have taken a permission away, or given a resource its first ACL.
+        broker.authorization.load();
+    }
+
     audit::start(&broker.context, &broker.audit);
     broker.schemas.start();
     broker.mirrors.start();

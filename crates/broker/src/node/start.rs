@@ -24,7 +24,7 @@ use super::publish::Publisher;
 use super::serve::Unserved;
 use super::startup_retry::StartupRetry;
 use super::{Node, NodeError, NodeFuture};
-use super::{cluster, founding, owned_store};
+use super::{cluster, founding, load_acls, owned_store};
 use crate::broker::{Broker, ProducerIds};
 use crate::clock::{self, Clock};
 use crate::context::{Context, Metadata, Permits};
@@ -46,7 +46,6 @@ use crate::fetch_sessions::FetchSessions;
 use crate::http::{capture, registry, rest};
 use crate::net::{self, BoundListener, ConnectionQuotas, ListenerInfo, ListenerTls, Memory};
 use crate::security::audit::AuditTrail;
-use crate::security::authorization::Authorization;
 use crate::security::bearer_keys::BearerKeys;
 use crate::security::credentials::Credentials;
 use crate::security::delegation_tokens::DelegationTokens;
@@ -126,6 +125,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
     let resources = Resources { cores, disk, disk_watch, certificates, bearer_keys };
     let (broker, to_review) = assemble(&context, resources, &data_dir)?;
     let publishing = follow(&broker, images);
+    load_acls::start(&broker);
     let HttpSockets { console, registry, capture, rest } = http_sockets;
     // Probes and the other voters are served from here on. Clients have to wait for `Node::serve`.
     let health = http::start(console, &broker, registry::url(registry.as_ref(), &broker.config));
@@ -203,10 +203,10 @@ fn assemble(
         forwarding: Forwarding::new(shared()),
         capture: Default::default(),
         rest: Default::default(),
+        authorization: load_acls::authorization(config, &certificates, &audit),
         certificates,
         credentials,
         tokens,
-        authorization: Arc::new(Authorization::new(config.authorizer.clone(), Arc::clone(&audit))),
         audit,
         connection_quotas: Arc::new(connection_quotas),
         quotas: ClientQuotas::new(clock, &config.quotas),

@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use super::repair::recover;
 use super::{LossCause, advance, end_restore, has_lost_disk, report_replica, undeleted, verdict};
 use crate::broker::Broker;
+use crate::net::Session;
 use crate::storage::partitions::Partition;
 
 /// A log that is busy for so many passes is left to a retry of the command.
@@ -73,7 +74,11 @@ impl Broker {
     }
 
     /// `cluster accept-loss`, for this broker's replica. A follower only acknowledges what it has reported as an earlier leader.
-    pub(crate) async fn accept_loss(self: Arc<Self>, request: AcceptLoss) -> Result<LossReport, ErrorCode> {
+    pub(crate) async fn accept_loss(
+        self: Arc<Self>,
+        session: Session,
+        request: AcceptLoss,
+    ) -> Result<LossReport, ErrorCode> {
         let topic_id = self.image().topic(&request.topic).map(|topic| topic.id);
         let partition = topic_id.and_then(|topic_id| self.partitions.get(topic_id, PartitionIndex(request.partition)));
         let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -81,8 +86,11 @@ impl Broker {
         // Spawned, so that a client that disconnects does not give up the turn while the log is being changed.
         let (broker, (sender, accepted)) = (Arc::clone(&self), oneshot::channel());
         self.spawn("accept a loss", async move {
-            if let Err(error) = broker.accept(&partition, request, &mut report).await {
+            if let Err(error) = broker.accept(&partition, request.clone(), &mut report).await {
                 report.refusal = Some(error.to_string());
+            }
+            if let Some(what) = audit_text(&request, &report) {
+                broker.audit.changed(&session, "AcceptLoss", what);
             }
             let _ = sender.send(report);
         });
@@ -178,6 +186,19 @@ impl Broker {
         report.obstacles.push(obstacle);
         Ok(())
     }
+}
+
+/// What the request has given up. The command goes to every replica, so a follower counts only with a loss of its own.
+fn audit_text(request: &AcceptLoss, report: &LossReport) -> Option<String> {
+    let lost = report.beginnings.iter().chain(&report.holes);
+    let ranges: Vec<String> = lost.map(|lost| format!("{}-{}", lost.first, lost.last)).collect();
+    if request.dry_run || report.refusal.is_some() || (ranges.is_empty() && !report.is_leader) {
+        return None;
+    }
+
+    let offsets = if ranges.is_empty() { "none".to_owned() } else { ranges.join(",") };
+    let force = request.force || request.truncates;
+    Some(format!("partition {}-{} offsets={offsets} force={force}", request.topic, request.partition))
 }
 
 /// The hole at the beginning of a leader's log, if the log may start behind it.

@@ -87,6 +87,8 @@ pub enum Refusal {
     },
     /// No credentials would help, for this reason.
     Closed(String),
+    /// The visitor's permissions are not known yet, for this reason.
+    Unavailable(&'static str),
 }
 
 /// Authenticates requests and keeps sessions.

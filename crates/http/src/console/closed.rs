@@ -9,6 +9,12 @@ use super::address::Address;
 use super::frame::head;
 use super::json_answer;
 use super::parts::command::shown;
+use crate::guard::retry_later;
+
+/// As [`answer`], for a reason that will pass.
+pub(super) fn for_now(address: &Address, why: &str) -> Response {
+    retry_later(answer(address, why))
+}
 
 /// The same for every path; it says nothing about the broker.
 pub(super) fn answer(address: &Address, why: &str) -> Response {

@@ -54,6 +54,7 @@ pub(super) fn needed(settings: &Settings, request: &Inbound, typed: &str, refusa
     let is_json = address.parts().first().is_some_and(|part| part == "api");
     match refusal {
         Refusal::Closed(why) => closed::answer(address, &why),
+        Refusal::Unavailable(why) => closed::for_now(address, why),
         Refusal::Login { bearer } if is_json => {
             let mut answer = json_answer(
                 StatusCode::UNAUTHORIZED,
@@ -168,6 +169,7 @@ pub(super) async fn log_in(
             (response, (!typed.is_empty()).then_some(pending))
         }
         Err(Refusal::Closed(why)) => (closed::answer(&request.address, &why), None),
+        Err(Refusal::Unavailable(why)) => (closed::for_now(&request.address, why), None),
         Err(Refusal::Login { bearer }) => {
             let why = if token.is_some() {
                 "The token was refused. The broker's audit log has the reason."

@@ -115,6 +115,7 @@ impl Site {
                     _ => login::empty(self.settings(), bearer),
                 },
                 Err(Refusal::Closed(why)) => closed::answer(address, &why),
+                Err(Refusal::Unavailable(why)) => closed::for_now(address, why),
                 Ok(_) => Redirect::to("/").into_response(),
             };
         }

@@ -2,7 +2,7 @@
 //!
 //! - Super users may do everything, whatever is denied.
 //! - An ACL is about a resource when its literal name is the resource's, or `*`, or its prefix begins the resource's name.
-//! - A DENY for the principal (or one of its groups, or `User:*`) and the host (or `*`) wins over every ALLOW. Allowing Read, Write, Delete or Alter
+//! - A DENY for the principal (or one of its groups, or `User:*`) and the host (or its subnet, or `*`) wins over every ALLOW. Allowing Read, Write, Delete or Alter
 //!   allows Describe, allowing AlterConfigs allows DescribeConfigs; denying them denies nothing else.
 //! - Where no ACL at all is about the resource, `allow.everyone.if.no.acl.found` decides; where one is, nobody else may.
 //!
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use stream_metadata::acl::AclBinding;
 use stream_types::cow_map::CowMap;
 
-use super::{Operation, PatternType, Permission, ResourceType};
+use super::{AclHost, Operation, PatternType, Permission, ResourceType};
 use crate::Principal;
 use core::net::IpAddr;
 
@@ -32,6 +32,7 @@ pub struct AuthorizerSettings {
 pub struct Authorizer {
     settings: Arc<AuthorizerSettings>,
     types: BTreeMap<ResourceType, TypeIndex>,
+    allows_subnets: bool,
 }
 
 /// The ACLs on resources of one type.
@@ -54,17 +55,9 @@ type ByName = CowMap<Arc<[u8]>, Entries>;
 struct Entry {
     /// None: `User:*`.
     principal: Option<Principal>,
-    host: Host,
+    host: AclHost,
     operation: Operation,
     permission: Permission,
-}
-
-#[derive(Clone, PartialEq, Debug)]
-enum Host {
-    Any,
-    Address(IpAddr),
-    /// Text that no client's address reads like.
-    Nobody,
 }
 
 /// What the ACLs on a resource say, as far as they were looked at.
@@ -81,11 +74,16 @@ const WILDCARD: &str = "*";
 impl Authorizer {
     /// An authorizer over these ACLs. One with a number that Kafka does not know, or without a principal's type, says nothing.
     pub fn new<'a>(settings: AuthorizerSettings, acls: impl IntoIterator<Item = AclBinding<'a>>) -> Authorizer {
-        let mut authorizer = Authorizer { settings: Arc::new(settings), types: BTreeMap::new() };
+        let mut authorizer = Authorizer { settings: Arc::new(settings), types: BTreeMap::new(), allows_subnets: true };
         for acl in acls {
             authorizer.add(acl);
         }
         authorizer
+    }
+
+    /// Sets whether an ALLOW for a subnet applies. A DENY always does.
+    pub fn set_allows_subnets(&mut self, allows_subnets: bool) {
+        self.allows_subnets = allows_subnets;
     }
 
     /// Whether the principal, coming from this host, may do this to the resource with this name.
@@ -100,7 +98,7 @@ impl Authorizer {
         if self.is_super(principal) {
             return true;
         }
-        let asked = Asked { principal, host: host.to_canonical(), operation };
+        let asked = Asked { principal, host, operation, allows_subnets: self.allows_subnets };
         let found = self.types.get(&resource_type).map_or(Found::NoAcl, |index| index.find(&asked, name));
         match found {
             Found::NoAcl => self.settings.allow_everyone_if_no_acl_found,
@@ -109,7 +107,8 @@ impl Authorizer {
         }
     }
 
-    fn is_super(&self, principal: &Principal) -> bool {
+    /// Whether `super.users` names the principal, or one of its groups.
+    pub fn is_super(&self, principal: &Principal) -> bool {
         match principal.groups() {
             None => self.settings.super_users.contains(principal),
             Some(_) => self.settings.super_users.iter().any(|named| principal.is_named_by(named)),
@@ -129,7 +128,7 @@ impl Authorizer {
         }
         let is_open = self.settings.allow_everyone_if_no_acl_found;
         let Some(index) = self.types.get(&resource_type) else { return is_open };
-        let asked = Asked { principal, host: host.to_canonical(), operation };
+        let asked = Asked { principal, host, operation, allows_subnets: self.allows_subnets };
         let mut named = index.literal.iter().chain(index.prefixed.iter()).map(|(_, entries)| asked.find(entries));
         match asked.find(&index.everything) {
             Found::Allowed => named.all(|found| found != Found::Denied),
@@ -151,7 +150,7 @@ impl Authorizer {
             return true;
         }
         let Some(index) = self.types.get(&resource_type) else { return false };
-        let asked = Asked { principal, host: host.to_canonical(), operation };
+        let asked = Asked { principal, host, operation, allows_subnets: self.allows_subnets };
         if asked.is_said_exactly(&index.everything, Permission::Deny) {
             return false;
         }
@@ -243,7 +242,7 @@ impl Authorizer {
 fn parse(acl: AclBinding<'_>) -> Option<(ResourceType, PatternType, Entry)> {
     let entry = Entry {
         principal: if acl.principal == "User:*" { None } else { Some(Principal::parse(acl.principal)?) },
-        host: Host::of(acl.host),
+        host: AclHost::parse(acl.host),
         operation: Operation::from_code(acl.operation)?,
         permission: Permission::from_code(acl.permission_type)?,
     };
@@ -278,6 +277,7 @@ struct Asked<'a> {
     principal: &'a Principal,
     host: IpAddr,
     operation: Operation,
+    allows_subnets: bool,
 }
 
 impl Asked<'_> {
@@ -302,11 +302,7 @@ impl Asked<'_> {
     }
 
     fn is_meant_by(&self, entry: &Entry) -> bool {
-        let is_host = match entry.host {
-            Host::Any => true,
-            Host::Address(address) => address == self.host,
-            Host::Nobody => false,
-        };
+        let is_host = entry.host.matches(self.host, entry.permission == Permission::Deny || self.allows_subnets);
         is_host && entry.principal.as_ref().is_none_or(|named| self.principal.is_named_by(named))
     }
 
@@ -320,30 +316,6 @@ impl Asked<'_> {
             Describe => matches!(operation, Read | Write | Delete | Alter),
             DescribeConfigs => operation == AlterConfigs,
             _ => false,
-        }
-    }
-}
-
-impl Host {
-    fn of(text: &str) -> Host {
-        if text == WILDCARD {
-            return Host::Any;
-        }
-        match text.parse::<IpAddr>() {
-            // Kafka compares texts, and Java writes addresses in one way only.
-            Ok(address) if java_address(address) == text => Host::Address(address),
-            _ => Host::Nobody,
-        }
-    }
-}
-
-/// The address as Java prints it, which is how ACLs and tools know clients: IPv6 in full, IPv4 as such also where it came in IPv6.
-pub fn java_address(address: IpAddr) -> String {
-    match address.to_canonical() {
-        IpAddr::V4(address) => address.to_string(),
-        IpAddr::V6(address) => {
-            let segments: Vec<String> = address.segments().iter().map(|segment| format!("{segment:x}")).collect();
-            segments.join(":")
         }
     }
 }

@@ -21,6 +21,7 @@ const SHARED: &[&str] = &[
     "request",
     "share_groups",
     "transactional",
+    "wait_for_acls",
 ];
 
 /// Served APIs without a handler, handlers without a served API, and handlers that do not say what they do.

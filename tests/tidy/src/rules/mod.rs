@@ -3,6 +3,7 @@
 pub mod deletions;
 pub mod dependencies;
 pub mod documentation;
+pub mod gate;
 pub mod handlers;
 pub mod links;
 pub mod machine_paths;

@@ -7,8 +7,9 @@ use std::net::IpAddr;
 use stream_client::{Acl, AclFilter, PatternFilter};
 use stream_http::console::{AclFields, Effect, Refused};
 use stream_metadata::acl::AclBinding;
+use stream_metadata::features::has_version_5;
 use stream_security::Principal;
-use stream_security::acl::{Authorizer, Operation, PatternType, Permission, ResourceType, java_address};
+use stream_security::acl::{AclHost, Authorizer, Operation, PatternType, Permission, ResourceType, java_address};
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize_on_cluster, run};
 use crate::console::access::covers;
@@ -26,6 +27,11 @@ pub(super) fn add(pages: &Pages, fields: &[AclFields], executes: bool) -> Result
         normalize(acl)?;
         after.add(binding(acl));
         effect.says.push(format!("{}: {}.", if exists(pages, acl) { "Exists already" } else { "New ACL" }, text(acl)));
+    }
+
+    let allows_subnet = |acl: &Acl| acl.permission == Permission::Allow && AclHost::parse(&acl.host).is_subnet();
+    if !has_version_5(&pages.broker.image()) && acls.iter().any(allows_subnet) {
+        effect.warnings.push("An ALLOW for a subnet applies only after `hanzo-stream cluster upgrade`.".to_owned());
     }
     compare_all(pages, &acls, [&before, &after], &mut effect);
     if executes {
@@ -133,7 +139,11 @@ fn compare(pages: &Pages, acls: &[Acl], [before, after]: [&Authorizer; 2], effec
     } else if let Some(lost) = only_in([before, after], own, own_host) {
         effect.warnings.push(format!("You ({own}) lose {lost}."));
     }
-    let host = acl.host.parse().unwrap_or(own_host);
+    let host = match AclHost::parse(&acl.host) {
+        AclHost::Address(address) => address,
+        AclHost::Subnet(addresses) => *addresses.start(),
+        AclHost::Any | AclHost::Nobody => own_host,
+    };
     let of = |name: &str, authorizers| only_in(authorizers, &Principal::parse(name)?, host);
     if let Some(lost) = of(OTHER_USER, [before, after]) {
         let or_groups = if pages.broker.config.groups_claim().is_some() { " or of their groups" } else { "" };
@@ -250,8 +260,9 @@ fn normalize(acl: &mut Acl) -> Result<(), String> {
     {
         return Err("Only the literal name * is a wildcard. Write a prefix without *, and choose prefixed.".to_owned());
     }
-    if acl.host != "*" {
-        acl.host = java_address(acl.host.parse().map_err(|_| format!("{} is not an IP address.", acl.host))?);
+    if AclHost::parse(&acl.host) == AclHost::Nobody {
+        let address = acl.host.parse().map_err(|_| format!("{} is not an IP address or a subnet.", acl.host))?;
+        acl.host = java_address(address);
     }
     Ok(())
 }

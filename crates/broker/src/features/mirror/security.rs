@@ -7,7 +7,7 @@ use stream_client::{AclFilter, ResourceType};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, CLUSTER, CLUSTER_NAME, NewAcl};
 use stream_metadata::controller::mirror::{AlterMirrors, SecurityCopy};
-use stream_metadata::features::has_version_3;
+use stream_metadata::features::{has_version_3, has_version_5};
 use stream_mirror::api::Refusal;
 use stream_mirror::security::{Quotas, SourceSecurity};
 use stream_mirror::skip::{self, Skips};
@@ -88,7 +88,8 @@ impl Mirrors {
                 Ok(())
             };
         };
-        let after = Authorizer::new(settings.clone(), own().chain(copied()));
+        let mut after = Authorizer::new(settings.clone(), own().chain(copied()));
+        after.set_allows_subnets(has_version_5(image));
         match after.authorize(principal, host, Operation::Alter, acl::ResourceType::Cluster, CLUSTER_NAME) {
             true => Ok(()),
             false => Err(format!(

@@ -12,6 +12,9 @@ use super::Schemas;
 use crate::net::Session;
 use crate::security::authorization::Authorization;
 
+/// New ids follow the highest one of their context, so an import above this could leave none for the other subjects.
+const ORDINARY_ID_MAX: i32 = 1 << 30;
+
 /// An authenticated client of the registry.
 #[derive(Clone, Debug)]
 pub(crate) struct RegistryUser {
@@ -44,9 +47,25 @@ impl RegistryUser {
             None if request.is_change() && !may(ResourceType::Cluster, ResourceType::CLUSTER_NAME) => {
                 "the cluster, and so not what is set for all subjects".to_owned()
             }
-            _ => return Ok(()),
+            _ => return self.authorize_imported_id(request),
         };
         Err(RegistryError::new(40301, format!("{} may not {operation} {denied}", self.session.principal)))
+    }
+
+    fn authorize_imported_id(&self, request: &Request) -> Result<(), RegistryError> {
+        let Request::Register { schema, .. } = request else { return Ok(()) };
+        let Some(id) = schema.id.filter(|id| *id > ORDINARY_ID_MAX) else { return Ok(()) };
+        let cluster = ResourceType::CLUSTER_NAME;
+        if self.authorization.may(&self.session, Operation::AlterConfigs, ResourceType::Cluster, cluster) {
+            return Ok(());
+        }
+
+        let message = format!(
+            "{} needs AlterConfigs on the cluster to import the id {id}: one above {ORDINARY_ID_MAX} can leave no \
+             ids for other subjects",
+            self.session.principal
+        );
+        Err(RegistryError::new(40301, message))
     }
 
     /// Removes from a list the subjects that the client may not describe.

@@ -101,7 +101,7 @@ impl StoreState {
     }
 
     /// Makes this cluster the writer of its store. It can be repeated after a failure at any step.
-    pub(crate) async fn take_over(&self) -> Result<Value, String> {
+    pub(crate) async fn take_over(&self, audit: impl FnOnce(String)) -> Result<Value, String> {
         let store = self.writable()?;
         // A broker that has just started may be about to find out that the store has what it has lost.
         if store.check_owner().await.is_ok() {
@@ -129,6 +129,9 @@ impl StoreState {
                 ));
             }
             let generation = store.begin_takeover(claims::owner(&image)).await.map_err(|error| error.to_string())?;
+            // The store has changed, even if a later step fails.
+            audit(format!("store {} generation={generation}", store.url()));
+
             self.context
                 .controller
                 .submit(Command::ClaimStore(ClaimStore::TakeOver { generation }))
@@ -141,7 +144,7 @@ impl StoreState {
     }
 
     /// Makes the archive name this cluster's store.
-    pub(crate) async fn take_over_archive(&self) -> Result<Value, String> {
+    pub(crate) async fn take_over_archive(&self, audit: impl FnOnce(String)) -> Result<Value, String> {
         let store = self.writable()?;
         let archive = claims::named_archive(&self.context, store)
             .ok_or("hanzo.archive.url is not set: the archive is a part of the store")?;
@@ -149,6 +152,7 @@ impl StoreState {
         let is_changed = archive.check_archive_owner().await.is_err();
         if is_changed {
             archive.take_over_archive().await.map_err(|error| error.to_string())?;
+            audit(format!("archive {}", archive.url()));
             tracing::info!("this cluster has taken over the archive {}", archive.url());
         }
         Ok(json!({"url": archive.url().to_string(), "changed": is_changed}))

@@ -1,4 +1,4 @@
-//! The request of `topics restore`: checks it, makes the plan, and has the controller create the topic.
+//! The request of `topics restore`: checks it, and makes the plan and the command that creates the topic.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use stream_client::{RestoreRefusal, RestoreReport, RestoreTopic, RestoredPartiti
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::{self, NewTopic, check_topic_name};
 use stream_metadata::features::require_version_3;
-use stream_metadata::{Command, MetadataImage, Reply};
+use stream_metadata::{Command, MetadataImage};
 use stream_remote::backup::{self, BackupId, Key, Writer};
 use stream_types::PartitionIndex;
 
@@ -19,11 +19,11 @@ use crate::clock;
 const RETENTION_KEYS: [&str; 2] = ["retention.ms", "retention.bytes"];
 
 impl TopicRestores {
-    /// Returns the report, and whether this request has created the topic.
-    pub(crate) async fn begin(
+    /// Returns the report, and the command that begins the restore, unless that is running already.
+    pub(crate) async fn prepare(
         self: &Arc<Self>,
         request: RestoreTopic,
-    ) -> Result<(RestoreReport, bool), RestoreRefusal> {
+    ) -> Result<(RestoreReport, Option<Command>), RestoreRefusal> {
         let no_controller = |code| RestoreRefusal::retriable(format!("no controller responds: {code}"));
         // The deletion may have been acknowledged by another broker a moment ago.
         self.context.metadata.catch_up().await.map_err(no_controller)?;
@@ -40,7 +40,7 @@ impl TopicRestores {
                     request.name
                 )
             };
-            return plan.map(|plan| (plan.report.clone(), false)).ok_or_else(|| RestoreRefusal::permanent(exists()));
+            return plan.map(|plan| (plan.report.clone(), None)).ok_or_else(|| RestoreRefusal::permanent(exists()));
         }
         let warnings = self.back_up_all().await?;
         let (restores, wanted) = (Arc::clone(self), request.clone());
@@ -61,10 +61,7 @@ impl TopicRestores {
             store.put(&key, backup::encode(&plan)).await.map_err(refusal)?;
         }
         let begin = controller::RestoreTopic::Begin { topic, plan: key, archived, validate_only: request.dry_run };
-        match self.context.controller.submit(Command::RestoreTopic(begin)).await.map_err(no_controller)? {
-            Reply::RestoreTopic(Err(error)) => Err(RestoreRefusal::permanent(error.message)),
-            _ => Ok((plan.report, !request.dry_run)),
-        }
+        Ok((plan.report, Some(Command::RestoreTopic(begin))))
     }
 
     fn check(&self, image: &MetadataImage, request: &RestoreTopic) -> Result<(), RestoreRefusal> {

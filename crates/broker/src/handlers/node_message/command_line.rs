@@ -1,9 +1,10 @@
-//! The requests of `cluster status` and `groups describe`.
+//! The requests of `cluster status`, `groups describe` and `users list`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use stream_client::GroupBacklog;
 use stream_client::{Finding, PendingOffsets};
 use stream_rpc::to_json;
@@ -75,6 +76,11 @@ fn visible_pending(broker: &Broker, session: &Session, group: &str) -> Option<Ve
         })
     });
     Some(transactions.collect())
+}
+
+pub(super) fn jaas_users(broker: &Broker) -> Bytes {
+    let mechanisms = broker.config.sasl.listeners.values().flat_map(|listener| &listener.mechanisms);
+    to_json(&mechanisms.flat_map(|mechanism| mechanism.users.keys()).collect::<BTreeSet<_>>())
 }
 
 pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {

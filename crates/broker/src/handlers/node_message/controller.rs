@@ -9,6 +9,12 @@ use stream_types::{ErrorCode, NodeId};
 
 use crate::context::Context;
 
+/// The response is empty: Raft answers with a message of its own.
+pub(super) fn raft_message(context: &Context, sender: NodeId, address: &str, message: Bytes) -> Bytes {
+    context.controller.receive(sender, address, message);
+    Bytes::new()
+}
+
 /// The response names the metadata entry with the change; the sender waits until it has applied that too.
 pub(super) async fn command(context: Arc<Context>, sender: NodeId, content: Bytes) -> Result<Bytes, ErrorCode> {
     let command = decode(sender, "metadata change", &content)?;

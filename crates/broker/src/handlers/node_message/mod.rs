@@ -86,10 +86,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     let context = || Arc::clone(&broker.context);
     let ready = |result| request.ready(&response(result));
     match kind {
-        MessageKind::Quorum => {
-            broker.controller.receive(sender, &body.sender_address, content);
-            ready(Ok(Bytes::new()))
-        }
+        MessageKind::Quorum => ready(Ok(controller::raft_message(&broker, sender, &body.sender_address, content))),
         MessageKind::Command => respond_later(request, controller::command(context(), sender, content)),
         MessageKind::QuorumStatus => ready(controller::quorum_status(&broker)),
         MessageKind::ChangeVoters => respond_later(request, controller::change_voters(context(), sender, content)),
@@ -129,6 +126,8 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
             ready(decode(content).map(|probe| duplicate_broker::serve(&broker, sender, &probe).encode()))
         }
         MessageKind::DeclaredUsers => ready(Ok(broker.credentials.declared_users().encode())),
+        MessageKind::DeclaredAcls => ready(Ok(broker.config.declared.acls.encode())),
+        MessageKind::JaasUsers => ready(Ok(command_line::jaas_users(&broker))),
         MessageKind::RedundantCredentials => {
             serve_blocking(broker, request, content, |broker, _: RedundantCredentialsRequest| {
                 Ok(broker.credentials.overrides(&broker.image()).redundant)

@@ -17,8 +17,10 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
             Ok(log_ranges::serve(broker, &range))
         });
     }
+
+    let session = request.session.clone();
     respond_later(request, async move {
         let accept = from_json(&content).ok_or(ErrorCode::InvalidRequest)?;
-        Ok(to_json(&broker.accept_loss(accept).await?))
+        Ok(to_json(&broker.accept_loss(session, accept).await?))
     })
 }

@@ -1,9 +1,11 @@
-//! The requests of `topics restore`. Beside the table's ACL, a restore needs Read on the old name and Create on the new one.
+//! The requests of `topics restore`. Beside the table's ACL, a restore needs Read on the old name and what
+//! CreateTopics would need for the new topic.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_client::{PLANNING_MAX, RestoreRefusal, RestoreReport, RestoreTopic};
+use stream_metadata::Reply;
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
@@ -45,20 +47,28 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
 
 fn authorize(broker: &Broker, session: &Session, restore: &RestoreTopic) -> Result<(), ErrorCode> {
     let is_allowed = broker.may(session, Operation::Read, ResourceType::Topic, &restore.topic)
-        && (broker.would_let_on_cluster(session, Operation::Create)
-            || broker.may(session, Operation::Create, ResourceType::Topic, &restore.name));
+        && broker.may_create_topic(session, &restore.name);
     if is_allowed { Ok(()) } else { Err(ErrorCode::TopicAuthorizationFailed) }
 }
 
 async fn begin(broker: Arc<Broker>, session: Session, restore: RestoreTopic) -> Result<RestoreReport, RestoreRefusal> {
-    broker.check_new_topic(&restore.name).map_err(RestoreRefusal::permanent)?;
     let _permit = broker.permits.backup_listings.acquire().await;
-    let begun = tokio::time::timeout(PLANNING_MAX, Box::pin(broker.topic_restores.begin(restore))).await;
-    let (report, is_created) =
-        begun.unwrap_or_else(|_| Err(RestoreRefusal::retriable(broker.store.timeout_reason())))?;
-    if is_created {
-        let (name, topic, time) = (&report.name, &report.topic, stream_admin::time::format_moment(report.timestamp));
-        broker.audit.changed(&session, "RestoreTopic", format_args!("topic {name} source={topic} at={time}"));
+    let is_dry_run = restore.dry_run;
+    let planned = tokio::time::timeout(PLANNING_MAX, Box::pin(broker.topic_restores.prepare(restore))).await;
+    let (report, command) =
+        planned.unwrap_or_else(|_| Err(RestoreRefusal::retriable(broker.store.timeout_reason())))?;
+    let Some(command) = command else { return Ok(report) };
+
+    match broker.change(&session, command).await {
+        Ok(Reply::RestoreTopic(Err(error))) => return Err(RestoreRefusal::permanent(error.message)),
+        Err(code) => return Err(RestoreRefusal::retriable(format!("no controller responds: {code}"))),
+        Ok(_) => {}
+    }
+
+    if !is_dry_run {
+        let time = stream_admin::time::format_moment(report.timestamp);
+        let what = format!("topic {} source={} at={time}", report.name, report.topic);
+        broker.audit.changed(&session, "RestoreTopic", what);
     }
     Ok(report)
 }

@@ -12,16 +12,16 @@ use stream_wire::node_message::MessageKind;
 
 use super::{Request, respond_blocking, response};
 use crate::broker::Broker;
-use crate::net::Pending;
+use crate::net::{Pending, Session};
 
 pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
     let Ok(paths) = serde_json::from_slice::<BTreeSet<String>>(content) else {
         return request.ready(&response(Err(ErrorCode::InvalidRequest)));
     };
-    let principal = request.session.principal.to_string();
+    let session = request.session.clone();
     respond_blocking(request, broker.permits.peer_reads.clone(), move || {
         let deleted = (kind == MessageKind::DeleteSetAside).then_some(&paths);
-        serve(&broker, deleted, &principal).map(|copies| to_json(&copies)).map_err(|error| {
+        serve(&broker, deleted, &session).map(|copies| to_json(&copies)).map_err(|error| {
             tracing::error!("cannot list or delete set-aside records: {error}");
             ErrorCode::KafkaStorageError
         })
@@ -29,7 +29,11 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
 }
 
 /// A path only selects among the listed entries, so a request can reach no other file.
-fn serve(broker: &Broker, deleted: Option<&BTreeSet<String>>, principal: &str) -> Result<Vec<SetAsideCopy>, DiskError> {
+fn serve(
+    broker: &Broker,
+    deleted: Option<&BTreeSet<String>>,
+    session: &Session,
+) -> Result<Vec<SetAsideCopy>, DiskError> {
     let (disk, offline, mut copies) = (broker.host.disk(), broker.log_dirs.offline(), Vec::new());
     let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
     for dir in dirs.filter(|dir| offline.iter().all(|failed| failed.path != *dir)) {
@@ -39,7 +43,8 @@ fn serve(broker: &Broker, deleted: Option<&BTreeSet<String>>, principal: &str) -
                 Some(paths) if !paths.contains(&path) => continue,
                 Some(_) => {
                     set_aside::delete(&*disk, &entry)?;
-                    tracing::info!("{principal} has deleted the {bytes} bytes that were set aside in {path}");
+                    tracing::info!("{} has deleted the {bytes} bytes that were set aside in {path}", session.principal);
+                    broker.audit.changed(session, "DeleteSetAside", format_args!("directory {path} bytes={bytes}"));
                 }
                 None => {}
             }

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use stream_codec::stored::streams_group::TopicInfo;
 use stream_metadata::controller::{CreateTopics, NewTopic};
-use stream_metadata::{Command, Reply};
-use stream_security::acl::{Operation, ResourceType};
+use stream_metadata::{ApiError, Command, Reply};
 use stream_types::ErrorCode;
 use stream_types::panics::isolated;
 
-use crate::broker::{Broker, OtherKeys};
+use crate::broker::Broker;
 use crate::handlers::request::Request;
 use crate::net::Session;
 
@@ -22,10 +21,12 @@ const BROKER_DEFAULT: i16 = -1;
 /// A sentence about the first topic that failed.
 pub(super) async fn create(broker: &Arc<Broker>, request: &Request, topics: &[TopicInfo]) -> Result<(), String> {
     let session = request.session.clone();
-    for topic in topics {
-        check(broker, &session, topic).map_err(|why| failure(&topic.name, &why))?;
+    let topics: Vec<NewTopic> = topics.iter().map(new_topic).collect();
+    // Before the quota, and so that an application gets all of its topics or none.
+    for topic in &topics {
+        broker.authorize_new_topic(&session, topic).map_err(|error| failure(&session, &topic.name, &error))?;
     }
-    let topics = topics.iter().map(new_topic).collect();
+
     let client = (&session, request.client_id.as_deref());
     let topics = broker.quotas.granted_changes(client, topics, |topic: &NewTopic| topic.partition_count.unsigned_abs());
     if topics.is_empty() {
@@ -38,20 +39,9 @@ pub(super) async fn create(broker: &Arc<Broker>, request: &Request, topics: &[To
     };
     reply.topics.into_iter().try_for_each(|(name, result)| match result {
         // Every member's heartbeat tries to create them.
-        Err(error) if error.code != ErrorCode::TopicAlreadyExists => Err(failure(&name, &error.message)),
+        Err(error) if error.code != ErrorCode::TopicAlreadyExists => Err(failure(&request.session, &name, &error)),
         _ => Ok(()),
     })
-}
-
-fn check(broker: &Broker, session: &Session, topic: &TopicInfo) -> Result<(), String> {
-    if !broker.would_let_on_cluster(session, Operation::Create)
-        && !broker.may(session, Operation::Create, ResourceType::Topic, &topic.name)
-    {
-        return Err(format!("{} needs Create on it", session.principal));
-    }
-    broker.check_new_topic(&topic.name)?;
-    let configs = topic.topic_configs.iter().map(|config| (&*config.key, Some(&*config.value)));
-    broker.authorize_dead_letters(session, &topic.name, configs, OtherKeys::Removed)
 }
 
 fn new_topic(topic: &TopicInfo) -> NewTopic {
@@ -65,6 +55,9 @@ fn new_topic(topic: &TopicInfo) -> NewTopic {
 }
 
 /// The reason may quote a long configuration value.
-fn failure(topic: &str, why: &str) -> String {
-    format!("Creating {topic} failed: {why:.500}.")
+fn failure(session: &Session, topic: &str, error: &ApiError) -> String {
+    if error.message.is_empty() {
+        return format!("Creating {topic} failed: {} needs Create on it.", session.principal);
+    }
+    format!("Creating {topic} failed: {:.500}.", error.message)
 }

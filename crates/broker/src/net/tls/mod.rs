@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use rustls_pki_types::CertificateDer;
-use stream_config::{ConfigError, StoreContent, TlsSettings};
+use stream_config::{ClientAuth, ConfigError, StoreContent, TlsSettings};
 use stream_security::mapping::PrincipalMapping;
 use stream_security::{CertificateFacts, Principal};
 
@@ -89,6 +89,16 @@ impl ListenerTls {
         match self.mapping() {
             None => Ok(Principal::anonymous()),
             Some(mapping) => named_by(certificate, mapping),
+        }
+    }
+
+    /// The principal of a client that has a certificate with this subject, and shows it if it is asked for one.
+    pub(crate) fn principal_of_subject(&self, subject: &str) -> Option<Principal> {
+        match self.mapping() {
+            Some(mapping) if self.settings.client_auth != ClientAuth::None => {
+                mapping.apply(subject).map(|name| Principal::user(&name))
+            }
+            _ => Some(Principal::anonymous()),
         }
     }
 

@@ -119,7 +119,7 @@ fn token_end(token: &DelegationTokenRecord) -> String {
     format!("token {token_id} until={expiration_timestamp}")
 }
 
-fn acl_text(acl: &AclBinding<'_>) -> String {
+pub(crate) fn acl_text(acl: &AclBinding<'_>) -> String {
     let permission = Permission::from_code(acl.permission_type).map_or("?", Permission::name);
     let operation = Operation::from_code(acl.operation).map_or("?", Operation::name);
     let resource = ResourceType::from_code(acl.resource_type).map_or("?", ResourceType::name);

@@ -32,6 +32,7 @@ use repeats::Repeats;
 #[cfg(test)]
 pub(crate) use append::AuditBatch;
 pub(crate) use append::append_forwarded;
+pub(crate) use changes::acl_text;
 pub(crate) use refusals::{Refused, Why};
 pub(crate) use writer::start;
 

@@ -1,6 +1,7 @@
 //! Commands to type, with everything in them quoted for a shell: names of groups are what clients wrote.
 
 use maud::{Markup, html};
+pub(crate) use stream_admin::text::quoted;
 
 use crate::console::model::Address;
 
@@ -26,24 +27,6 @@ pub(crate) fn command(address: &Address, what: &str, name: Option<&str>) -> Stri
         None => command += &at,
     }
     command
-}
-
-/// One word of a shell.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._:/@%+=,[]".contains(c);
-    if !word.is_empty() && word.chars().all(|c| is_plain(c) && !matches!(c, '[' | ']')) {
-        return word.to_owned();
-    }
-    if word.chars().all(|c| c == ' ' || c.is_ascii_graphic() || c.is_alphanumeric()) {
-        return format!("'{}'", word.replace('\'', "'\\''"));
-    }
-    // What a terminal or an eye could take for something else.
-    let spelled = word.chars().map(|c| match c {
-        '\'' | '\\' => format!("\\{c}"),
-        ' '..='~' => c.to_string(),
-        _ => format!("\\U{:08x}", u32::from(c)),
-    });
-    format!("$'{}'", spelled.collect::<String>())
 }
 
 /// Shown to be copied.
