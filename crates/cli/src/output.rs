@@ -9,7 +9,7 @@ use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
 use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 
-pub(crate) use stream_admin::text::{bytes, escaped, escaped_lines, list, printable};
+pub(crate) use stream_admin::text::{bytes, escaped, escaped_lines, list, printable, quoted};
 
 use crate::error::{CliError, Tried};
 

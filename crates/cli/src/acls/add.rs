@@ -54,7 +54,7 @@ pub(crate) async fn run(arguments: AddArguments) -> Result<(), CliError> {
         );
     }
     let client = arguments.connection.client()?;
-    warn_of_unmatched(&client, acls.iter().map(|acl| acl.principal.as_str()).collect()).await;
+    warn_of_unmatched(&client, &acls).await;
     if !arguments.dry_run {
         client.create_acls(&acls).await.tried(|| format!("adding {}", count(&acls)))?;
     }

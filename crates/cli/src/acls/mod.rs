@@ -3,7 +3,9 @@
 mod add;
 mod list;
 pub(crate) mod plan;
+pub(crate) mod removal;
 mod remove;
+pub(crate) mod text;
 pub(crate) mod warnings;
 
 use clap::{Args, Subcommand};
@@ -66,7 +68,7 @@ pub(crate) struct EntryArguments {
     /// The principal, such as User:alice; the type defaults to User; may be repeated
     #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
     pub(crate) principal: Vec<String>,
-    /// The client's IP address [default: any]; may be repeated
+    /// The client's IP address, or a subnet such as 10.0.0.0/24 [default: any]; may be repeated
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) host: Vec<String>,
     /// The operation: read, write, create, delete, alter, describe, ... or all; may be repeated

@@ -6,6 +6,7 @@ use stream_client::Acl;
 use stream_security::acl::Permission;
 
 use super::plan::filters;
+use super::removal::warn_of_removal;
 use super::{EntryArguments, ResourceArguments, as_json, as_rows, count};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -24,6 +25,9 @@ Examples:
 pub struct RemoveArguments {
     #[command(flatten)]
     entries: EntryArguments,
+    /// Only ALLOW ACLs
+    #[arg(long, conflicts_with = "deny")]
+    allow: bool,
     /// Only DENY ACLs
     #[arg(long)]
     deny: bool,
@@ -43,7 +47,7 @@ pub(crate) async fn run(arguments: RemoveArguments) -> Result<(), CliError> {
     if arguments.entries.principal.is_empty() && arguments.resources.resources().is_empty() {
         return Err(CliError::usage("missing filter: give at least a --principal or a resource such as --topic"));
     }
-    let permission = arguments.deny.then_some(Permission::Deny);
+    let permission = if arguments.deny { Some(Permission::Deny) } else { arguments.allow.then_some(Permission::Allow) };
     let filters = filters(&arguments.resources, &arguments.entries, permission, None).map_err(CliError::usage)?;
     let client = arguments.connection.client()?;
     let mut acls: Vec<Acl> = Vec::new();
@@ -56,15 +60,23 @@ pub(crate) async fn run(arguments: RemoveArguments) -> Result<(), CliError> {
         acls.sort();
         acls.dedup();
     }
+
+    report(&arguments, &acls)?;
+    warn_of_removal(&client, &acls).await;
+    Ok(())
+}
+
+fn report(arguments: &RemoveArguments, acls: &[Acl]) -> Result<(), CliError> {
     if arguments.connection.is_json() {
-        return print_json(&json!({"removed": arguments.yes, "acls": as_json(&acls)}));
+        return print_json(&json!({"removed": arguments.yes, "acls": as_json(acls)}));
     }
-    as_rows(&acls).print_or("there is no such ACL")?;
+
+    as_rows(acls).print_or("there is no such ACL")?;
     if acls.is_empty() {
         return Ok(());
     }
     print(&if arguments.yes {
-        format!("{} removed\n", count(&acls))
+        format!("{} removed\n", count(acls))
     } else {
         "this was a preview; add --yes to remove them\n".to_owned()
     })

@@ -1,6 +1,6 @@
 //! ACLs: those that the credentials come to, which a broker with the same file makes too, and those of the `acls` part.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use stream_catalog::{AccessResource, AclDeclaration, Catalog, CatalogError, DeclaredAcl, DeclaredOperation};
 use stream_client::{Acl, AclFilter, Client, PatternFilter};
@@ -9,6 +9,8 @@ use stream_types::ErrorCode;
 
 use super::change::{Action, Change, Difference};
 use super::kind::{Comparison, Context, Kind, Work};
+use crate::acls::removal::removal_warnings;
+use crate::acls::text::{description, operations, removal_command, together};
 use crate::acls::warnings::unmatched;
 use crate::error::{CliError, Tried};
 
@@ -29,9 +31,61 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         }
         found => found.tried(|| "reading ACLs".to_owned())?,
     };
-    let mut comparison = differences(&wanted, &found.into_iter().collect(), context.client.username().as_deref());
-    comparison.notes.extend(unmatched(context.client, wanted.iter().map(|acl| acl.principal.as_str()).collect()).await);
+    let found: BTreeSet<Acl> = found.into_iter().collect();
+
+    let mut comparison = differences(&wanted, &found, context.client.username().as_deref());
+    comparison.notes.extend(unmatched(context.client, &Vec::from_iter(wanted.clone())).await);
+
+    let removable = if context.wishes.prune {
+        pruned(&comparison)
+    } else {
+        note_extra_rights(context, &wanted, &found, &mut comparison)
+    };
+    if !removable.is_empty() {
+        let all: Vec<Acl> = found.union(&wanted).cloned().collect();
+        comparison.notes.extend(removal_warnings(context.client, &removable, &all).await);
+    }
     Ok(comparison)
+}
+
+fn pruned(comparison: &Comparison) -> BTreeSet<Acl> {
+    let mut pruned = BTreeSet::new();
+    for change in &comparison.changes {
+        if let Work::Acls(AclWork::Remove(acls)) = &change.work {
+            pruned.extend(acls.iter().cloned());
+        }
+    }
+    pruned
+}
+
+/// Lists and returns what the file's users may do beyond the file. Nothing records which file has granted a right, so
+/// none is removed for that reason alone.
+fn note_extra_rights(
+    context: &Context<'_>,
+    wanted: &BTreeSet<Acl>,
+    found: &BTreeSet<Acl>,
+    comparison: &mut Comparison,
+) -> BTreeSet<Acl> {
+    let mut named: BTreeSet<String> = wanted.iter().map(|acl| acl.principal.clone()).collect();
+    named.extend(context.catalog.credentials.iter().map(|credential| format!("User:{}", credential.username)));
+    let is_extra = |acl: &&Acl| acl.permission == Permission::Allow && named.contains(&acl.principal);
+    let extra: BTreeSet<Acl> = found.difference(wanted).filter(is_extra).cloned().collect();
+
+    for acls in together(extra.iter()) {
+        comparison.notes.push(format!(
+            "{} keeps {}, which this file does not grant; to remove it: {}",
+            description(&acls[0]),
+            operations(&acls),
+            removal_command(&acls)
+        ));
+    }
+
+    comparison.has_extra_rights = !extra.is_empty();
+    if comparison.has_extra_rights {
+        let warning = "another file may grant these rights: check that before you remove them";
+        comparison.notes.push(warning.to_owned());
+    }
+    extra
 }
 
 /// Every ACL that the file comes to.
@@ -126,35 +180,12 @@ fn differences(wanted: &BTreeSet<Acl>, found: &BTreeSet<Acl>, own_user: Option<&
     comparison
 }
 
-/// ACLs that differ in their operations only, together.
-pub(super) fn together<'a>(acls: impl Iterator<Item = &'a Acl>) -> Vec<Vec<Acl>> {
-    let mut groups: BTreeMap<Acl, Vec<Acl>> = BTreeMap::new();
-    for acl in acls {
-        groups.entry(Acl { operation: Operation::All, ..acl.clone() }).or_default().push(acl.clone());
-    }
-    groups.into_values().collect()
-}
-
 fn change(action: Action, acls: &[Acl], work: AclWork) -> Change {
     let name = acls.first().map(description).unwrap_or_default();
-    let operations: Vec<&str> = acls.iter().map(|acl| acl.operation.name()).collect();
     let verb = if acls.iter().any(|acl| acl.permission == Permission::Deny) { "deny" } else { "allow" };
     let mut change = Change::new(Kind::Acls, action, name, Work::Acls(work));
-    change.differences.push(Difference::new(verb, None::<&str>, Some(operations.join(" "))));
+    change.differences.push(Difference::new(verb, None::<&str>, Some(operations(acls))));
     change
-}
-
-/// `User:billing on topic llm_usage`.
-fn description(acl: &Acl) -> String {
-    let kind = acl.resource_type.name().to_ascii_lowercase().replace('_', " ");
-    let name = match (acl.resource_type, acl.pattern_type) {
-        (ResourceType::Cluster, _) => "the cluster".to_owned(),
-        (_, PatternType::Prefixed) => format!("every {kind} that begins with {}", acl.name),
-        _ if acl.name == "*" => format!("every {kind}"),
-        _ => format!("{kind} {}", acl.name),
-    };
-    let host = if acl.host == "*" { String::new() } else { format!(" from {}", acl.host) };
-    format!("{} on {name}{host}", acl.principal)
 }
 
 impl AclWork {

@@ -117,7 +117,7 @@ pub(crate) fn urls(listener: &str, advertised: &str) -> Vec<String> {
     vec![url(advertised), url(if is_wildcard { "localhost" } else { host })]
 }
 
-async fn cluster_id(registry: &Registry) -> Result<Option<String>, CliError> {
+pub(super) async fn cluster_id(registry: &Registry) -> Result<Option<String>, CliError> {
     registry.cluster_id().await.tried(|| format!("reaching the schema registry {}", registry.address()))
 }
 

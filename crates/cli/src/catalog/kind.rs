@@ -88,6 +88,8 @@ pub(super) struct Comparison {
     pub(super) changes: Vec<Change>,
     /// What people should know and no change says, a sentence each.
     pub(super) notes: Vec<String>,
+    /// Whether the notes list rights of the file's users that it does not grant.
+    pub(super) has_extra_rights: bool,
 }
 
 impl Kind {

@@ -40,7 +40,7 @@ fn differences(declared: &[QuotaDeclaration], found: &[ClientQuotas]) -> Compari
             changes.extend(change(&quotas.entity, Action::Delete, &values).map(undeclared));
         }
     }
-    Comparison { changes, notes: Vec::new() }
+    Comparison { changes, ..Comparison::default() }
 }
 
 fn undeclared(change: Change) -> Change {

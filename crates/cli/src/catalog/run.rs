@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 
 use super::change::{Action, Change};
 use super::kind::{Comparison, Context, Kind, Wishes};
-use super::{file, trial};
+use super::{file, permissions, trial};
 use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
@@ -112,7 +112,7 @@ pub(crate) async fn plan(arguments: PlanArguments) -> Result<(), CliError> {
         plan.check(&client).await?;
         let file = wanted.file.display();
         print(&match plan.changes.is_empty() {
-            true => format!("nothing to do: the cluster matches {file}\n"),
+            true => plan.nothing_to_do(wanted),
             false => format!("{}; 'hanzo-stream apply {file}{}' does it\n", plan.summary("to "), wanted.options()),
         })?;
     }
@@ -140,7 +140,7 @@ pub(crate) async fn apply(arguments: ApplyArguments) -> Result<(), CliError> {
         return print_json(&plan.as_json(true));
     }
     print(&match plan.changes.is_empty() {
-        true => format!("nothing to do: the cluster matches {}\n", wanted.file.display()),
+        true => plan.nothing_to_do(wanted),
         false => format!("done: {}\n", plan.summary("")),
     })
 }
@@ -216,6 +216,7 @@ struct Plan {
     /// What exists, is not declared, and stays.
     undeclared: Vec<Change>,
     notes: Vec<String>,
+    has_extra_rights: bool,
 }
 
 impl Plan {
@@ -252,9 +253,10 @@ impl Plan {
                 }
                 continue;
             }
-            let Comparison { changes, notes } = Box::pin(kind.compare(&context)).await?;
+            let Comparison { changes, notes, has_extra_rights } = Box::pin(kind.compare(&context)).await?;
             found.changes.extend(changes);
             found.notes.extend(notes);
+            found.has_extra_rights |= has_extra_rights;
         }
         let skips_schemas = wanted.only.contains(&Kind::Topics) && !wanted.only.contains(&Kind::Schemas);
         let is_created =
@@ -272,7 +274,7 @@ impl Plan {
             found.changes.into_iter().partition(|change| change.is_undeclared && !wanted.prune);
         // What is new is there before anything is taken away.
         changes.sort_by_key(|change| change.action == Action::Delete);
-        Ok(Plan { changes, undeclared, notes: found.notes })
+        Ok(Plan { changes, undeclared, notes: found.notes, has_extra_rights: found.has_extra_rights })
     }
 
     /// Whether confirming this plan also confirms the one of `now`. If not, it says why.
@@ -287,6 +289,8 @@ impl Plan {
 
     /// The name of something that has changed since the cluster was read.
     async fn outdated(&self, client: &Client) -> Result<Option<String>, CliError> {
+        permissions::check(client, &self.changes).await?;
+
         for change in &self.changes {
             if !change.work.check(client, &change.name).await? {
                 return Ok(Some(change.name.clone()));
@@ -313,6 +317,16 @@ impl Plan {
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
         text
+    }
+
+    fn nothing_to_do(&self, wanted: &WantedArguments) -> String {
+        let file = wanted.file.display();
+        if self.has_extra_rights {
+            return format!(
+                "nothing to do, but the users of {file} keep rights that it does not grant: see the notes\n"
+            );
+        }
+        format!("nothing to do: the cluster matches {file}\n")
     }
 
     fn undeclared_list(&self) -> String {

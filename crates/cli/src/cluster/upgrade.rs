@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use stream_client::{Client, ClientError, OfferedVersions, Target};
+use stream_client::{AclFilter, Client, ClientError, OfferedVersions, Target};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, sleep};
 
+use crate::acls::text::{description, operations, together};
+use crate::acls::warnings::{SUBNET_LEVEL, allows_subnet};
+use crate::confirm::confirm;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{print, print_json};
+use crate::output::{escaped, print, print_json};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,6 +37,9 @@ pub struct UpgradeArguments {
     /// Check that every node supports the new levels, and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// Do not prompt for confirmation (scripts are never prompted)
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -50,6 +56,10 @@ pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let offered = client.offered_versions(Target::Any).await.tried(|| TRIED.to_owned())?;
     let upgrades = FEATURES.iter().map(|feature| Upgrade::of(&offered, feature)).collect::<Result<Vec<_>, _>>()?;
+    if upgrades[0].from < SUBNET_LEVEL && upgrades[0].to >= SUBNET_LEVEL {
+        review_subnet_acls(&client, &arguments).await?;
+    }
+
     let raised = upgrades.iter().filter(|upgrade| upgrade.from < upgrade.to);
     let levels: Vec<(&str, i16)> = raised.map(|upgrade| (upgrade.feature, upgrade.to)).collect();
     if let Some((feature, level)) = levels.first() {
@@ -71,6 +81,25 @@ pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
         return print_json(&object);
     }
     print(&upgrades.iter().map(|upgrade| upgrade.line(arguments.dry_run)).collect::<String>())
+}
+
+/// Names the ACLs that begin to let clients in. They may have been stored, without effect, long ago.
+async fn review_subnet_acls(client: &Client, arguments: &UpgradeArguments) -> Result<(), CliError> {
+    let acls = match client.describe_acls(&AclFilter::ALL).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(()),
+        described => described.tried(|| TRIED.to_owned())?,
+    };
+
+    let groups = together(acls.iter().filter(|acl| allows_subnet(acl)));
+    for acls in &groups {
+        let what = escaped(&description(&acls[0]));
+        eprintln!("WARN the upgrade puts this ACL for a subnet into force: {what}: allow {}", operations(acls));
+    }
+
+    if groups.is_empty() || arguments.dry_run || arguments.yes {
+        return Ok(());
+    }
+    confirm("upgrade, and allow these subnets")
 }
 
 impl Upgrade {

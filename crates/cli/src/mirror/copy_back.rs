@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
+use stream_admin::text::quoted;
 use stream_client::SetAsideCopy;
 use stream_mirror::api::{Divergence, Plan, PlannedTopic, Status};
 
@@ -165,12 +166,4 @@ impl CopyBack {
             escaped(command)
         )
     }
-}
-
-/// As one word of a shell.
-fn quoted(word: &str) -> String {
-    if word.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-:,".contains(letter)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -63,22 +63,30 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
     if created.is_some() {
         print_notes(&client, &HoldChange::of_new_topic(&topic.configs)).await;
     }
+
+    // Without DescribeConfigs the response has -1 for both, so only what was requested is known.
+    let (partitions, replication_factor) = match &created {
+        Some(created) if created.partitions > 0 => (Some(created.partitions), Some(created.replication_factor)),
+        Some(_) => (arguments.partitions, arguments.replication_factor),
+        None => (None, None),
+    };
     if arguments.connection.is_json() {
         return print_json(&json!({
             "name": name,
             "created": created.is_some() && !arguments.dry_run,
             "id": created.as_ref().filter(|created| !created.id.is_zero()).map(|created| created.id.to_string()),
-            "partitions": created.as_ref().map(|created| created.partitions),
-            "replication_factor": created.as_ref().map(|created| created.replication_factor),
+            "partitions": partitions,
+            "replication_factor": replication_factor,
         }));
     }
-    let shape = created.as_ref().map(|created| {
-        let plural = if created.partitions == 1 { "" } else { "s" };
-        format!("{} partition{plural}, replication factor {}", created.partitions, created.replication_factor)
-    });
-    print(&match shape {
-        None => format!("{name} exists already\n"),
-        Some(shape) if arguments.dry_run => format!("{name} could be created: {shape}\n"),
-        Some(shape) => format!("{name} created: {shape}\n"),
-    })
+
+    let mut shape = Vec::new();
+    shape.extend(partitions.map(|count| format!("{count} partition{}", if count == 1 { "" } else { "s" })));
+    shape.extend(replication_factor.map(|factor| format!("replication factor {factor}")));
+    let outcome = match created {
+        None => "exists already",
+        Some(_) if arguments.dry_run => "could be created",
+        Some(_) => "created",
+    };
+    print(&format!("{name} {outcome}{}{}\n", if shape.is_empty() { "" } else { ": " }, shape.join(", ")))
 }

@@ -5,10 +5,15 @@ mod delete;
 mod list;
 mod password;
 
-use clap::{Subcommand, ValueEnum};
-use stream_security::sasl::scram::ScramMechanism;
+use std::collections::BTreeMap;
 
-use crate::error::CliError;
+use clap::{Subcommand, ValueEnum};
+use stream_client::Client;
+use stream_security::sasl::scram::ScramMechanism;
+use tokio::time::timeout;
+
+use crate::acls::warnings::WARNING_WAIT_MAX;
+use crate::error::{CliError, Tried};
 
 /// Commands about users who log in by SCRAM.
 #[derive(Debug, Subcommand)]
@@ -47,4 +52,18 @@ fn mechanisms(named: &[MechanismArgument]) -> Vec<ScramMechanism> {
         MechanismArgument::Sha512 => ScramMechanism::Sha512,
     };
     if named.is_empty() { ScramMechanism::ALL.to_vec() } else { named.iter().map(of).collect() }
+}
+
+/// The users whose passwords are in the brokers' configuration, with the mechanisms that those serve.
+async fn declared(client: &Client) -> Result<BTreeMap<String, &'static str>, CliError> {
+    const TRIED: &str = "reading the users that the brokers declare";
+    let read = async {
+        let mut users = BTreeMap::new();
+        let jaas = client.jaas_users().await.tried(|| TRIED.to_owned())?;
+        users.extend(jaas.into_iter().map(|name| (name, "PLAIN")));
+        let declared = client.declared_users().await.tried(|| TRIED.to_owned())?;
+        users.extend(declared.into_iter().map(|name| (name, "PLAIN,SCRAM")));
+        Ok(users)
+    };
+    timeout(WARNING_WAIT_MAX, read).await.unwrap_or_else(|_| Err(CliError::refused(TRIED, "a broker did not respond")))
 }

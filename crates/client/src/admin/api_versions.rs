@@ -18,6 +18,15 @@ pub struct OfferedVersions {
     pub finalized_epoch: Option<i64>,
 }
 
+impl OfferedVersions {
+    /// The cluster's `hanzo.version`; `None` if the broker is not hanzo-stream.
+    pub fn hanzo_version(&self) -> Option<i16> {
+        const FEATURE: &str = "hanzo.version";
+        self.features.iter().find(|(name, ..)| name == FEATURE)?;
+        Some(self.finalized.iter().find(|(name, _)| name == FEATURE).map_or(0, |(_, level)| *level))
+    }
+}
+
 impl Client {
     /// What a broker offers, or any of them.
     ///

@@ -37,6 +37,10 @@ impl Connections {
         Connections { settings, timeout, resting: Mutex::new(Vec::new()) }
     }
 
+    pub(super) fn has_brokers_login(&self) -> bool {
+        self.settings.has_brokers_login
+    }
+
     pub(super) fn warnings(&self) -> &[String] {
         &self.settings.warnings
     }

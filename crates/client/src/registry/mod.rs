@@ -64,6 +64,11 @@ impl Registry {
         self.connections.warnings()
     }
 
+    /// Whether it is sent the same password or token as the brokers.
+    pub fn has_brokers_login(&self) -> bool {
+        self.connections.has_brokers_login()
+    }
+
     /// Where it is; of several addresses the first.
     pub fn address(&self) -> String {
         self.connections.address()

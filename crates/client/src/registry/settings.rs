@@ -25,6 +25,8 @@ pub(super) struct Settings {
     pub(super) addresses: Vec<HttpAddress>,
     /// What is sent as Authorization; it does not show itself.
     pub(super) login: Option<HeaderValue>,
+    /// Whether that is the login for the brokers.
+    pub(super) has_brokers_login: bool,
     pub(super) tls: Option<Tls>,
     pub(super) warnings: Vec<String>,
 }
@@ -43,7 +45,10 @@ impl Settings {
             true => Some(Tls::from_properties(&tls_properties(properties), &mut warnings)?),
             false => None,
         };
-        Ok(Settings { addresses, login: login(properties)?, tls, warnings })
+
+        let login = login(properties)?;
+        let has_brokers_login = login.is_some() && text(properties, USER_INFO).is_none();
+        Ok(Settings { addresses, login, has_brokers_login, tls, warnings })
     }
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use stream_client::Acl;
 use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
 
-use crate::catalog::acls::together;
+use crate::acls::text::together;
 
 pub(super) struct Access {
     pub(super) credentials: Value,

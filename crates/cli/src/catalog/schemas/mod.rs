@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stream_catalog::{KEY_FIELD_KEY, SchemaEvolution};
 use stream_client::{NewSchema, Registry, SchemaReference, SchemaVersion, SubjectSettings};
 use stream_schema::{KeyField, Schema, SchemaType};
+use stream_security::acl::Operation;
 
 use self::declared::DeclaredSubject;
 use self::review::{Proposal, Review};
@@ -26,7 +27,7 @@ use crate::error::{CliError, Tried};
 /// What is done to a subject.
 #[derive(Clone, Debug)]
 pub(super) struct SchemaWork {
-    registry: Registry,
+    pub(super) registry: Registry,
     /// The next version.
     pub(super) schema: Option<NewSchema>,
     next_version: i32,
@@ -200,6 +201,13 @@ impl Planner<'_> {
 }
 
 impl SchemaWork {
+    /// What it needs on the subject's topic.
+    pub(super) fn operations(&self) -> impl Iterator<Item = Operation> {
+        let configures = self.settings != SubjectSettings::default() || self.level.is_some();
+        let write = self.schema.is_some().then_some(Operation::Write);
+        write.into_iter().chain(configures.then_some(Operation::AlterConfigs))
+    }
+
     /// Refuses all changes if this one must not be made.
     pub(super) fn check(&self, subject: &str) -> Result<(), CliError> {
         if self.refusals.is_empty() {

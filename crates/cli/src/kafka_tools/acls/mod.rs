@@ -12,6 +12,7 @@ use self::entries::{Entry, Pattern};
 use super::error::ToolError;
 use super::server::ServerArguments;
 use super::{Complaint, KafkaTool};
+use crate::acls::removal::warn_of_removal;
 use crate::acls::warnings::{warn_of_patterns, warn_of_unmatched};
 use crate::output::print_raw;
 
@@ -187,7 +188,7 @@ impl Acls {
             }
         }
         warn_of_patterns(&added);
-        warn_of_unmatched(client, added.iter().map(|acl| acl.principal.as_str()).collect()).await;
+        warn_of_unmatched(client, &added).await;
         Ok(())
     }
 
@@ -207,7 +208,8 @@ impl Acls {
                 true => vec![all],
                 false => entries.iter().map(|entry| entry.filter(&all)).collect(),
             };
-            client.delete_acls(&filters).await?;
+            let removed = client.delete_acls(&filters).await?;
+            warn_of_removal(client, &removed).await;
         }
         Ok(())
     }

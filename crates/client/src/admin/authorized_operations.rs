@@ -1,0 +1,36 @@
+//! What this client may do (KIP-430). A result of `None` means that the broker does not tell.
+
+use stream_security::acl::Operation;
+use stream_wire::ApiKey;
+use stream_wire::describe_cluster::DescribeClusterRequest;
+use stream_wire::metadata::{MetadataRequest, MetadataRequestTopic};
+
+use crate::client::{Client, Target};
+
+impl Client {
+    /// Whether the client may do this to the cluster.
+    pub async fn may_on_cluster(&self, operation: Operation) -> Option<bool> {
+        if !self.offers(ApiKey::DescribeCluster).await.ok()? {
+            return None;
+        }
+
+        let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+        includes(self.call(Target::Any, &request).await.ok()?.cluster_authorized_operations, operation)
+    }
+
+    /// Whether the client may do this to the topic, which need not exist.
+    pub async fn may_on_topic(&self, operation: Operation, topic: &str) -> Option<bool> {
+        let request = MetadataRequest {
+            topics: Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]),
+            allow_auto_topic_creation: false,
+            include_topic_authorized_operations: true,
+            ..Default::default()
+        };
+        includes(self.call(Target::Any, &request).await.ok()?.topics.first()?.topic_authorized_operations, operation)
+    }
+}
+
+/// Without Describe a client gets no bits, or `i32::MIN`, whatever else it may do.
+fn includes(bits: i32, operation: Operation) -> Option<bool> {
+    (bits > 0).then_some(bits & 1 << operation.code() != 0)
+}
