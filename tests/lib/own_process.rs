@@ -5,7 +5,7 @@ use std::process::Command;
 /// Set in the child process.
 const CHILD_VARIABLE: &str = "STREAM_OWN_PROCESS";
 
-/// Starts the test program again with only the calling test, and runs `test` there.
+/// Starts the test program again with only the calling test, and runs `test` there. It reaches loopback without a proxy.
 pub(crate) fn in_own_process(test: fn()) {
     if std::env::var_os(CHILD_VARIABLE).is_some() {
         return test();
@@ -14,7 +14,8 @@ pub(crate) fn in_own_process(test: fn()) {
     let thread = std::thread::current();
     let name = thread.name().expect("a test's thread has its name");
     let mut command = Command::new(std::env::current_exe().expect("the test program has a path"));
-    let child = command.args(["--exact", name]).env(CHILD_VARIABLE, "1").output().expect("the test program starts");
+    command.args(["--exact", name]).env(CHILD_VARIABLE, "1").env("NO_PROXY", "127.0.0.1");
+    let child = command.output().expect("the test program starts");
 
     let output = String::from_utf8_lossy(&child.stdout);
     assert!(child.status.success(), "{output}{}", String::from_utf8_lossy(&child.stderr));

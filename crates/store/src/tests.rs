@@ -1,5 +1,8 @@
 //! The client against a directory, and against a socket that never responds. tests/store covers S3.
 
+#[path = "../../../tests/lib/own_process.rs"]
+mod own_process;
+
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,6 +11,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, err, ok};
 use stream_types::StoreClaim;
 
+use self::own_process::in_own_process;
 use crate::{
     Claim, Cluster, ClusterState, Created, Credentials, Owner, PART_BYTES, Store, StoreConfig, StoreError, Task,
 };
@@ -149,6 +153,11 @@ async fn a_vanished_directory_is_neither_empty_nor_created_again() {
 
 #[test]
 fn a_server_that_never_responds_is_a_timeout() {
+    // The client follows the HTTP_PROXY of its process.
+    in_own_process(request_from_a_silent_server);
+}
+
+fn request_from_a_silent_server() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
     let (access_key_id, secret_access_key) = ("the-key".to_owned(), "the-secret".to_owned());
     let store = Store::open(StoreConfig {

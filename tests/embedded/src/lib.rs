@@ -10,6 +10,7 @@ mod disk;
 mod files;
 mod host;
 mod mirrors;
+mod permit;
 mod process;
 mod requests;
 mod store;

@@ -9,6 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use crate::permit::Permit;
+
 /// In a run's process: its seed, a space, and the bugs to plant.
 const RUN_VARIABLE: &str = "STREAM_VIRTUAL_RUN";
 /// The seeds of scripted tests, as a range such as `0..100`.
@@ -58,6 +60,7 @@ impl VirtualHost {
 
     /// The same seed gives the same report.
     pub fn run(&self, seed: u64, bugs: &str) -> Report {
+        let _permit = Permit::acquire();
         let scratch = new_scratch_dir();
         let mut command = Command::new(std::env::current_exe().expect("the test program has a path"));
         command.args(["--exact", &self.test, "--nocapture", "--test-threads=1"]).stdin(Stdio::null());
@@ -114,6 +117,11 @@ pub fn script_finds(bugs: &[(&str, &str)], script: impl AsyncFnOnce() + Send) {
 
 /// Runs a script on this thread, in real time.
 pub fn on_threaded_host<T>(script: impl Future<Output = T>) -> T {
+    let _permit = Permit::acquire();
+    block_on(script)
+}
+
+fn block_on<T>(script: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("the machine has descriptors").block_on(Box::pin(script))
 }
@@ -135,7 +143,7 @@ fn run_here(seed: u64, bugs: &'static str, script: impl AsyncFnOnce(u64, &'stati
     // For every thread of the run, including the object store's, which belong to no node.
     stream_types::planted::choose(bugs.to_owned());
     stream_scheduler::run(seed, move || {
-        let script = std::panic::AssertUnwindSafe(|| on_threaded_host(script(seed, bugs)));
+        let script = std::panic::AssertUnwindSafe(|| block_on(script(seed, bugs)));
         let failure = std::panic::catch_unwind(script).err().map(|panic| match panic.downcast::<String>() {
             Ok(message) => *message,
             Err(panic) => panic.downcast_ref::<&str>().copied().unwrap_or("a panic").to_owned(),

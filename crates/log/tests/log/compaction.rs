@@ -155,7 +155,8 @@ fn sequence_numbers_survive_the_loss_of_all_records() {
 fn the_memory_for_keys_is_accounted_for_while_it_grows() {
     let scratch = Scratch::new();
     let disk: Arc<dyn Disk> = Arc::new(FileDisk);
-    let mut log = create(&disk, &scratch.path().join("t-0"), compacted(2000));
+    // Each segment keeps its files open, and a process may have only 1,024 descriptors.
+    let mut log = create(&disk, &scratch.path().join("t-0"), compacted(250_000));
     fill(&mut log, 1, 20_000, 1_000_000);
     commit(&mut log);
     let plan = log.plan_compaction(Offset(0)).expect("there is something to compact");

@@ -175,7 +175,10 @@ fn what_is_wrong_is_one_line_and_exit_2_before_anything_is_written() {
 fn the_sample_configuration_starts_a_server_without_a_word() {
     let scratch = Scratch::new("sample");
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../config/server.properties");
-    let server = Server::start_with(&scratch.data(), &["--config", sample]);
+    // Another broker may have the sample's controller port.
+    let voters = format!("controller.quorum.voters=1@localhost:{}", free_port());
+
+    let server = Server::start_with(&scratch.data(), &["--config", sample, "--set", &voters]);
     let (code, log) = server.terminate();
     assert_eq!(code, Some(0), "{log}");
     assert!(!log.contains(" WARN ") && !log.contains(" ERROR "), "{log}");
