@@ -13,6 +13,8 @@ say() { printf 'setup: %s\n' "$*"; }
 if ! mkdir -p "$cache" 2>/dev/null || [ ! -w "$cache" ]; then
   say "cannot write to $cache: using .tools/cache" >&2
   cache=$tools/cache
+  # So that the scripts that this one calls do not say it again.
+  export HANZO_STREAM_CACHE=$cache
   mkdir -p "$cache"
 fi
 cache=$(realpath "$cache")
