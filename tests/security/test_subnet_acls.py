@@ -1,9 +1,12 @@
 """An ACL's host can be a subnet (KIP-1276). The clients here connect from 127.0.0.1."""
 
+import re
+import subprocess
+
 import pytest
 
 from lib import mirror, released
-from lib.broker import wait_for
+from lib.broker import REPOSITORY, wait_for
 from lib.production import OneNode, deployed
 from lib.router import SECONDS
 from lib.wire import Connection
@@ -54,6 +57,10 @@ def test_on_the_data_of_0_7_0_a_deny_applies_at_once_and_an_allow_after_the_upgr
         add(node, "denied", "*")
         assert add(node, "denied", "127.0.0.0/8", "--deny") == ""
         assert "cluster upgrade" in add(node, "allowed", "127.0.0.0/8")
+        [grep] = re.findall(r"acls list \| (grep .*)", (REPOSITORY / "docs/upgrade.md").read_text())
+        listed = subprocess.check_output(["sh", "-c", grep], input=node.command("acls", "list"), text=True)
+        assert ["127.0.0.0/8" in line for line in listed.splitlines()] == [True, True]
+
         node.stop()
         node.brokers[1].log_file.unlink()
         node.start()

@@ -60,6 +60,7 @@ LEFT_OUT = {
     "orders --replication-factor 2": "needs two brokers",
     "transactions abort": "needs an open transaction: test_transactions.py",
     "transactions describe": "needs a transactional id: test_transactions.py",
+    "acls list | grep": "needs an ACL for a subnet: security/test_subnet_acls.py",
     "--remove-broker": "needs several brokers",
     "cluster quorum --": "needs several brokers: the suite cluster",
 }
@@ -77,6 +78,7 @@ FILES = {
     "wider.json": '{"type": "object", "properties": {"id": {"type": "number"}}, "additionalProperties": false}',
     "changed.json": '{"type": "object", "properties": {"id": {"type": "string"}}, "additionalProperties": false}',
     "llm_usage.json": '{"type": "object", "required": ["team_id"]}',
+    "new.password": "a-new-password",
     "usage.jsonl": '{"team_id": 7}',
     "payment.avsc": '{"type": "record", "name": "Payment", "fields": []}',
     "common.proto": 'syntax = "proto3"; package shop; message Money { int64 cents = 1; }',

@@ -81,7 +81,7 @@ fn a_request_and_a_response_of_every_kind_are_as_in_7283db2() {
 /// Only a node with a full disk sends it, so the recording has none.
 #[test]
 fn replica_has_room_is_as_in_7283db2() {
-    let request = Bytes::from(r#"{"topic_id":"hDlrUWPDQr-s_MyMP6P0aA","partition":1}"#);
+    let request = Bytes::from(r#"{"topic_id":[0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15],"partition":1}"#);
 
     check_call::<HasRoomRequest>(MessageKind::from_code(121).unwrap(), &request, &Bytes::from_static(&[1]));
 }
