@@ -3,8 +3,9 @@
 import json
 import re
 import shlex
+import subprocess
 
-from lib.broker import REPOSITORY
+from lib.broker import REPOSITORY, release_binary
 from lib.catalog import CATALOG, USERS
 from lib.object_store import Directory
 from lib.production import OneNode, deployed, password
@@ -27,6 +28,7 @@ def test_the_documented_permissions_apply_the_standards_catalog(own_production, 
 
     everything = plan()
     for operation, *resource in [
+        ("Create", "--topic", "llm_usage"),
         ("Write", "--topic", "llm_usage"),
         ("AlterConfigs", "--topic", "llm_usage"),
         ("Write", "--topic", "dead_letter"),
@@ -73,7 +75,7 @@ acls:
         assert node.command("acls", "list") == granted
 
         for removal in re.findall("to remove it: hanzo-stream (.*)", output):
-            node.command(*shlex.split(removal))
+            subprocess.run([release_binary(), *shlex.split(removal)], check=True)
         left = {(acl["principal"], acl["permission"]) for acl in json.loads(node.command("acls", "list", "--output=json"))}
         assert left == {("User:billing", "DENY"), ("User:other", "ALLOW")}
         assert "the cluster matches" in node.command("apply", catalog)

@@ -109,13 +109,13 @@ def test_a_stored_user_with_a_token_and_a_console_session(start, steps):
 
     remove, delete = commands("Revoke access")
     if steps == "the warning's":
-        remove = shlex.split(re.search(r"open connections .*: hanzo-stream (.*)", run(cluster, delete))[1])
+        remove = shlex.split(re.search(r"open connections .*: hanzo-stream (.*) --bootstrap-server=", run(cluster, delete))[1])
         assert not sees_orders()
     assert list(map(can_write, connections)) == [True, True]
 
     assert run(cluster, remove) == ""
     assert [*map(can_write, connections), sees_orders()] == [False] * 3
-    run(cluster, delete)
+    assert "acls remove" not in run(cluster, delete)
     assert clients.log_in() is None
 
 
@@ -163,7 +163,8 @@ def test_a_declared_user(start, tmp_path):
     for command in ([word for word in remove if word != "--yes"], remove):
         assert re.search("next restart .* hanzo.catalog.file", run(cluster, command))
     assert not can_write(connection)
-    for warning in (run(cluster, delete), cluster.refusal("users", "delete", USER)):
+    replace = ["users", "create", USER, "--password-file", f"{USER}.password"]
+    for warning in (run(cluster, replace), run(cluster, delete), cluster.refusal("users", "delete", USER)):
         assert re.search("can still log in .* restart", warning)
     cluster.brokers[1].stop()
     cluster.start(1)
@@ -197,13 +198,13 @@ def test_where_resources_without_acls_are_open(start):
         assert "topic orders is open to every user, because" in run(cluster, remove)
         assert list(map(can_write, connections)) == [True, True]
 
-        run(cluster, deny)
+        assert "first ACL on topic orders also locks out" in run(cluster, deny)
         assert list(map(can_write, connections)) == [False, False]
         run(cluster, allow)
         assert list(map(can_write, connections)) == [False, True]
 
     cluster.command("acls", "remove", "--topic", "orders", "--yes")
-    run(cluster, delete)
+    assert re.search("restart the brokers .* leave its ACLs", run(cluster, delete))
     assert can_write(connections[0])
     restart_all(cluster)
     assert (can_write(connections[0]), clients.log_in()) == (False, None)

@@ -9,7 +9,7 @@ use stream_client::client_properties::bootstrap_servers;
 use stream_client::{Client, ClientConfig, parse_bootstrap};
 
 use crate::error::CliError;
-use crate::output::Format;
+use crate::output::{Format, quoted};
 use crate::properties::{self, ClientProperties, read_properties};
 use crate::{profile, time};
 
@@ -85,6 +85,16 @@ impl ConnectionArguments {
         let in_file = file.as_deref().map(read_properties).transpose()?.and_then(|all| bootstrap_servers(&all));
         let given = [self.bootstrap_server.clone(), in_file, std::env::var(BOOTSTRAP_VARIABLE).ok()];
         Ok(given.iter().flatten().any(|servers| !servers.trim().is_empty()))
+    }
+
+    /// The flags that make a suggested command reach the same cluster as the same user, each after a space.
+    pub(crate) fn flags(&self) -> String {
+        let given = [
+            ("bootstrap-server", self.bootstrap_server.clone()),
+            ("command-config", self.command_config.as_ref().map(|path| path.display().to_string())),
+            ("profile", self.profile.clone()),
+        ];
+        given.into_iter().filter_map(|(flag, value)| Some(format!(" --{flag}={}", quoted(&value?)))).collect()
     }
 
     /// Whether scripts read the output.

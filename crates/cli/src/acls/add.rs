@@ -5,7 +5,7 @@ use serde_json::json;
 use stream_security::acl::{PatternType, Permission};
 
 use super::plan::{additions, looks_like_pattern, probable_prefix};
-use super::warnings::warn_of_unmatched;
+use super::warnings::{warn_of_first_deny, warn_of_unmatched};
 use super::{EntryArguments, ResourceArguments, as_json, as_rows, count};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -53,8 +53,13 @@ pub(crate) async fn run(arguments: AddArguments) -> Result<(), CliError> {
             probable_prefix(&acl.name),
         );
     }
+
     let client = arguments.connection.client()?;
     warn_of_unmatched(&client, &acls).await;
+    if arguments.deny {
+        warn_of_first_deny(&client, &acls).await;
+    }
+
     if !arguments.dry_run {
         client.create_acls(&acls).await.tried(|| format!("adding {}", count(&acls)))?;
     }

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 
 use stream_client::{Acl, AclFilter, Client};
-use stream_security::acl::PatternType;
 use tokio::time::timeout;
 
 use super::text::{description, operations, resource, together};
-use super::warnings::{WARNING_WAIT_MAX, broker_key};
+use super::warnings::{ALLOW_EVERYONE_KEY, WARNING_WAIT_MAX, allows_everyone, covers};
 use crate::output::escaped;
-
-const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 
 /// Prints the warnings for ACLs that were removed, or would be.
 pub(crate) async fn warn_of_removal(client: &Client, removed: &[Acl]) {
@@ -31,8 +28,8 @@ pub(crate) async fn removal_warnings(client: &Client, removed: &BTreeSet<Acl>, a
     if let Ok(Ok(declared)) = timeout(WARNING_WAIT_MAX, client.declared_acls()).await {
         for acls in together(removed.intersection(&declared)) {
             warnings.push(format!(
-                "the brokers' catalog grants {} to {}, and the next restart of a broker grants it again: also remove \
-                 it from hanzo.catalog.file on every broker",
+                "the brokers' catalog grants {} to {}, and the next restart of a broker grants it again unless you \
+                 have removed it from hanzo.catalog.file on every broker",
                 operations(&acls),
                 description(&acls[0])
             ));
@@ -46,9 +43,9 @@ pub(crate) async fn removal_warnings(client: &Client, removed: &BTreeSet<Acl>, a
         return warnings;
     }
 
-    let condition = match broker_key(client, ALLOW_EVERYONE_KEY).await.and_then(|entry| entry.value) {
-        Some(value) if value.trim().eq_ignore_ascii_case("true") => "because",
-        Some(_) => return warnings,
+    let condition = match allows_everyone(client).await {
+        Some(true) => "because",
+        Some(false) => return warnings,
         None => "if",
     };
     for resource in resources {
@@ -58,15 +55,4 @@ pub(crate) async fn removal_warnings(client: &Client, removed: &BTreeSet<Acl>, a
         ));
     }
     warnings
-}
-
-/// Whether `other` applies to every resource that `acl` does.
-fn covers(other: &Acl, acl: &Acl) -> bool {
-    let covers_name = match other.pattern_type {
-        PatternType::Prefixed => acl.name.starts_with(&other.name),
-        PatternType::Literal => {
-            other.name == "*" || (acl.pattern_type == PatternType::Literal && other.name == acl.name)
-        }
-    };
-    covers_name && other.resource_type == acl.resource_type
 }

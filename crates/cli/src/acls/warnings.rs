@@ -1,16 +1,19 @@
-//! Warns of new ACLs whose principal, host or resource matches nothing. They are still added, as in Kafka: the brokers may be configured for them later.
+//! Warns of new ACLs that match nothing, or shut out more users than they name. They are still added, as in Kafka: the
+//! brokers may be configured for them later.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use stream_client::{Acl, Client, ConfigEntry, ConfigResource, Target};
+use stream_client::{Acl, AclFilter, Client, ConfigEntry, ConfigResource, Target};
 use stream_security::Principal;
-use stream_security::acl::{AclHost, Permission};
+use stream_security::acl::{AclHost, PatternType, Permission};
 use tokio::time::timeout;
 
 use super::plan::{looks_like_pattern, probable_prefix};
+use super::text::resource;
 use crate::output::escaped;
 
+pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 const GROUPS_CLAIM_KEY: &str = "hanzo.oauth.groups.claim.name";
 /// How long a warning may delay the command.
 pub(crate) const WARNING_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -46,6 +49,38 @@ pub(crate) async fn unmatched(client: &Client, acls: &[Acl]) -> Vec<String> {
     let of_host = |acl: &Acl| AclHost::warning(&acl.host, !is_pending || acl.permission == Permission::Deny);
     warnings.extend(acls.iter().filter_map(of_host).collect::<BTreeSet<_>>());
     warnings
+}
+
+/// Prints one line for each open resource that a DENY closes, because it is the resource's first ACL.
+pub(super) async fn warn_of_first_deny(client: &Client, denials: &[Acl]) {
+    if allows_everyone(client).await != Some(true) {
+        return;
+    }
+
+    let Ok(Ok(all)) = timeout(WARNING_WAIT_MAX, client.describe_acls(&AclFilter::ALL)).await else { return };
+    let first = denials.iter().filter(|acl| !all.iter().any(|other| covers(other, acl)));
+    for resource in first.map(resource).collect::<BTreeSet<_>>() {
+        eprintln!(
+            "WARN a first ACL on {} also locks out all other users who rely on {ALLOW_EVERYONE_KEY}: give them an ACL",
+            escaped(&resource)
+        );
+    }
+}
+
+/// Whether resources without ACLs are open. None if the user may not read the configuration.
+pub(crate) async fn allows_everyone(client: &Client) -> Option<bool> {
+    Some(broker_key(client, ALLOW_EVERYONE_KEY).await?.value?.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Whether `other` applies to every resource that `acl` does.
+pub(super) fn covers(other: &Acl, acl: &Acl) -> bool {
+    let covers_name = match other.pattern_type {
+        PatternType::Prefixed => acl.name.starts_with(&other.name),
+        PatternType::Literal => {
+            other.name == "*" || (acl.pattern_type == PatternType::Literal && other.name == acl.name)
+        }
+    };
+    covers_name && other.resource_type == acl.resource_type
 }
 
 pub(crate) fn allows_subnet(acl: &Acl) -> bool {
@@ -94,7 +129,7 @@ async fn reads_groups(client: &Client) -> Option<bool> {
 }
 
 /// None if the user may not read the configuration, or the broker has no such key.
-pub(super) async fn broker_key(client: &Client, key: &str) -> Option<ConfigEntry> {
+async fn broker_key(client: &Client, key: &str) -> Option<ConfigEntry> {
     let describe = async {
         let broker = client.describe_cluster().await.ok()?.brokers.first()?.id;
         client.describe_configs(&ConfigResource::broker(broker), false).await.ok()

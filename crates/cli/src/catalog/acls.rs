@@ -73,10 +73,11 @@ fn note_extra_rights(
 
     for acls in together(extra.iter()) {
         comparison.notes.push(format!(
-            "{} keeps {}, which this file does not grant; to remove it: {}",
+            "{} keeps {}, which this file does not grant; to remove it: {}{}",
             description(&acls[0]),
             operations(&acls),
-            removal_command(&acls)
+            removal_command(&acls),
+            context.connection.flags()
         ));
     }
 

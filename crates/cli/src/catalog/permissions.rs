@@ -55,6 +55,10 @@ async fn needed(client: &Client, changes: &[Change]) -> BTreeSet<Right> {
         None => false,
     };
 
+    // Create on the cluster would allow any topic.
+    let checks_creations = changes.iter().any(|change| matches!(change.work, Work::Topic(TopicWork::Create(_))))
+        && client.may_on_cluster(Operation::Create).await == Some(false);
+
     let mut rights = BTreeSet::new();
     for change in changes {
         match &change.work {
@@ -62,6 +66,10 @@ async fn needed(client: &Client, changes: &[Change]) -> BTreeSet<Right> {
                 if let Ok(subject) = Subject::parse(&change.name) {
                     rights.extend(work.operations().map(|operation| (operation, Some(subject.topic().to_owned()))));
                 }
+            }
+            // Its dry run fails too, but does not name the permission.
+            Work::Topic(TopicWork::Create(_)) if checks_creations => {
+                rights.insert((Operation::Create, Some(change.name.clone())));
             }
             Work::Topic(TopicWork::Alter { partitions, replication, .. }) => {
                 rights.extend(partitions.map(|_| (Operation::Alter, Some(change.name.clone()))));

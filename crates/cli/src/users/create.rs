@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 use stream_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 
-use super::{MechanismArgument, mechanisms, password};
+use super::{MechanismArgument, declared, mechanisms, password, warn_of_declared_password};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{print, print_json};
@@ -53,16 +53,24 @@ pub(crate) async fn run(arguments: CreateArguments) -> Result<(), CliError> {
     };
     let mechanisms = mechanisms(&arguments.mechanism);
     let iterations = NonZeroU32::new(arguments.iterations).ok_or_else(|| CliError::usage("--iterations is 0"))?;
+
+    // Before the change, after which a user who changes its own password could not log in to the other brokers.
+    let is_declared = declared(&client).await.is_ok_and(|users| users.contains_key(name));
     let existed = client
         .scram_users(Some(std::slice::from_ref(name)))
         .await
         .tried(|| format!("looking for user '{name}'"))?
         .iter()
         .any(|user| user.name == *name);
+
     client
         .set_scram_password(name, &mechanisms, &password, iterations)
         .await
         .tried(|| format!("creating user '{name}'"))?;
+    if is_declared {
+        warn_of_declared_password(name);
+    }
+
     let names: Vec<&str> = mechanisms.iter().map(|mechanism| mechanism.name()).collect();
     if arguments.connection.is_json() {
         let iterations = arguments.iterations;

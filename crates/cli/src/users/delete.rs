@@ -2,10 +2,14 @@
 
 use clap::Args;
 use serde_json::json;
+use stream_client::{AclFilter, Client};
+use stream_security::acl::Permission;
 use stream_security::sasl::scram::ScramMechanism;
 use stream_types::ErrorCode;
+use tokio::time::timeout;
 
-use super::{MechanismArgument, mechanisms};
+use super::{MechanismArgument, mechanisms, warn_of_declared_password};
+use crate::acls::warnings::{ALLOW_EVERYONE_KEY, WARNING_WAIT_MAX, allows_everyone};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::output::{print, print_json, quoted};
@@ -39,6 +43,8 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
 
     let mut results = Vec::new();
     for name in &arguments.names {
+        let advice = advice(&client, name, &arguments.connection).await;
+
         let mut deleted: Vec<ScramMechanism> = Vec::new();
         let mut absent = None;
         for mechanism in mechanisms(&arguments.mechanism) {
@@ -50,10 +56,7 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         }
 
         if declared.contains_key(name) {
-            eprintln!(
-                "warning: {name} can still log in with the password that the brokers' configuration declares: remove \
-                 it there, and restart the brokers one by one"
-            );
+            warn_of_declared_password(name);
         }
         if let Some(error) = absent.filter(|_| deleted.is_empty() && !arguments.if_exists) {
             return Err(error).tried(|| format!("deleting user '{name}'"));
@@ -63,12 +66,14 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
         if !arguments.connection.is_json() {
             print(&match names.is_empty() {
                 true if declared.contains_key(name) => format!("{name} has no stored password\n"),
+                true if name.starts_with("User:") => format!("{name} does not exist; give the name without User:\n"),
                 true => format!("{name} does not exist\n"),
                 false => format!("{name} deleted: {}\n", names.join(", ")),
             })?;
         }
         if !deleted.is_empty() {
-            warn_of_open_connections(name);
+            eprintln!("warning: the open connections and delegation tokens of {name} stay logged in; {advice}");
+            eprintln!("For super users, shared rights and tokens, see docs/security.md#revoke-access");
         }
         results.push(json!({"name": name, "deleted": names}));
     }
@@ -76,11 +81,24 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     if arguments.connection.is_json() { print_json(&results.into()) } else { Ok(()) }
 }
 
-fn warn_of_open_connections(name: &str) {
-    eprintln!(
-        "warning: the open connections and delegation tokens of {name} keep working; to stop them, remove its ACLs: \
-         hanzo-stream acls remove --allow --principal {} --yes\n\
-         A super user, or one that needs no ACLs of its own, takes more: see docs/security.md#revoke-access",
-        quoted(&format!("User:{name}"))
-    );
+/// The step that takes the rights from the user's open connections.
+async fn advice(client: &Client, name: &str, connection: &ConnectionArguments) -> String {
+    const RESTART: &str = "restart the brokers one by one to close the connections";
+    let is_open = allows_everyone(client).await;
+    if is_open == Some(true) {
+        return format!("{RESTART}, and leave its ACLs: with {ALLOW_EVERYONE_KEY}, a resource without any is open");
+    }
+
+    let principal = format!("User:{name}");
+    let own = AclFilter { principal: Some(principal.clone()), permission: Some(Permission::Allow), ..AclFilter::ALL };
+    match timeout(WARNING_WAIT_MAX, client.describe_acls(&own)).await {
+        Ok(Ok(acls)) if acls.is_empty() => "no ACL of its own allows them anything".to_owned(),
+        Ok(Err(error)) if error.code() == Some(ErrorCode::SecurityDisabled) => RESTART.to_owned(),
+        _ => {
+            // If the removal might open a resource, its preview says so.
+            let yes = if is_open.is_some() { " --yes" } else { "" };
+            let flags = format!("--allow --principal {}{yes}{}", quoted(&principal), connection.flags());
+            format!("to stop them, remove its ACLs: hanzo-stream acls remove {flags}")
+        }
+    }
 }

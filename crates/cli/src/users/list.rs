@@ -65,7 +65,8 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
             rows.push([&user.name, *mechanisms, "-", "declared"].map(str::to_owned).to_vec());
         }
     }
-    rows.print_or("no users; 'hanzo-stream users create NAME' creates one")
+    let nobody = if names.is_some() { "no such user" } else { "no users" };
+    rows.print_or(&format!("{nobody}; 'hanzo-stream users create NAME' creates one"))
 }
 
 fn as_json(user: &ScramUser) -> Value {

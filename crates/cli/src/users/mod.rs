@@ -67,3 +67,10 @@ async fn declared(client: &Client) -> Result<BTreeMap<String, &'static str>, Cli
     };
     timeout(WARNING_WAIT_MAX, read).await.unwrap_or_else(|_| Err(CliError::refused(TRIED, "a broker did not respond")))
 }
+
+fn warn_of_declared_password(name: &str) {
+    eprintln!(
+        "warning: {name} can still log in with the password that the brokers' configuration declares: remove it \
+         there, and restart the brokers one by one"
+    );
+}
