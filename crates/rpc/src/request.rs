@@ -92,13 +92,13 @@ impl<R: stream_wire::Request<Response: Send> + Sync> Call for KafkaRequest<R> {
     }
 }
 
-/// For [`json_content!`]. What JSON cannot express becomes empty content, which no receiver decodes.
+/// For `json_content!`. What JSON cannot express becomes empty content, which no receiver decodes.
 pub fn to_json(value: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(value).inspect_err(|error| tracing::error!("cannot encode a node message: {error}"));
     json.unwrap_or_default().into()
 }
 
-/// For [`json_content!`].
+/// For `json_content!`.
 pub fn from_json<T: DeserializeOwned>(content: &[u8]) -> Option<T> {
     serde_json::from_slice(content).ok()
 }

@@ -8,7 +8,7 @@
 //!
 //! Between commands, of every id:
 //! - `Ongoing` ⇔ it has a timeout.
-//! - `PrepareCommit` or `PrepareAbort` ⇔ it has a [`Completion`], with one request under way or one retry scheduled.
+//! - `PrepareCommit` or `PrepareAbort` ⇔ it has a `Completion`, with one request under way or one retry scheduled.
 //! - The outcome is final once the prepare record commits. No marker and no response leaves before.
 //! - No client is given epoch 32,767: that one is kept for the markers that end a transaction of epoch 32,766.
 

@@ -1,6 +1,6 @@
 //! Everything that removes, truncates or overwrites segment data. `tests/tidy` keeps those calls out of other modules.
 //!
-//! A caller states a [`Cause`] with its evidence, and gets a [`Deletion`] only for the offsets that the evidence covers. Records without a
+//! A caller states a [`Cause`] with its evidence, and gets a `Deletion` only for the offsets that the evidence covers. Records without a
 //! cause are set aside (`set_aside`). See docs/contributors/adr/2026-12-26-a-deletion-states-its-cause.md.
 
 mod dirs;

@@ -10,7 +10,7 @@
 //!   `adopt` and `server` comes next does the second rename.
 //! - Partitions are left as they are: our files are Kafka's.
 //!
-//! [`undo`] is the way back.
+//! `undo` is the way back.
 
 mod at_start;
 mod carry_out;

@@ -197,7 +197,7 @@ pub(crate) fn open(host: &dyn Host, config: &ServerConfig) -> Result<DataDir, Da
     Ok(data_dir)
 }
 
-/// As [`open`], for this cluster, and without the checks that concern only the start of a broker.
+/// As `open`, for this cluster, and without the checks that concern only the start of a broker.
 ///
 /// # Errors
 /// When a directory cannot be used.
@@ -234,7 +234,7 @@ pub(crate) fn look_for_metadata(host: &dyn Host, config: &ServerConfig) -> Resul
     if is_copied { Ok(()) } else { locate_metadata(host, config) }
 }
 
-/// As [`look_for_metadata`], also during a restore.
+/// As `look_for_metadata`, also during a restore.
 ///
 /// # Errors
 /// When the metadata log is missing or ambiguous.

@@ -1,7 +1,7 @@
 //! Consumer groups (KIP-848): the coordinator assigns partitions, and members converge on the assignment one by one.
 //!
-//! Members, epochs and assignments are durable. [`Durable`] is a function of the newest record of each key, so it does not depend on
-//! what compaction has removed. A [`Transition`] changes it only by writing a record, which it replays at once so that its next
+//! Members, epochs and assignments are durable. `Durable` is a function of the newest record of each key, so it does not depend on
+//! what compaction has removed. A `Transition` changes it only by writing a record, which it replays at once so that its next
 //! decision sees it. The shard's own replay of that record is then skipped.
 //!
 //! Between commands, for every group:

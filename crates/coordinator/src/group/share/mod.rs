@@ -1,7 +1,7 @@
 //! Share groups (KIP-932): members, their assignments, and which share partitions have state.
 //!
 //! Members share partitions, so an assignment takes effect at each member's next heartbeat, without a revocation. As in a consumer
-//! group, [`Durable`] is a function of the newest record of each key, and a transition replays each record as it writes it.
+//! group, `Durable` is a function of the newest record of each key, and a transition replays each record as it writes it.
 //!
 //! - `member epoch ≤ target epoch ≤ group epoch`.
 //! - A partition is assigned only after the share coordinator has initialized its state.

@@ -1,7 +1,7 @@
 //! Streams groups (KIP-1071): the coordinator derives tasks from the application's topology, and assigns them to its threads.
 //!
-//! As in a consumer group, [`Durable`] is a function of the newest record of each key, and a [`Transition`] changes it only by
-//! writing a record. The [`Layout`] is derived from the topology and the cluster's topics.
+//! As in a consumer group, `Durable` is a function of the newest record of each key, and a `Transition` changes it only by
+//! writing a record. The `Layout` is derived from the topology and the cluster's topics.
 //!
 //! Between commands, for every group:
 //! - `member epoch ≤ target epoch ≤ group epoch`.
