@@ -78,7 +78,8 @@ def test_the_core_and_the_parts_add_up_to_all(start, timing):
 
 def test_ci_has_every_check_of_all(start):
     checks = "^cargo|python-checks|smoke/bin"
-    ci, full = (sorted(re.sub(r"--(counts|failed-list)=\S+", "", call) for call in start(option).matching(checks)) for option in ("--ci", "--all"))
+    temporary = r"--(counts|failed-list)=\S+"
+    ci, full = (sorted(re.sub(temporary, "", call) for call in start(option).matching(checks)) for option in ("--ci", "--all"))
     assert ci == full
 
 
