@@ -165,6 +165,8 @@ def restricted_users(cluster: ProductionCluster) -> dict[str, str]:
     for role in ("owner", "viewer", "throttled"):
         cluster.allow(users[role], "--operation", "All", "--prefixed", *resources("m-"))
     cluster.allow(users["viewer"], "--operation", "Describe", "--prefixed", *resources("x-"))
+    # Describe on a group is all that a retention hold needs.
+    cluster.allow(users["viewer"], "--deny", "--operation", "Describe", "--group", "x-holder")
     cluster.allow(users["denied"], "--operation", "All", *resources("*"))
     cluster.allow(users["denied"], "--deny", "--operation", "All", "--prefixed", *resources("x-"), *resources("secret"), "--topic", "_")
 
