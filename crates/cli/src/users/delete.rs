@@ -38,12 +38,13 @@ pub struct DeleteArguments {
 
 pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
-    // Before the deletion, after which a user who deletes itself could not ask. Only a warning depends on it.
+    // Before the deletion, after which a user who deletes itself could not ask. Only warnings depend on them.
     let declared = super::declared(&client).await.unwrap_or_default();
+    let is_open = allows_everyone(&client).await;
 
     let mut results = Vec::new();
     for name in &arguments.names {
-        let advice = advice(&client, name, &arguments.connection).await;
+        let advice = advice(&client, name, is_open, &arguments.connection).await;
 
         let mut deleted: Vec<ScramMechanism> = Vec::new();
         let mut absent = None;
@@ -81,10 +82,9 @@ pub(crate) async fn run(arguments: DeleteArguments) -> Result<(), CliError> {
     if arguments.connection.is_json() { print_json(&results.into()) } else { Ok(()) }
 }
 
-/// The step that takes the rights from the user's open connections.
-async fn advice(client: &Client, name: &str, connection: &ConnectionArguments) -> String {
+/// The step that takes the rights from the user's open connections. `is_open` is what [`allows_everyone`] returned.
+async fn advice(client: &Client, name: &str, is_open: Option<bool>, connection: &ConnectionArguments) -> String {
     const RESTART: &str = "restart the brokers one by one to close the connections";
-    let is_open = allows_everyone(client).await;
     if is_open == Some(true) {
         return format!("{RESTART}, and leave its ACLs: with {ALLOW_EVERYONE_KEY}, a resource without any is open");
     }
