@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 from lib.broker import TOOLS
 from lib.ports import free_port
 from lib.process import Process
-from lib.s3_gateway import Error, Gateway, Listings, Request, exchange, signed_headers
+from lib.s3_gateway import Error, Gateway, Listings, Profile, Request, exchange, signed_headers
 from lib.secrets import STORE_ACCESS_KEY, STORE_ENVIRONMENT, STORE_SECRET_KEY
 
 ACCESS_KEY, SECRET_KEY, ENVIRONMENT = STORE_ACCESS_KEY, STORE_SECRET_KEY, STORE_ENVIRONMENT
@@ -126,6 +126,7 @@ class Bucket(ObjectStore):
         self._gateway = Gateway(minio.port, tls)
         self._gateway.start()
         self.requests = self._gateway.requests
+        self.downloads = self._gateway.downloads
         self.endpoint = f"{'https' if tls else 'http'}://127.0.0.1:{self._gateway.port}"
         self.direct_endpoint = minio.endpoint
 
@@ -168,9 +169,18 @@ class Bucket(ObjectStore):
     def start(self) -> None:
         self._gateway.start()
 
-    def delay(self, seconds: float) -> None:
-        """Adds this latency to every request."""
-        self._gateway.latency_seconds = seconds
+    def respond_like(self, profile: Profile | None) -> None:
+        self._gateway.profile = profile
+
+    def segment_bytes(self) -> tuple[int, int]:
+        """What `downloads` has of tiered segments: in all, and with each byte counted once."""
+        total, distinct, ends = 0, 0, {}
+        for one in sorted((one for one in self.downloads if one.path.endswith(".log")), key=lambda one: one.start):
+            covered = max(ends.get(one.path, 0), one.start)
+            ends[one.path] = max(covered, one.start + one.size)
+            total += one.size
+            distinct += ends[one.path] - covered
+        return total, distinct
 
     def hang(self) -> None:
         """Accepts requests and never responds."""

@@ -27,6 +27,30 @@ Error = tuple[int, str]
 TRANSIENT_ERRORS = [(500, "InternalError"), (503, "SlowDown"), (0, "")]
 # The request gets no response, and its connection stays open.
 UNANSWERED: Error = (-1, "")
+# The same after half of the response's body.
+STALLED_BODY: Error = (-2, "")
+
+
+@dataclass(frozen=True)
+class Profile:
+    """How a bucket responds. The defaults are those of a large cloud's, from the same region."""
+
+    first_byte_seconds: tuple[float, float] = (0.03, 0.1)
+    # For each request: with the first byte, 8 MiB take 400 ms.
+    bytes_per_second: float = 25e6
+    # The shares of requests that get a 503, and no response.
+    throttled: float = 0.01
+    stalled: float = 0.001
+
+    def error(self) -> Error | None:
+        return random.choices([(503, "SlowDown"), UNANSWERED, None], [self.throttled, self.stalled, 1 - self.throttled - self.stalled])[0]
+
+
+@dataclass(frozen=True)
+class Download:
+    path: str
+    start: int
+    size: int
 
 
 @dataclass
@@ -97,8 +121,8 @@ class Gateway:
         self.upstream_port, self.host, self.port, self.tls = upstream_port, host, free_port(), tls
         self.requests: list[tuple[str, str]] = []
         self.hangs = False
-        # Added to every request, for benchmarks.
-        self.latency_seconds = 0.0
+        self.profile: Profile | None = None
+        self.downloads: list[Download] = []
         self.ignores_if_none_match = False
         # For each PUT that is to be stored and answered with 500: a text that its path contains.
         self.false_failures: list[str] = []
@@ -142,6 +166,8 @@ class Gateway:
     def error_for(self, request: Request) -> Error | None:
         if random.random() < FAULT_RATE:
             return random.choice(TRANSIENT_ERRORS)
+        if self.profile and (error := self.profile.error()):
+            return error
         with self.lock:
             return self.refusal(request) if self.refusal else None
 
@@ -198,9 +224,11 @@ class _Handler(BaseHTTPRequestHandler):
             self.rfile.read()
             self.close_connection = True
             return
-        time.sleep(gateway.latency_seconds)
+        if profile := gateway.profile:
+            time.sleep(random.uniform(*profile.first_byte_seconds) + size / profile.bytes_per_second)
         headers = {name.lower(): text for name, text in self.headers.items()}
-        if error := gateway.error_for(Request(self.command, self.path, headers)):
+        error = gateway.error_for(Request(self.command, self.path, headers))
+        if error and error != STALLED_BODY:
             if error == UNANSWERED:
                 self.rfile.read()
                 self.close_connection = True
@@ -227,6 +255,14 @@ class _Handler(BaseHTTPRequestHandler):
             self.close_connection = True
             return
         kept = [(name, text) for name, text in response.getheaders() if name.lower() not in ("connection", "transfer-encoding")]
+        if error == STALLED_BODY:
+            self.respond(response.status, kept, content[: len(content) // 2])
+            self.rfile.read()
+            self.close_connection = True
+            return
+        if self.command == "GET" and response.status in (200, 206):
+            start = re.search(r"\d+", response.getheader("content-range", "0"))[0]
+            gateway.downloads.append(Download(self.path, int(start), len(content)))
         self.respond(response.status, kept + ([("content-length", str(len(content)))] if response.chunked else []), content)
 
     def refuse(self, status: int, code: str) -> None:
@@ -243,6 +279,8 @@ class _Handler(BaseHTTPRequestHandler):
         for name, text in headers:
             self.send_header(name, text)
         self.end_headers()
+        if profile := self.server.gateway.profile:
+            time.sleep(len(content) / profile.bytes_per_second)
         self.wfile.write(content)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
