@@ -18,7 +18,9 @@ use super::{RemoteReader, Source};
 use crate::StoreError;
 
 const POSITIONS_MAX: usize = 10_000;
-const LOOKUPS_MAX: usize = 64;
+/// Lookups that wait for their turn or run, and those that run.
+const LOOKUPS_MAX: usize = 512;
+pub(super) const RUNNING_MAX: usize = 64;
 const IDLE_MAX: Duration = Duration::from_secs(300);
 
 /// What follows a position in the store.
@@ -97,6 +99,7 @@ impl RemoteReader {
             if self.0.state.lock().positions.begin(source, *offset, now) {
                 let (reader, source, offset, running) = (self.clone(), source.clone(), *offset, running.clone());
                 self.0.store.spawn(async move {
+                    let _permit = reader.0.backlog_lookups.acquire().await;
                     let found = reader.first_record(&source, offset).await.ok();
                     reader.0.state.lock().positions.finish(&source, offset, found);
                     drop(running);

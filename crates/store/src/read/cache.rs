@@ -4,7 +4,9 @@
 //! cached + loading <= bytes_max          for a chunk that a Fetch needs now
 //! cached + loading <= bytes_max / 2      for read-ahead
 //! ```
-//! A chunk is protected from eviction until it has been read, so many readers take turns instead of evicting each other's downloads.
+//! Chunks that their reader has passed are evicted first. Any other yields only to a Fetch that has no other room, or,
+//! once it seems abandoned, to the read-ahead of a fast reader. A short protection lets too many readers take turns.
+//!
 //! The cache is used without a manifest or an index: a chunk is found by offset. The records at an offset change only with a new
 //! leader epoch, which is part of the key.
 
@@ -17,6 +19,7 @@ use stream_types::{LeaderEpoch, Offset};
 use tokio::time::Instant;
 
 use super::chunk::Chunk;
+use super::speed::Speed;
 use crate::StoreError;
 
 /// Concurrent downloads. Read-ahead gets half.
@@ -27,7 +30,13 @@ const ENTRY_BYTES_MIN: usize = 32 * 1024;
 const UNREAD_PROTECTION: Duration = Duration::from_secs(2);
 /// And after it was read to its end: a Fetch may read again before it responds.
 const READ_PROTECTION: Duration = Duration::from_millis(50);
-const IDLE_MAX: Duration = Duration::from_secs(30);
+/// A chunk that was not used for so long yields to the read-ahead of a reader with [`FAST_BYTES`].
+const ABANDONED_AFTER: Duration = Duration::from_secs(10);
+const FAST_BYTES: usize = 2 * 1024 * 1024;
+/// How long a chunk stays after its reader has passed it, for other readers.
+const PASSED_IDLE_MAX: Duration = Duration::from_secs(30);
+/// And before that. A slow reader of many partitions returns to each only rarely.
+const IDLE_MAX: Duration = Duration::from_secs(300);
 /// The pause between attempts after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// After a refusal the cache is not searched for room again for this long.
@@ -49,6 +58,26 @@ pub(super) enum Purpose {
     ReadAhead,
 }
 
+/// A download that is wanted.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Load {
+    pub(super) key: Key,
+    /// A segment may end earlier.
+    pub(super) size: usize,
+    pub(super) purpose: Purpose,
+    pub(super) speed: Speed,
+}
+
+/// How far the reader of a chunk has come, in the order of eviction.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Progress {
+    /// A later read began behind it.
+    Passed,
+    /// A read has reached its end, but the reader may have used only a part.
+    Returned,
+    Unread,
+}
+
 #[derive(Clone, Debug)]
 pub(super) enum Content {
     /// With the error of the previous attempt.
@@ -61,10 +90,12 @@ pub(super) enum Content {
 pub(super) struct Entry {
     pub(super) content: Content,
     /// Known once the index is.
-    pub(super) end: Option<Offset>,
-    /// The size that was requested; a segment may end earlier.
-    pub(super) size: usize,
+    end: Option<Offset>,
     bytes: usize,
+    progress: Progress,
+    /// The bytes before the furthest offset at which a read has begun.
+    passed_bytes: usize,
+    speed: Speed,
     used: Instant,
     /// Until then it is neither evicted nor retried.
     protected_until: Instant,
@@ -81,11 +112,23 @@ pub(super) struct ChunkCache {
 impl Entry {
     pub(super) fn note_read(&mut self, now: Instant, to_end: bool) {
         self.used = now;
+        self.progress = if to_end { Progress::Returned } else { Progress::Unread };
         self.protected_until = now + if to_end { READ_PROTECTION } else { UNREAD_PROTECTION };
     }
 
     pub(super) fn may_retry(&self, now: Instant) -> bool {
         matches!(self.content, Content::Failed(_)) && now >= self.protected_until
+    }
+
+    /// Notes that a read begins at `offset`, and returns how many bytes that passes for the first time.
+    fn pass(&mut self, offset: Offset) -> usize {
+        let passed = self.bytes_below(offset).saturating_sub(self.passed_bytes);
+        self.passed_bytes += passed;
+        passed
+    }
+
+    fn bytes_below(&self, offset: Offset) -> usize {
+        if let Content::Loaded(chunk) = &self.content { chunk.bytes_below(offset) } else { 0 }
     }
 
     fn is_evictable(&self, now: Instant) -> bool {
@@ -100,14 +143,75 @@ impl ChunkCache {
         (first.offset == key.offset || entry.end.is_some_and(|end| key.offset < end)).then_some(entry)
     }
 
-    /// Reserves room for a download, or returns false. The caller drops `evicted` outside its lock.
-    pub(super) fn begin_load(
+    /// Notes that a read begins at `key`. Returns the speed of its reader, and whether that has advanced.
+    pub(super) fn advance_to(&mut self, key: Key, now: Instant) -> (Speed, bool) {
+        let neighbours = [Key { offset: key.offset.plus(-1), ..key }, key];
+        let known = neighbours.into_iter().filter_map(|key| Some(self.find(key)?.speed));
+        let mut speed = known.max_by_key(|speed| speed.at).unwrap_or(Speed::zero(now));
+
+        let mut passed = 0;
+        let mut reached = key.offset;
+        for (first, entry) in self.entries.range_mut(Key { offset: Offset(i64::MIN), ..key }..key).rev() {
+            match entry.end {
+                Some(end) if end > key.offset => {}
+                // An unread one may be that of another reader, which follows this one.
+                Some(end) if end >= reached && entry.progress == Progress::Returned => {
+                    entry.progress = Progress::Passed
+                }
+                _ => break,
+            }
+            passed += entry.pass(key.offset);
+            reached = first.offset;
+        }
+
+        speed.advance(passed, now);
+        for key in neighbours {
+            if let Some(entry) = self.find(key) {
+                entry.speed = speed;
+            }
+        }
+        (speed, passed > 0)
+    }
+
+    /// Hands `speed` on to the consecutive chunks from `key` on, and keeps them from seeming abandoned. Returns where
+    /// they end and their size; `None` if that is not known yet, or if `unread_max` of them are unread.
+    pub(super) fn keep_ahead(
         &mut self,
-        key: Key,
-        (size, purpose): (usize, Purpose),
-        (now, bytes_max): (Instant, usize),
-        evicted: &mut Vec<Entry>,
-    ) -> bool {
+        mut key: Key,
+        unread_max: usize,
+        speed: Speed,
+        now: Instant,
+    ) -> Option<(Offset, usize)> {
+        let mut bytes = 0;
+        let mut unread = 0;
+        while unread < unread_max {
+            let Some(entry) = self.find(key) else { return Some((key.offset, bytes)) };
+            entry.speed = speed;
+            entry.used = now;
+            unread += usize::from(entry.progress != Progress::Returned);
+            bytes += entry.bytes.saturating_sub(entry.bytes_below(key.offset));
+            key.offset = entry.end.filter(|end| *end > key.offset)?;
+        }
+        None
+    }
+
+    /// Where the next entry after `key` begins.
+    pub(super) fn next_start(&self, key: Key) -> Option<Offset> {
+        let later = Key { offset: key.offset.plus(1), ..key }..=Key { offset: Offset(i64::MAX), ..key };
+        self.entries.range(later).next().map(|(next, _)| next.offset)
+    }
+
+    /// The number of partitions that have a reader.
+    pub(super) fn partitions_in_use(&self) -> usize {
+        let in_use = self.entries.iter().filter(|(_, entry)| entry.progress == Progress::Unread);
+        let mut partitions: Vec<PartitionKey> = in_use.map(|(key, _)| key.partition).collect();
+        partitions.dedup();
+        partitions.len()
+    }
+
+    /// Reserves room for a download, or returns false. The caller drops `evicted` outside its lock.
+    pub(super) fn begin_load(&mut self, load: Load, now: Instant, bytes_max: usize, evicted: &mut Vec<Entry>) -> bool {
+        let Load { key, size, purpose, speed } = load;
         let part = if purpose == Purpose::Fetch { 1 } else { 2 };
         if self.loads >= LOADS_MAX / part || self.full_until.is_some_and(|until| now < until) {
             return false;
@@ -117,16 +221,32 @@ impl ChunkCache {
             Some(_) => return false,
             None => None,
         };
+
         let bytes = size.max(ENTRY_BYTES_MIN);
-        self.evict(now, (bytes_max / 2).saturating_sub(bytes), evicted);
+        let is_spare = |entry: &Entry| {
+            entry.progress == Progress::Passed || (speed.bytes >= FAST_BYTES && now >= entry.used + ABANDONED_AFTER)
+        };
+        self.evict(now, (bytes_max / 2).saturating_sub(bytes), is_spare, evicted);
+        if purpose == Purpose::Fetch {
+            self.evict(now, bytes_max.saturating_sub(bytes), |_| true, evicted);
+        }
         let is_alone = purpose == Purpose::Fetch && self.bytes == 0;
         if self.bytes + bytes > bytes_max / part && !is_alone {
             self.full_until = (purpose == Purpose::Fetch).then(|| now + FULL_BACKOFF);
             return false;
         }
+
         self.remove(&key);
-        let entry =
-            Entry { content: Content::Loading(previous), end: None, size, bytes, used: now, protected_until: now };
+        let entry = Entry {
+            content: Content::Loading(previous),
+            end: None,
+            bytes,
+            progress: Progress::Unread,
+            passed_bytes: 0,
+            speed,
+            used: now,
+            protected_until: now,
+        };
         self.entries.insert(key, entry);
         self.bytes += bytes;
         self.loads += 1;
@@ -151,13 +271,18 @@ impl ChunkCache {
         };
         let entry = self.update(key, end, bytes);
         (entry.content, entry.used, entry.protected_until) = (content, now, now + protection);
+        // A reader that waits for the store is not slow.
+        entry.speed.at = now;
     }
 
     pub(super) fn expire(&mut self, now: Instant, bytes_max: usize) -> Vec<Entry> {
-        let is_idle = |entry: &Entry| entry.is_evictable(now) && now >= entry.used + IDLE_MAX;
+        let is_idle = |entry: &Entry| {
+            let is_awaited = entry.progress != Progress::Passed && matches!(entry.content, Content::Loaded(_));
+            entry.is_evictable(now) && now >= entry.used + if is_awaited { IDLE_MAX } else { PASSED_IDLE_MAX }
+        };
         let idle: Vec<Key> = self.entries.iter().filter(|(_, entry)| is_idle(entry)).map(|(key, _)| *key).collect();
         let mut evicted = idle.iter().filter_map(|key| self.remove(key)).collect();
-        self.evict(now, bytes_max, &mut evicted);
+        self.evict(now, bytes_max, |_| true, &mut evicted);
         evicted
     }
 
@@ -177,15 +302,15 @@ impl ChunkCache {
         entry
     }
 
-    /// Evicts down to `bytes_max` as far as it can, the longest unprotected first.
-    fn evict(&mut self, now: Instant, bytes_max: usize, evicted: &mut Vec<Entry>) {
+    /// Evicts down to `bytes_max` as far as it can, by their progress, and then the least recently used.
+    fn evict(&mut self, now: Instant, bytes_max: usize, may_evict: impl Fn(&Entry) -> bool, evicted: &mut Vec<Entry>) {
         if self.bytes <= bytes_max {
             return;
         }
-        let evictable = self.entries.iter().filter(|(_, entry)| entry.is_evictable(now));
-        let mut keys: Vec<(Instant, Key)> = evictable.map(|(key, entry)| (entry.protected_until, *key)).collect();
+        let evictable = self.entries.iter().filter(|(_, entry)| entry.is_evictable(now) && may_evict(entry));
+        let mut keys: Vec<_> = evictable.map(|(key, entry)| (entry.progress, entry.used, *key)).collect();
         keys.sort_unstable();
-        for (_, key) in keys {
+        for (.., key) in keys {
             if self.bytes > bytes_max {
                 evicted.extend(self.remove(&key));
             }
@@ -214,7 +339,12 @@ mod tests {
 
     /// Loads 100 offsets into a cache for four chunks.
     fn load(cache: &mut ChunkCache, key: Key, purpose: Purpose, now: Instant) -> bool {
-        let is_admitted = cache.begin_load(key, (SIZE, purpose), (now, 4 * SIZE), &mut Vec::new());
+        load_at(0, cache, key, purpose, now)
+    }
+
+    fn load_at(speed: usize, cache: &mut ChunkCache, key: Key, purpose: Purpose, now: Instant) -> bool {
+        let load = Load { key, size: SIZE, purpose, speed: Speed { bytes: speed, at: now } };
+        let is_admitted = cache.begin_load(load, now, 4 * SIZE, &mut Vec::new());
         if is_admitted {
             cache.finish_load(key, Ok(Chunk::empty(key.offset.plus(100))), now);
         }
@@ -246,10 +376,32 @@ mod tests {
     }
 
     #[test]
+    fn read_ahead_evicts_only_what_is_passed_or_abandoned() {
+        let mut cache = ChunkCache::default();
+        let began = Instant::now();
+        for offset in [0, 100] {
+            assert!(load(&mut cache, key(0, offset), Purpose::Fetch, began));
+        }
+        cache.find(key(0, 0)).expect("cached").note_read(began, true);
+
+        let soon = began + ABANDONED_AFTER / 2;
+        assert!(!load_at(FAST_BYTES, &mut cache, key(1, 0), Purpose::ReadAhead, soon));
+        cache.advance_to(key(0, 100), soon);
+        assert!(load(&mut cache, key(1, 0), Purpose::ReadAhead, soon));
+        assert!(cache.find(key(0, 100)).is_some());
+
+        let late = began + ABANDONED_AFTER;
+        assert!(!load(&mut cache, key(2, 0), Purpose::ReadAhead, late), "slow readers would evict each other");
+        assert!(load_at(FAST_BYTES, &mut cache, key(2, 0), Purpose::ReadAhead, late));
+        assert!(cache.find(key(0, 100)).is_none());
+    }
+
+    #[test]
     fn a_retry_waits_for_the_backoff_and_keeps_the_error() {
         let (mut cache, now) = (ChunkCache::default(), Instant::now());
         let begin = |cache: &mut ChunkCache| {
-            cache.begin_load(key(0, 0), (SIZE, Purpose::Fetch), (now, 4 * SIZE), &mut Vec::new())
+            let load = Load { key: key(0, 0), size: SIZE, purpose: Purpose::Fetch, speed: Speed::zero(now) };
+            cache.begin_load(load, now, 4 * SIZE, &mut Vec::new())
         };
         assert!(begin(&mut cache));
         assert!(!begin(&mut cache));

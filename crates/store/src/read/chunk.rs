@@ -91,6 +91,11 @@ impl Chunk {
         size_of_val(&self.ends[..]) + size_of_val(&self.aborted[..])
     }
 
+    /// The size of its batches below `offset`.
+    pub(super) fn bytes_below(&self, offset: Offset) -> usize {
+        self.ends[..self.ends.partition_point(|end| end.offset <= offset)].last().map_or(0, |end| end.position)
+    }
+
     /// Whole batches within `offsets`, from the one that holds their start. With `min_one` the first may exceed `bytes_max`.
     pub(super) fn take(&self, offsets: Range<Offset>, bytes_max: usize, min_one: bool) -> Taken {
         let (before, rest) = self.ends.split_at(self.ends.partition_point(|end| end.offset <= offsets.start));

@@ -9,21 +9,25 @@ use stream_log::AbortedTransaction;
 use stream_types::Offset;
 use tokio::time::Instant;
 
-use super::cache::{ChunkCache, Content, Key, Purpose};
+use super::cache::{ChunkCache, Content, Key, Load, Purpose};
 use super::chunk::Chunk;
 use super::download::span;
 use super::{RemoteReader, Source};
 use crate::StoreError;
 
-/// A reader's first download is as large as its Fetch, within these sizes. Read-ahead doubles it.
+/// A download has what its reader passes in a second, within these sizes.
 const CHUNK_BYTES_MIN: usize = 128 * 1024;
 const CHUNK_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// A chunk takes at most this part of the cache.
+/// For a new or slow reader it is as large as the Fetch, up to this size.
+const SLOW_CHUNK_BYTES_MAX: usize = 1024 * 1024;
+/// A chunk takes at most this part of the cache, and leaves room for three chunks of each partition in use.
 const CHUNK_PART: usize = 8;
-/// Chunks of a sequential reader, including the one that it is in.
+const CHUNKS_PER_PARTITION: usize = 3;
+/// Read-ahead keeps so many seconds of a reader's speed in the cache, in at most so many chunks.
+const READ_AHEAD_SECONDS: usize = 3;
 const READ_AHEAD_CHUNKS: usize = 4;
-/// Smaller reads within a chunk are taken for random access.
-const SEQUENTIAL_BYTES_MIN: usize = 128 * 1024;
+/// And this much for the slowest.
+const READ_AHEAD_BYTES_MIN: usize = 64 * 1024;
 /// How often a waiting reader looks for room in the cache, or whether it may retry.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -88,10 +92,19 @@ impl RemoteReader {
         }
         let end = request.bound.min(source.range.end).min(source.log.local_start());
         let now = Instant::now();
+        let (speed, has_advanced) = self.0.state.lock().chunks.advance_to(key(source, request.offset), now);
+        let size = speed.bytes.max(request.bytes_max.min(SLOW_CHUNK_BYTES_MAX));
+        let load = |offset, purpose| Load { key: key(source, offset), size, purpose, speed };
+
         let cached = read_cached(&mut self.0.state.lock().chunks, source, request, end, now);
         if cached.records.len > 0 || cached.is_full {
-            if cached.records.len >= SEQUENTIAL_BYTES_MIN || cached.has_passed_a_chunk {
-                self.read_ahead(source, cached.next, end, request.bytes_max, now);
+            // A first read may be random access, and gets no read-ahead.
+            let wanted = (READ_AHEAD_SECONDS * speed.bytes).max(if has_advanced { READ_AHEAD_BYTES_MIN } else { 0 });
+            let ahead =
+                self.0.state.lock().chunks.keep_ahead(key(source, request.offset), READ_AHEAD_CHUNKS, speed, now);
+            // One download for each read: the next one begins where the index says that this one ends.
+            if let Some((next, _)) = ahead.filter(|(next, bytes)| *next < end && *bytes < wanted) {
+                self.start_load(source, load(next, Purpose::ReadAhead), now);
             }
             return Ok(RemoteRead::Records(cached.records));
         }
@@ -101,8 +114,8 @@ impl RemoteReader {
         if cached.next >= end {
             return Ok(RemoteRead::Local(cached.next));
         }
-        let key = key(source, cached.next);
-        let (error, is_loading, is_due) = match self.0.state.lock().chunks.find(key) {
+
+        let (error, is_loading, is_due) = match self.0.state.lock().chunks.find(key(source, cached.next)) {
             None => (None, true, true),
             Some(entry) => match &entry.content {
                 Content::Failed(error) => (Some(error.clone()), entry.may_retry(now), entry.may_retry(now)),
@@ -112,7 +125,7 @@ impl RemoteReader {
             },
         };
         if is_due {
-            self.start_load(source, key, request.bytes_max, Purpose::Fetch, now);
+            self.start_load(source, load(cached.next, Purpose::Fetch), now);
         }
         Err(Unavailable { error, is_loading, generation })
     }
@@ -146,28 +159,15 @@ impl RemoteReader {
         }
     }
 
-    /// Starts at most one download: the next one begins where the index says that this one ends.
-    fn read_ahead(&self, source: &Source, mut offset: Offset, end: Offset, mut size: usize, now: Instant) {
-        for _ in 0..READ_AHEAD_CHUNKS {
-            if offset >= end {
-                return;
-            }
-            let key = key(source, offset);
-            let found = self.0.state.lock().chunks.find(key).map(|entry| (entry.end, entry.size));
-            match found {
-                Some((Some(end), its_size)) => (offset, size) = (end, its_size),
-                Some((None, _)) => return,
-                None => return self.start_load(source, key, size.saturating_mul(2), Purpose::ReadAhead, now),
-            }
-        }
-    }
-
-    fn start_load(&self, source: &Source, key: Key, size: usize, purpose: Purpose, now: Instant) {
+    fn start_load(&self, source: &Source, load: Load, now: Instant) {
         let bytes_max = self.chunk_bytes_max();
         let per_second = self.0.rate.get().map_or(usize::MAX, |rate| usize::try_from(rate).unwrap_or(usize::MAX));
-        let size = size.min(bytes_max / CHUNK_PART).min(per_second).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+        let part = CHUNK_PART.max(CHUNKS_PER_PARTITION * self.0.state.lock().chunks.partitions_in_use());
+        let size = load.size.min(bytes_max / part).min(per_second).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
+        let key = load.key;
+
         let mut evicted = Vec::new();
-        if !self.0.state.lock().chunks.begin_load(key, (size, purpose), (now, bytes_max), &mut evicted) {
+        if !self.0.state.lock().chunks.begin_load(Load { size, ..load }, now, bytes_max, &mut evicted) {
             return;
         }
         self.start_expiry();
@@ -189,7 +189,12 @@ impl RemoteReader {
         let manifest = self.manifest(source).await?;
         let Some(segment) = manifest.segment_from(key.offset) else { return Ok(Chunk::empty(source.range.end)) };
         let index = self.index(source.key, segment).await?;
-        let span = span(source.key, segment, &index, key.offset, size)?;
+
+        // The download ends where the cache continues, at the first index entry that leaves no gap.
+        let cached = self.0.state.lock().chunks.next_start(key).unwrap_or(segment.end);
+        let stop = index.entries.get(index.entries.partition_point(|entry| entry.offset < cached));
+        let uncached = stop.map_or(segment.size, |stop| stop.position).saturating_sub(index.position_of(key.offset));
+        let span = span(source.key, segment, &index, key.offset, size.min(uncached as usize))?;
         let bytes = span.positions.end - span.positions.start;
         self.0.state.lock().chunks.plan_load(key, span.offsets.end, bytes as usize);
         self.0.rate.admit(bytes).await;
@@ -204,13 +209,11 @@ struct Cached {
     records: RemoteRecords,
     next: Offset,
     is_full: bool,
-    has_passed_a_chunk: bool,
 }
 
 /// Takes batches from consecutive chunks.
 fn read_cached(chunks: &mut ChunkCache, source: &Source, request: ReadRequest, end: Offset, now: Instant) -> Cached {
-    let mut cached =
-        Cached { records: RemoteRecords::default(), next: request.offset, is_full: false, has_passed_a_chunk: false };
+    let mut cached = Cached { records: RemoteRecords::default(), next: request.offset, is_full: false };
     while cached.next < end
         && !cached.is_full
         && let Some(entry) = chunks.find(key(source, cached.next))
@@ -227,7 +230,6 @@ fn read_cached(chunks: &mut ChunkCache, source: &Source, request: ReadRequest, e
             records.parts.push(taken.bytes);
         }
         (cached.next, cached.is_full) = (taken.next, taken.is_full);
-        cached.has_passed_a_chunk |= is_done;
     }
     cached.records.aborted.sort_by_key(|aborted| aborted.first_offset);
     cached.records.aborted.dedup_by_key(|aborted| aborted.first_offset);

@@ -15,6 +15,7 @@ mod fetch;
 mod indexes;
 mod lookup;
 mod rate;
+mod speed;
 mod stored;
 
 use std::fmt::Debug;
@@ -28,7 +29,7 @@ use parking_lot::Mutex;
 use stream_log::LogReader;
 use stream_remote::tier::PartitionKey;
 use stream_types::TieredRange;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
 use self::backlog::Positions;
@@ -106,6 +107,7 @@ struct Shared {
     memory: Arc<dyn ReadMemory>,
     state: Mutex<State>,
     rate: Rate,
+    backlog_lookups: Semaphore,
     /// Counts finished loads; see [`RemoteReader::loaded`].
     generation: AtomicU64,
     loaded: Notify,
@@ -135,6 +137,7 @@ impl RemoteReader {
             memory,
             state,
             rate,
+            backlog_lookups: Semaphore::new(backlog::RUNNING_MAX),
             generation,
             loaded,
             requests,

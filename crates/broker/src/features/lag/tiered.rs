@@ -9,8 +9,9 @@ use stream_store::read::RemoteBacklog;
 use super::Lag;
 use super::unread::Unread;
 
-/// How long one measurement waits for the store. Slower lookups serve a later one.
-const WAIT_MAX: Duration = Duration::from_millis(250);
+/// How long one measurement waits for the store: a lookup takes up to three requests in a row. A slower one serves a
+/// later measurement, but only if the group has not moved.
+const WAIT_MAX: Duration = Duration::from_millis(750);
 
 /// Where the oldest unread record is.
 #[derive(Clone, Copy, Debug)]
