@@ -303,6 +303,8 @@ pub struct ServerConfig {
     pub backup_interval: Option<Duration>,
     /// `hanzo.backup.continuous.interval.ms`, if `hanzo.backup.continuous` is on.
     pub backup_tail_interval: Option<Duration>,
+    /// No key sets this. A simulation makes the tail's objects small, so that its rounds have several.
+    pub backup_tail_object_bytes: Option<usize>,
     /// `hanzo.backup.retention.ms`.
     pub backup_retention: Duration,
     /// `hanzo.http.listener`; none for off.

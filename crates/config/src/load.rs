@@ -342,6 +342,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
         backup_interval: backup_interval(reader)?,
         backup_tail_interval: backup_tail_interval(reader)?,
+        backup_tail_object_bytes: None,
         backup_retention: millis(reader, "hanzo.backup.retention.ms")?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,

@@ -8,7 +8,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchHeader, BatchIter, HEADER_BYTES};
 use stream_types::Offset;
 
@@ -82,7 +82,13 @@ impl LogSlice {
             return Ok(bytes.clone());
         }
 
-        let mut out = BytesMut::with_capacity(self.len);
+        let mut out = Vec::with_capacity(self.len);
+        self.append_to(&mut out)?;
+        Ok(out.into())
+    }
+
+    /// The same into a buffer of the caller. After an error, what was appended is undefined.
+    pub fn append_to(&self, out: &mut Vec<u8>) -> io::Result<()> {
         for part in &self.parts {
             match part {
                 SlicePart::Bytes(bytes) => out.extend_from_slice(bytes),
@@ -93,7 +99,7 @@ impl LogSlice {
                 }
             }
         }
-        Ok(out.freeze())
+        Ok(())
     }
 
     fn push(&mut self, bytes: &Bytes) {

@@ -1,6 +1,7 @@
 //! Walking a segment's batches in order.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,26 +33,26 @@ pub(crate) struct Scanner {
     end: u64,
     chunk: usize,
     buffer: Vec<u8>,
-    /// How much of `buffer` holds bytes of the file.
-    filled: usize,
+    /// The part of `buffer` that holds bytes of the file.
+    filled: Range<usize>,
     buffer_at: u64,
 }
 
 impl Scanner {
     /// Walks from `position` up to `end`, which has to be at most the file's length.
     pub(crate) fn new(file: Arc<dyn DiskFile>, position: u64, end: u64, chunk: usize) -> Scanner {
-        Scanner { file, position, end, chunk, buffer: Vec::new(), filled: 0, buffer_at: position }
+        Scanner { file, position, end, chunk, buffer: Vec::new(), filled: 0..0, buffer_at: position }
     }
 
-    /// Walks `bytes`, which were read from `file` at `position`, without reading them again.
-    pub(crate) fn of_bytes(file: Arc<dyn DiskFile>, position: u64, bytes: Vec<u8>) -> Scanner {
-        let filled = bytes.len();
-        Scanner { file, position, end: position + filled as u64, chunk: 0, buffer: bytes, filled, buffer_at: position }
+    /// Walks `buffer[start..]`, which was read from `file` at `position`, without reading it again.
+    pub(crate) fn of_bytes(file: Arc<dyn DiskFile>, position: u64, buffer: Vec<u8>, start: usize) -> Scanner {
+        let filled = start..buffer.len();
+        Scanner { file, position, end: position + filled.len() as u64, chunk: 0, buffer, filled, buffer_at: position }
     }
 
     /// Exchanges the buffer, so that a caller can use one for many walks.
     pub(crate) fn swap_buffer(&mut self, buffer: Vec<u8>) -> Vec<u8> {
-        self.filled = 0;
+        self.filled = 0..0;
         std::mem::replace(&mut self.buffer, buffer)
     }
 
@@ -109,15 +110,15 @@ impl Scanner {
     /// At most `len` bytes from the position, fewer where the walk ends.
     fn peek(&mut self, len: usize) -> io::Result<&[u8]> {
         let len = len.min(usize::try_from(self.end - self.position).unwrap_or(usize::MAX));
-        let buffer_end = self.buffer_at + self.filled as u64;
+        let buffer_end = self.buffer_at + self.filled.len() as u64;
         if self.position < self.buffer_at || self.position + len as u64 > buffer_end {
             let wanted = (len.max(self.chunk) as u64).min(self.end - self.position) as usize;
             self.buffer.resize(wanted.max(self.buffer.len()), 0);
-            (self.buffer_at, self.filled) = (self.position, 0);
-            self.filled = read_up_to(&*self.file, &mut self.buffer[..wanted], self.position)?;
+            (self.buffer_at, self.filled) = (self.position, 0..0);
+            self.filled = 0..read_up_to(&*self.file, &mut self.buffer[..wanted], self.position)?;
         }
-        let start = (self.position - self.buffer_at) as usize;
-        let end = self.filled.min(start + len);
+        let start = self.filled.start + (self.position - self.buffer_at) as usize;
+        let end = self.filled.end.min(start + len);
         Ok(self.buffer.get(start..end).unwrap_or_default())
     }
 }

@@ -83,7 +83,8 @@ impl LogReader {
         verified
     }
 
-    /// As [`LogReader::verify`], for the `bytes` of a range that the caller has just read. Returns them.
+    /// As [`LogReader::verify`], for a range that the caller has just read into `buffer[start..]`. Returns how many of
+    /// its bytes are verified: it may end within a batch, or its segment may have been replaced.
     ///
     /// # Errors
     /// What is wrong with the first batch that is damaged.
@@ -92,11 +93,13 @@ impl LogReader {
         offset: Offset,
         file: &Arc<dyn DiskFile>,
         position: u64,
-        bytes: Vec<u8>,
-    ) -> Result<Vec<u8>, RangeError> {
-        let mut scanner = Scanner::of_bytes(Arc::clone(file), position, bytes);
-        self.verify_range(offset, file, &mut scanner)?;
-        Ok(scanner.swap_buffer(Vec::new()))
+        buffer: &mut Vec<u8>,
+        start: usize,
+    ) -> Result<usize, RangeError> {
+        let mut scanner = Scanner::of_bytes(Arc::clone(file), position, std::mem::take(buffer), start);
+        let verified = self.verify_range(offset, file, &mut scanner);
+        *buffer = scanner.swap_buffer(Vec::new());
+        verified.map(|_| (scanner.position() - position) as usize)
     }
 
     fn verify_range(

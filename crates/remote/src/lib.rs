@@ -2,5 +2,6 @@
 
 pub mod archive;
 pub mod backup;
+pub mod buffers;
 pub mod claim;
 pub mod tier;

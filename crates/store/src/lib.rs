@@ -12,6 +12,7 @@ mod client;
 mod concurrent;
 mod config;
 mod error;
+mod get;
 mod list;
 mod multipart;
 mod owner;

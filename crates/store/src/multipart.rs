@@ -10,6 +10,7 @@ use object_store::{MultipartUpload, ObjectStoreExt, PutPayload};
 
 use crate::client::{Bucket, Client};
 use crate::error::StoreError;
+use crate::retry::Attempts;
 use crate::root::Root;
 use crate::runtime::{RUNTIME, Scoped};
 use crate::store::Store;
@@ -106,7 +107,7 @@ impl Object {
             let request = send(self.bucket.s3(self.has_checksum), self.path.clone(), arguments.clone());
             self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
         };
-        let result = Box::pin(self.root.retry_transient(attempt)).await;
+        let result = Box::pin(self.root.retry_transient(Attempts::MANY, attempt)).await;
         if result.as_ref().is_err_and(StoreError::is_bad_request) {
             self.bucket.parts_have_checksum.store(!self.has_checksum, Ordering::Relaxed);
         }

@@ -1,9 +1,12 @@
 //! Retries: endless ones around the steps of a task, and a few around one request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::error::StoreError;
 use crate::root::Root;
@@ -12,24 +15,71 @@ use crate::store::Store;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// Attempts of one request. The pauses between them add up to 11 seconds.
-const ATTEMPTS_MAX: u32 = 8;
-/// How many of them may time out.
-const TIMEOUTS_MAX: u32 = 3;
 /// A request is sent again after this time, and a second for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
-const RESEND_AFTER: Duration = Duration::from_secs(2);
+pub(crate) const RESEND_AFTER: Duration = Duration::from_secs(2);
 const UPLOAD_BYTES_PER_SECOND_MIN: f64 = 1024.0 * 1024.0;
+/// For a large read that no client waits for. Many of those run at once, and may have filled the link.
+pub(crate) const BULK_RESEND_AFTER: Duration = Duration::from_secs(10);
 
-/// Makes further attempts beside one that has no response, and returns the first success, or the outcome of the first attempt.
-/// That an object is missing counts as a success.
-///
-/// That one is not cancelled, so a slow store still gets every object, and an outage is reported as soon as without this.
+/// How often one request is attempted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempts {
+    total: u32,
+    /// How many of them may time out.
+    timeouts: u32,
+}
+
+impl Attempts {
+    /// The pauses add up to 11 seconds.
+    pub(crate) const MANY: Attempts = Attempts { total: 8, timeouts: 3 };
+    /// The pauses add up to 0.3 seconds, so an outage still fails promptly.
+    const FEW: Attempts = Attempts { total: 3, timeouts: 1 };
+    const ONE: Attempts = Attempts { total: 1, timeouts: 1 };
+}
+
+/// When the store last sent something. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Activity(Arc<Mutex<Instant>>);
+
+impl Activity {
+    pub(crate) fn new() -> Activity {
+        Activity(Arc::new(Mutex::new(Instant::now())))
+    }
+
+    pub(crate) fn note(&self) {
+        *self.0.lock() = Instant::now();
+    }
+
+    /// Waits until there was no activity for `duration`, counted from this call at the earliest.
+    pub(crate) async fn silence(&self, duration: Duration) {
+        let mut left = duration;
+        while !left.is_zero() {
+            tokio::time::sleep(left).await;
+            left = duration.saturating_sub(self.0.lock().elapsed());
+        }
+    }
+}
+
+/// As [`resend_if_silent`], for a request of so many `bytes` with a short response.
 pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
     bytes: usize,
     attempt: impl Fn() -> F,
 ) -> Result<T, StoreError> {
-    let (mut first, mut later) = (Box::pin(attempt()), FuturesUnordered::new());
-    let mut patience = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+    let wait = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+    resend_if_silent(wait, &Activity::new(), attempt).await
+}
+
+/// Makes further attempts while none shows `activity`, and returns the first success, or the outcome of the first attempt.
+/// That an object is missing counts as a success.
+///
+/// That one is not cancelled, so a slow store still gets every object, and an outage is reported as soon as without this.
+pub(crate) async fn resend_if_silent<T, F: Future<Output = Result<T, StoreError>>>(
+    mut wait: Duration,
+    activity: &Activity,
+    attempt: impl Fn() -> F,
+) -> Result<T, StoreError> {
+    let mut first = Box::pin(attempt());
+    let mut later = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased;
@@ -39,9 +89,9 @@ pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>
                     return result;
                 }
             }
-            () = tokio::time::sleep(patience) => {
+            () = activity.silence(wait) => {
                 later.push(attempt());
-                patience = patience.saturating_mul(2);
+                wait = wait.saturating_mul(2);
             }
         }
     }
@@ -53,20 +103,27 @@ pub fn backoff(failures: u32) -> Duration {
 }
 
 impl Root {
-    /// Repeats a request to a bucket while it fails with a transient error, a few times.
+    /// Repeats a request to a bucket while it fails with a transient error.
     pub(crate) async fn retry_transient<T, F: Future<Output = Result<T, StoreError>>>(
         &self,
+        attempts: Attempts,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
-        let (mut failures, mut timeouts) = (0, 0);
+        if self.is_directory() {
+            return Box::pin(attempt()).await;
+        }
+
+        let mut failures = 0;
+        let mut timeouts = 0;
         loop {
-            let error = match attempt().await {
-                Err(error) if error.is_transient() && !self.is_directory() => error,
-                result => return result,
+            let error = match Box::pin(attempt()).await {
+                Err(error) if error.is_transient() => error,
+                result => return result.inspect(|_| self.successes.note()),
             };
+
             failures += 1;
             timeouts += u32::from(matches!(error, StoreError::Timeout { .. }));
-            if failures == ATTEMPTS_MAX || timeouts == TIMEOUTS_MAX {
+            if failures == attempts.total || timeouts == attempts.timeouts {
                 return Err(error);
             }
             tracing::debug!("retrying a request: {error}");
@@ -76,16 +133,28 @@ impl Root {
 }
 
 impl Store {
-    /// Makes one request, with retries if the store was opened with them.
+    /// Makes a request that changes the store, with retries if the store was opened with them.
     pub(crate) async fn request<T, F: Future<Output = Result<T, StoreError>>>(
         &self,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
-        let attempt = || Box::pin(attempt());
-        if self.has_retries { self.root.retry_transient(attempt).await } else { attempt().await }
+        self.root.retry_transient(if self.has_retries { Attempts::MANY } else { Attempts::ONE }, attempt).await
     }
 
-    /// As [`Store::request`], for one that transfers little: it is sent again while it has no response.
+    /// Makes a read. Even a broker retries it: its failure would reach a client, or repeat a step of many requests.
+    pub(crate) async fn read_request<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
+        self.root.retry_transient(if self.has_retries { Attempts::MANY } else { Attempts::FEW }, attempt).await
+    }
+
+    /// Waits until no request to a bucket has succeeded for `duration`, counted from this call at the earliest.
+    pub async fn silence(&self, duration: Duration) {
+        self.root.successes.silence(duration).await;
+    }
+
+    /// As [`Store::read_request`], for one that transfers little: it is sent again while it has no response.
     ///
     /// Every attempt begins after this call, so any response is as recent as the proof of the claim needs it.
     pub(crate) async fn small_request<T, F: Future<Output = Result<T, StoreError>>>(
@@ -94,9 +163,9 @@ impl Store {
     ) -> Result<T, StoreError> {
         // A file system loses no request, and each further attempt would block a thread.
         if self.root.is_directory() {
-            return self.request(attempt).await;
+            return self.read_request(attempt).await;
         }
-        self.request(|| resend_if_slow(0, &attempt)).await
+        self.read_request(|| resend_if_slow(0, &attempt)).await
     }
 
     /// Repeats an attempt until it succeeds, whatever the error, and reports each outcome.

@@ -9,6 +9,7 @@ use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl};
 use crate::error::StoreError;
 use crate::owner::OWNER_KEY;
+use crate::retry::Activity;
 use crate::runtime::Scoped;
 use crate::store::PART_BYTES;
 
@@ -20,6 +21,8 @@ pub(crate) struct Root {
     /// An object that was seen here and is never deleted. A directory without it is an empty mount point, or was created
     /// again by the library.
     pub(crate) marker: OnceLock<&'static str>,
+    /// Of requests to a bucket.
+    pub(crate) successes: Activity,
 }
 
 impl Root {
@@ -29,6 +32,7 @@ impl Root {
             client: OnceLock::new(),
             honours_create: AtomicBool::new(false),
             marker: OnceLock::new(),
+            successes: Activity::new(),
         })
     }
 

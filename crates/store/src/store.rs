@@ -1,13 +1,12 @@
 //! Operations on objects. Each attempt has a deadline; a write that failed may still have taken effect.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{GetOptions, GetRange, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
-use stream_remote::backup::Key;
+use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use stream_remote::buffers::BufferPool;
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 
@@ -24,8 +23,6 @@ use crate::status::Status;
 pub const PART_BYTES: usize = 8 << 20;
 /// The most that one read returns.
 pub const OBJECT_BYTES_MAX: u64 = 256 << 20;
-/// A read of at most this size is sent again if it is slow. A larger one may be slow because the link is full.
-const SMALL_READ_BYTES: u64 = 64 << 10;
 
 /// A handle to the objects below one URL. Its methods may be awaited on any runtime.
 #[derive(Debug, Clone)]
@@ -46,6 +43,7 @@ pub(crate) struct Shared {
     pub(crate) main: Arc<Root>,
     pub(crate) ownership: Ownership,
     pub(crate) status: Status,
+    buffers: BufferPool,
     pub(crate) has_retries: bool,
 }
 
@@ -69,28 +67,27 @@ pub struct ObjectInfo {
     pub modified: WallMillis,
 }
 
-/// The response to a read.
-enum Body {
-    Small(Bytes),
-    /// Not downloaded yet, and its size.
-    Large(Box<GetResult>, u64),
-}
-
 impl Store {
     /// A store that retries each request after transient errors, for some seconds. Does no I/O and starts no thread.
     pub fn open(config: StoreConfig) -> Store {
         Store::with_main(config, true)
     }
 
-    /// As [`Store::open`], for a broker: its tasks count and report each failure, and retry by themselves.
-    pub fn without_retries(config: StoreConfig) -> Store {
+    /// As [`Store::open`], for a broker: its tasks count and report each failure, and retry by themselves. Only
+    /// reads are retried here, briefly.
+    pub fn for_broker(config: StoreConfig) -> Store {
         Store::with_main(config, false)
     }
 
     fn with_main(config: StoreConfig, has_retries: bool) -> Store {
         let main = Root::new(config);
-        let shared =
-            Shared { main: Arc::clone(&main), ownership: Ownership::default(), status: Status::default(), has_retries };
+        let shared = Shared {
+            main: Arc::clone(&main),
+            ownership: Ownership::default(),
+            status: Status::default(),
+            buffers: BufferPool::default(),
+            has_retries,
+        };
         Store::new(Arc::new(shared), main, "")
     }
 
@@ -121,6 +118,11 @@ impl Store {
     /// Where its objects are.
     pub fn url(&self) -> &StoreUrl {
         &self.url
+    }
+
+    /// For large transfers.
+    pub fn buffers(&self) -> &BufferPool {
+        &self.shared.buffers
     }
 
     /// Runs a task on the store's runtime.
@@ -162,30 +164,6 @@ impl Store {
         let copied = self.root.run(PART_BYTES as u64, async move { client.objects().copy(&from, &to).await }).await?;
         self.found(original, copied).await?;
         self.restrict_modes(key).await
-    }
-
-    /// Reads a whole object of at most [`OBJECT_BYTES_MAX`].
-    pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.read(key, None, true).await
-    }
-
-    /// The same for one that is probably large, so that a slow response is no reason to send the request again.
-    pub(crate) async fn get_large(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.read(key, None, false).await
-    }
-
-    /// Reads exactly these bytes of an object.
-    pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError> {
-        if range.is_empty() {
-            return Ok(Bytes::new());
-        }
-        let bytes = self.read(key, Some(range.clone().into()), range.end - range.start <= SMALL_READ_BYTES).await?;
-        if bytes.len() as u64 == range.end - range.start { Ok(bytes) } else { Err(StoreError::too_short(key)) }
-    }
-
-    /// Reads so many bytes at the end of an object, or all of a smaller one.
-    pub(crate) async fn get_suffix(&self, key: &str, bytes: usize) -> Result<Bytes, StoreError> {
-        self.read(key, Some(GetRange::Suffix(bytes as u64)), bytes as u64 <= SMALL_READ_BYTES).await
     }
 
     /// The size of an object in bytes.
@@ -261,45 +239,8 @@ impl Store {
         }
     }
 
-    async fn read(&self, key: &str, range: Option<GetRange>, may_be_small: bool) -> Result<Bytes, StoreError> {
-        let is_resent = may_be_small && !self.root.is_directory();
-        let attempt = || async {
-            let begin = || self.begin_read(key, range.clone());
-            let body = if is_resent { resend_if_slow(0, begin).await? } else { begin().await? };
-            match body {
-                Body::Small(bytes) => Ok(bytes),
-                Body::Large(response, size) => self.download(*response, size).await,
-            }
-        };
-
-        // One unreadable object of a backup can hold up all later backups, in a store that works otherwise.
-        self.request(attempt)
-            .await
-            .map_err(|error| if Key::parse(key).is_some() { error.in_read_of(key) } else { error })
-    }
-
-    async fn begin_read(&self, key: &str, range: Option<GetRange>) -> Result<Body, StoreError> {
-        let (client, path) = (self.root.client().await?, self.path(key)?);
-        let options = GetOptions::new().with_range(range);
-        let response = self.root.run(0, async move { client.objects().get_opts(&path, options).await }).await?;
-        let response = self.found(key, response).await?;
-        let size = response.range.end.saturating_sub(response.range.start);
-        if size > OBJECT_BYTES_MAX {
-            let reason = format!("it has {size} bytes, more than the limit of {OBJECT_BYTES_MAX}");
-            return Err(StoreError::Damaged { key: key.to_owned(), reason });
-        }
-        if size > SMALL_READ_BYTES {
-            return Ok(Body::Large(Box::new(response), size));
-        }
-        self.download(response, size).await.map(Body::Small)
-    }
-
-    async fn download(&self, response: GetResult, size: u64) -> Result<Bytes, StoreError> {
-        self.root.run(size, response.bytes()).await?.map_err(|error| self.root.classify(&error, None))
-    }
-
     /// An object is reported as missing only from a store that is there.
-    async fn found<T>(&self, key: &str, result: object_store::Result<T>) -> Result<T, StoreError> {
+    pub(crate) async fn found<T>(&self, key: &str, result: object_store::Result<T>) -> Result<T, StoreError> {
         let error = match result {
             Ok(value) => return Ok(value),
             Err(error) => self.root.classify(&error, Some(key)),

@@ -48,12 +48,12 @@ impl Upload {
     /// Appends bytes, and waits while too many parts are in flight.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), StoreError> {
         while !bytes.is_empty() {
-            if self.buffered_bytes == PART_BYTES {
-                self.send_part().await?;
-            }
             let piece = bytes.split_to(bytes.len().min(PART_BYTES - self.buffered_bytes));
             self.buffered_bytes += piece.len();
             self.buffered.push(piece);
+            if self.buffered_bytes == PART_BYTES {
+                self.send_part().await?;
+            }
         }
         Ok(())
     }
@@ -64,7 +64,9 @@ impl Upload {
             let payload = self.take_part();
             return self.store.write(&self.key, payload, PutMode::Overwrite).await.map(drop);
         }
-        self.send_part().await?;
+        if self.buffered_bytes > 0 || self.is_broken {
+            self.send_part().await?;
+        }
         self.wait_until_in_flight(0).await?;
         self.multipart.take().expect("a part was sent").complete(self.parts).await?;
         self.store.restrict_modes(&self.key).await

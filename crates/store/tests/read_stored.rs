@@ -94,7 +94,7 @@ impl Fixture {
 
     /// Reads the range to its end, as a new process: `Tier 0..100`, `absent 100..110`.
     async fn read(&self, key: PartitionKey, mut offsets: Range<i64>) -> Result<Vec<String>, StoreError> {
-        let store = Store::without_retries(StoreConfig::directory(&self.dir));
+        let store = Store::for_broker(StoreConfig::directory(&self.dir));
         store.set_cluster(Broker(owner("own")));
         let reader = RemoteReader::new(store, Default::default(), Arc::new(Broker(owner("own"))));
         let tiered = self.tiered.filter(|_| key == KEY);
@@ -186,8 +186,11 @@ async fn upload(store: &Store, log: &Arc<LogReader>) -> Option<TieredRange> {
         let outcome = match uploader.next(Now::default(), &view)? {
             Action::Copy(id) => {
                 let mut copy = SegmentCopy::new(Arc::clone(log), id);
-                let chunks: Vec<Bytes> = std::iter::from_fn(|| copy.next_chunk(1 << 20).expect("reads")).collect();
-                store.put(&KEY.log(&id), chunks.concat().into()).await.expect("writes");
+                let mut object = Vec::new();
+                while !copy.is_complete() {
+                    copy.read_into(&mut object, 1 << 20).expect("reads");
+                }
+                store.put(&KEY.log(&id), object.into()).await.expect("writes");
                 Outcome::Copied(copy.finish(Now::default().wall).expect("reads"))
             }
             Action::Put(key, bytes) => store.put(&key, bytes).await.map(|()| Outcome::Done).expect("writes"),
@@ -203,6 +206,7 @@ async fn back_up(store: &Store, log: Arc<LogReader>) {
         id: PartitionId { topic_id: KEY.topic_id, index: KEY.partition },
         name: TopicPartition::new("t", KEY.partition),
         contents: Contents::Records(Offset(200)),
+        is_tiered: false,
         leader: Leader::Local(EPOCH, Arc::clone(&log)),
     };
     let metadata = Metadata { cluster_id: "own".to_owned(), offset: 0, image: Bytes::new() };

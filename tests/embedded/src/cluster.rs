@@ -422,9 +422,13 @@ impl Cluster {
             self.settings.borrow().replace("{id}", &node.to_string()).replace("{address}", &address.to_string()),
         );
         let data_dir = (!settings.contains("{dir}")).then(|| log_dir.to_owned());
-        let set = pairs(&settings.replace("{dir}", &log_dir.to_string_lossy()));
+        let mut set: Vec<_> = pairs(&settings.replace("{dir}", &log_dir.to_string_lossy()));
+        // No key of the broker.
+        let tail_object_bytes = set.extract_if(.., |(key, _)| key == "tail.object.bytes").last();
         let arguments = Arguments { set, data_dir, ignore_environment: true, ..Arguments::default() };
-        stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config
+        let mut config = stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config;
+        config.backup_tail_object_bytes = tail_object_bytes.map(|(_, bytes)| bytes.parse().expect("it is a number"));
+        config
     }
 }
 

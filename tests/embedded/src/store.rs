@@ -107,6 +107,11 @@ impl Cluster {
         self.restore_and_start(scratch, true, None).await;
     }
 
+    /// The same with `--if-empty`, which fails for any damage.
+    pub async fn start_from_store_if_empty(&self, scratch: &Scratch) {
+        self.restore_with(scratch, RestoreOptions { if_empty: true, ..RESTORE }).await;
+    }
+
     /// The same with `--force --skip-damaged`.
     pub async fn start_from_store_skipping_damage(&self, scratch: &Scratch) {
         self.restore_with(scratch, RestoreOptions { skip_damaged: true, force: true, ..RESTORE }).await;

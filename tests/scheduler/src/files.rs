@@ -17,11 +17,14 @@ pub enum FileFault {
     Fails { one_in: u64 },
     /// The call takes effect when the fault ends, even if its caller has given up.
     Hangs,
+    /// Each call waits up to so long, so concurrent ones change their order. It then meets the fault of that time.
+    Delays { longest: Duration },
 }
 
 /// Applies the fault of this path, if it has one.
 pub(crate) fn access(path: &CStr) -> io::Result<()> {
     let path = Path::new(OsStr::from_bytes(path.to_bytes()));
+    let mut was_delayed = false;
     loop {
         let fault = with_state(|state| {
             let (_, fault) = state.file_fault.as_ref().filter(|(dir, _)| path.starts_with(dir))?;
@@ -29,6 +32,11 @@ pub(crate) fn access(path: &CStr) -> io::Result<()> {
         });
         match fault.flatten() {
             Some((FileFault::Hangs, now)) => _ = threads::wait(Wait::Time, now + HANG_POLL),
+            Some((FileFault::Delays { longest }, now)) if !was_delayed => {
+                was_delayed = true;
+                let delay = with_state(|state| state.random.up_to(longest)).unwrap_or_default();
+                _ = threads::wait(Wait::Time, now + delay);
+            }
             Some((FileFault::Fails { one_in }, _)) if with_state(|state| state.random.one_in(one_in)) == Some(true) => {
                 return Err(io::Error::from_raw_os_error(libc::EIO));
             }

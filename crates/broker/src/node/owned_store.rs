@@ -30,7 +30,7 @@ pub(super) async fn check(host: &dyn Host, config: &ServerConfig, startup_retry:
     if !data_dir::is_new(host, config) || data_dir::look_for_metadata(host, config).is_err() {
         return Ok(());
     }
-    let store = Store::without_retries(settings.clone());
+    let store = Store::for_broker(settings.clone());
     let (mut unowned, mut joins) = (Box::pin(check_unowned(&store, startup_retry)), Box::pin(has_cluster(config)));
     tokio::select! {
         has_cluster = &mut joins => if has_cluster { Ok(()) } else { unowned.await },

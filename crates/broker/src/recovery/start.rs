@@ -8,12 +8,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::select;
 use stream_remote::backup::{Comparison, Contents};
 use stream_replica::Phase;
 use stream_store::backup::Backups;
 use stream_store::{Task, backoff};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 
 use super::compare_backup::{compare, rollback, set_overlap_aside};
 use super::{advance, has_lost_disk, tiered_producers};
@@ -21,14 +23,16 @@ use crate::broker::Broker;
 use crate::features::store::backup::is_only_backed_up;
 use crate::storage::partitions::{Partition, blocking};
 
-/// How long the start waits for the store, in all.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long the start waits for a store that does not respond.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
+/// And for a bucket that does: the comparison takes some dozens of requests, one after another.
+const WAIT_MAX: Duration = Duration::from_secs(10);
 /// The subject of failures to read the backups.
 const COMPARISON: &str = "the unreplicated partitions";
 
 /// Returns when clients may connect. No backup begins while `first_backup` lives.
 pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'static) {
-    let deadline = Instant::now() + WAIT_MAX;
+    let deadline = end_of_wait(broker).boxed().shared();
     let (has_producers, producers) = oneshot::channel::<()>();
     let shared = Arc::clone(broker);
     broker.spawn("tiered producers", async move {
@@ -46,10 +50,21 @@ pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'stati
     }
     if !held.is_empty() {
         // The sender ends when the held replicas have been released, so that the comparison finds each in its final phase.
-        let (backups, _released) = timeout_at(deadline, answered).await.ok().and_then(Result::ok).unzip();
+        let (backups, _released) = tokio::select! {
+            biased;
+            answer = answered => answer.ok().unzip(),
+            () = deadline.clone() => (None, None),
+        };
         release(broker, held, backups).await;
     }
-    let _ = timeout_at(deadline, producers).await;
+    select(producers, deadline).await;
+}
+
+async fn end_of_wait(broker: &Broker) {
+    match &broker.store.client {
+        Some(store) => drop(timeout(WAIT_MAX, store.silence(SILENCE_MAX)).await),
+        None => tokio::time::sleep(SILENCE_MAX).await,
+    }
 }
 
 /// Lets those lead that are not known to lack records. `repair` takes over the others.

@@ -1,7 +1,8 @@
 //! Which records a round uploads, and how they are divided into pieces and objects.
 //!
 //! A round appends to the pieces of the previous manifest. Small pieces at the end are read and uploaded again together with the new
-//! records, so a log that grows slowly has a logarithmic number of them.
+//! records, so a log that grows slowly has a logarithmic number of them. The pieces of a tiered log last only
+//! until their segment is tiered, so they are merged only as far as the size of the manifest requires.
 //!
 //! After an election or a restore the broker has no previous entry, but another backup has the records. A piece whose checksum equals
 //! that of the log's bytes is copied within the store instead of being uploaded.
@@ -17,9 +18,15 @@ use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Blob, Entry, Manifest, PartitionId, Piece};
 use super::tail_object::{TailRange, TailStart};
 use super::verify::{LogDamage, ReadFailure};
+use crate::buffers::{Buffer, BufferPool};
 
 /// A piece is merged with the data after it while it is at most this many times as large.
 const MERGE_RATIO: usize = 2;
+/// In a tiered log, merges at first end at the size of a piece divided by two to this power: at 64 KiB.
+const MERGE_DOUBLINGS: usize = 7;
+/// That limit doubles with so many pieces of the log, or of the whole manifest.
+const LOG_PIECES_PER_DOUBLING: usize = 128;
+const MANIFEST_PIECES_PER_DOUBLING: usize = 4096;
 /// The pieces of a log are replaced when they are this many times as large as the log, which compaction has shrunk.
 const GROWTH_MAX: u64 = 2;
 
@@ -41,8 +48,11 @@ pub(super) struct Round {
     pub(super) written: BTreeSet<Key>,
     /// For partitions that this broker has not backed up: the pieces in other backups that have an object of their own.
     pub(super) donors: BTreeMap<PartitionId, Donor>,
+    /// The number of pieces in the previous manifest.
+    pub(super) previous_pieces: usize,
     writer: Writer,
     limits: Limits,
+    buffers: BufferPool,
     /// The changes to undo come first. These are the indexes of the next one in the cut, and of its next partition.
     undo_position: (usize, usize),
     /// What has been uploaded for them, so that the partition's next entry can reuse it.
@@ -51,7 +61,7 @@ pub(super) struct Round {
     position: usize,
     pieces: Option<Vec<Piece>>,
     /// The number and content of the object that collects small pieces.
-    pack: Option<(u32, Vec<u8>)>,
+    pack: Option<(u32, Buffer)>,
     object_count: u32,
 }
 
@@ -87,7 +97,7 @@ struct Progress {
 }
 
 impl Round {
-    pub(super) fn new(cut: Cut, writer: Writer, limits: Limits) -> Round {
+    pub(super) fn new(cut: Cut, writer: Writer, limits: Limits, buffers: BufferPool) -> Round {
         Round {
             cut,
             id: BackupId::default(),
@@ -98,8 +108,10 @@ impl Round {
             damage: Vec::new(),
             written: BTreeSet::new(),
             donors: BTreeMap::new(),
+            previous_pieces: 0,
             writer,
             limits,
+            buffers,
             undo_position: (0, 0),
             undone: BTreeMap::new(),
             position: 0,
@@ -117,7 +129,9 @@ impl Round {
         while let Some(partition) = self.cut.partitions.get(self.position).cloned() {
             let earlier = previous.manifest.and_then(|manifest| manifest.entry(partition.id));
             let read = match &partition.state {
-                State::Led(log) => self.read_piece(partition.id, log, previous, true),
+                State::Led(log) => {
+                    self.read_piece(partition.id, log, previous, self.merged_bytes_max(&partition, earlier))
+                }
                 State::Unavailable => Err(ReadFailure::Other("its leader is not ready".to_owned())),
                 State::Other(_) => {
                     let is_released =
@@ -162,7 +176,7 @@ impl Round {
                 self.undo_position = (change + 1, 0);
                 continue;
             };
-            let Progress { object, entry } = self.read_piece(id, &log, previous, false).unwrap_or_else(|_| {
+            let Progress { object, entry } = self.read_piece(id, &log, previous, 0).unwrap_or_else(|_| {
                 // The links are gone or damaged. What earlier backups have is still worth keeping.
                 let pieces = self.earlier_pieces(id, &log, previous);
                 let end = pieces.last().map_or(log.from, |last| last.end);
@@ -193,29 +207,33 @@ impl Round {
         id: PartitionId,
         log: &LogCut,
         previous: Previous<'_>,
-        merges: bool,
+        merged_bytes_max: usize,
     ) -> Result<Progress, ReadFailure> {
         let is_first = self.pieces.is_none();
         let mut pieces = self.pieces.take().unwrap_or_else(|| self.earlier_pieces(id, log, previous));
         let from = pieces.last().map_or(log.from, |piece| piece.end);
         let donated = self.next_donated(id, from);
+
+        let mut buffer = self.buffers.take();
+        let out = &mut buffer.bytes;
         let mut chunk = match donated {
-            Some((_, piece)) if piece.from == from => log.read(from, piece.blob.size as usize, None)?,
-            _ => log.read(from, self.limits.piece_bytes, donated.map(|(_, piece)| piece.from))?,
+            Some((_, piece)) if piece.from == from => log.read(from, piece.blob.size as usize, None, out)?,
+            _ => log.read(from, self.limits.piece_bytes, donated.map(|(_, piece)| piece.from), out)?,
         };
         if is_first
-            && merges
             && donated.is_none()
-            && let Some(from) = self.take_small_pieces(&mut pieces, &chunk, log)
+            && let Some(from) = take_small_pieces(&mut pieces, &chunk, log, merged_bytes_max)
         {
-            chunk = log.read(from, self.limits.piece_bytes, None)?;
+            out.clear();
+            chunk = log.read(from, self.limits.piece_bytes, None, out)?;
         }
-        let Chunk { from, end, last_epoch, bytes } = chunk;
+
+        let Chunk { from, end, last_epoch, .. } = chunk;
         let mut object = None;
-        if !bytes.is_empty() {
-            let original = donated.filter(|(_, piece)| piece.from == from && piece.blob.verify(&bytes).is_ok());
+        if !out.is_empty() {
+            let original = donated.filter(|(_, piece)| piece.from == from && piece.blob.verify(out).is_ok());
             let blob;
-            (blob, object) = self.place(bytes);
+            (blob, object) = self.place(buffer.freeze());
             if let Some((object, (writer, piece))) = object.as_mut().zip(original) {
                 object.original = Some(piece.blob.key(writer));
             }
@@ -265,31 +283,26 @@ impl Round {
         if first.from <= log.from && is_same_log && has_tombstones && is_compact { pieces } else { Vec::new() }
     }
 
-    /// Removes the last pieces if they are to be merged with `chunk`, and returns where the merged piece begins.
-    fn take_small_pieces(&self, pieces: &mut Vec<Piece>, chunk: &Chunk, log: &LogCut) -> Option<Offset> {
-        let (mut size, mut from) = (chunk.bytes.len(), None);
-        while let Some(last) = pieces.last() {
-            let last_size = last.blob.size as usize;
-            let is_small = last_size <= MERGE_RATIO * size && last_size + size <= self.limits.piece_bytes;
-            let has_tombstones = pieces.len() == 1 || last.from >= log.tombstone_horizon;
-            if !is_small || !has_tombstones {
-                break;
-            }
-            (size, from) = (size + last_size, Some(last.from.max(log.from)));
-            pieces.pop();
+    /// The largest piece that a merge may make.
+    fn merged_bytes_max(&self, partition: &PartitionCut, earlier: Option<&Entry>) -> usize {
+        if !partition.is_tiered {
+            return self.limits.piece_bytes;
         }
-        from
+
+        let by_log = earlier.map_or(0, |entry| entry.pieces.len()) / LOG_PIECES_PER_DOUBLING;
+        let doublings = by_log.max(self.previous_pieces / MANIFEST_PIECES_PER_DOUBLING);
+        self.limits.piece_bytes >> MERGE_DOUBLINGS.saturating_sub(doublings)
     }
 
     /// Gives a piece its place in an object, and returns the object if it is full.
-    fn place(&mut self, bytes: Vec<u8>) -> (Blob, Option<Object>) {
+    fn place(&mut self, bytes: Bytes) -> (Blob, Option<Object>) {
         if bytes.len() >= self.limits.pack_bytes {
-            let (blob, object) = self.own_object(bytes.into());
+            let (blob, object) = self.own_object(bytes);
             return (blob, Some(object));
         }
-        let (number, pack) = self.pack.get_or_insert_with(|| {
+        let (number, Buffer { bytes: pack, .. }) = self.pack.get_or_insert_with(|| {
             self.object_count += 1;
-            (self.object_count, Vec::new())
+            (self.object_count, self.buffers.take())
         });
         let blob = Blob::of(&bytes, self.id, *number, pack.len());
         pack.extend_from_slice(&bytes);
@@ -298,10 +311,10 @@ impl Round {
     }
 
     fn close_pack(&mut self) -> Option<Object> {
-        let (number, bytes) = self.pack.take()?;
+        let (number, pack) = self.pack.take()?;
         let key = Key::Data(self.writer, self.id, number);
         self.written.insert(key);
-        Some(Object { key, bytes: bytes.into(), original: None })
+        Some(Object { key, bytes: pack.freeze(), original: None })
     }
 
     fn omit(&mut self, partition: &PartitionCut, reason: &ReadFailure, earlier: Option<Entry>) {
@@ -338,6 +351,25 @@ impl Round {
         let entry = self.frozen(Some(&Entry::placeholder(id)), previous)?;
         entry.tail.is_some().then_some(entry)
     }
+}
+
+/// Removes the last pieces if they are to be merged with `chunk`, and returns where the merged piece begins.
+fn take_small_pieces(pieces: &mut Vec<Piece>, chunk: &Chunk, log: &LogCut, bytes_max: usize) -> Option<Offset> {
+    let mut size = chunk.bytes.len();
+    let mut from = None;
+    while let Some(last) = pieces.last() {
+        let last_size = last.blob.size as usize;
+        let is_small = last_size <= MERGE_RATIO * size && last_size + size <= bytes_max;
+        let has_tombstones = pieces.len() == 1 || last.from >= log.tombstone_horizon;
+        if !is_small || !has_tombstones {
+            break;
+        }
+
+        size += last_size;
+        from = Some(last.from.max(log.from));
+        pieces.pop();
+    }
+    from
 }
 
 impl LogCut {

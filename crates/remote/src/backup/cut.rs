@@ -5,11 +5,12 @@
 //! prepared transaction has all its records.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use stream_codec::batch::Batch;
+use stream_codec::batch::BatchHeader;
 use stream_log::LogReader;
 use stream_log::disk::Disk;
 use stream_log::linked::LinkedLog;
@@ -45,6 +46,8 @@ pub struct Source {
     pub name: TopicPartition,
     /// What is backed up of it.
     pub contents: Contents,
+    /// Whether tiering will take its records over from the backup.
+    pub is_tiered: bool,
     /// Who leads it.
     pub leader: Leader,
 }
@@ -102,6 +105,7 @@ pub(super) struct PartitionCut {
     pub(super) id: PartitionId,
     pub(super) name: TopicPartition,
     pub(super) state: State,
+    pub(super) is_tiered: bool,
     contents: Contents,
 }
 
@@ -140,7 +144,8 @@ pub(super) struct Chunk {
     pub(super) from: Offset,
     pub(super) end: Offset,
     pub(super) last_epoch: Option<LeaderEpoch>,
-    pub(super) bytes: Vec<u8>,
+    /// Their place in the buffer that they were read into.
+    pub(super) bytes: Range<usize>,
 }
 
 impl Cut {
@@ -152,7 +157,7 @@ impl Cut {
         let (ends, is_consistent) = high_watermarks(&logs);
         let mut facts = versions.into_iter().zip(ends);
         let mut partitions = Vec::with_capacity(sources.len());
-        for Source { id, name, contents, leader } in sources {
+        for Source { id, name, contents, is_tiered, leader } in sources {
             let state = match leader {
                 Leader::Local(leader_epoch, log) => {
                     let (version, end) = facts.next().expect("one for each local log, in the same order");
@@ -161,7 +166,7 @@ impl Cut {
                 Leader::Unavailable => State::Unavailable,
                 Leader::Other(node) => State::Other(node),
             };
-            partitions.push(PartitionCut { id, name, state, contents });
+            partitions.push(PartitionCut { id, name, state, is_tiered, contents });
         }
         Cut { time, metadata, is_consistent, partitions, tail: None, undo: Vec::new() }
     }
@@ -192,6 +197,11 @@ impl Cut {
         let mut ids: Vec<PartitionId> = self.partitions.iter().filter(is_uncovered).map(|one| one.id).collect();
         ids.sort_unstable();
         ids
+    }
+
+    /// Whether the tail has all that a checkpoint of this cut uploads, so that no record waits for the checkpoint.
+    pub fn is_in_tail(&self) -> bool {
+        self.undo.is_empty() && self.tail.as_ref().is_some_and(|tail| !tail.start.is_base)
     }
 
     /// When it was taken.
@@ -252,26 +262,43 @@ impl LogCut {
         log.upgrade().map(|log| log.size().bytes)
     }
 
-    /// Reads and verifies about `bytes_max` bytes from `from`, or up to a batch that begins at `stop`. The error says why the log no
-    /// longer shows this cut.
-    pub(super) fn read(&self, from: Offset, bytes_max: usize, stop: Option<Offset>) -> Result<Chunk, ReadFailure> {
-        let mut chunk = Chunk { from, end: from, last_epoch: None, bytes: Vec::new() };
+    /// Appends about `bytes_max` verified bytes to `out`, from `from` on, or up to a batch that begins at `stop`. The
+    /// error says why the log no longer shows this cut, and leaves `out` as it was.
+    pub(super) fn read(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        stop: Option<Offset>,
+        out: &mut Vec<u8>,
+    ) -> Result<Chunk, ReadFailure> {
+        let start = out.len();
+        self.read_chunk(from, bytes_max, stop, out).inspect_err(|_| out.truncate(start))
+    }
+
+    fn read_chunk(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        stop: Option<Offset>,
+        out: &mut Vec<u8>,
+    ) -> Result<Chunk, ReadFailure> {
+        let mut chunk = Chunk { from, end: from, last_epoch: None, bytes: out.len()..out.len() };
         let is_full = |chunk: &Chunk| chunk.bytes.len() >= bytes_max || Some(chunk.end) == stop;
         while chunk.end < self.end && !is_full(&chunk) {
-            let (offset, size) = (chunk.end, READ_BYTES.min(bytes_max - chunk.bytes.len()));
-            let batches = self.read_intact(offset, size)?;
-            chunk.bytes.reserve(batches.iter().map(|batch| batch.bytes().len()).sum());
-            for batch in batches {
-                let header = batch.header();
+            let offset = chunk.end;
+            for header in self.read_intact(offset, READ_BYTES.min(bytes_max - chunk.bytes.len()), out)? {
                 if header.base_offset >= self.end {
                     chunk.end = self.end;
                     break;
                 }
-                self.add_batch(&mut chunk, &batch)?;
+                self.add_batch(&mut chunk, &header, out)?;
                 if is_full(&chunk) {
                     break;
                 }
             }
+
+            // The read may have gone beyond the cut, or ended within a batch.
+            out.truncate(chunk.bytes.end);
             if chunk.end <= offset || chunk.end > self.end {
                 return Err(ReadFailure::Other(format!("its log has no batch that ends at offset {}", self.end)));
             }
@@ -286,37 +313,41 @@ impl LogCut {
         }
     }
 
-    fn add_batch(&self, chunk: &mut Chunk, batch: &Batch) -> Result<(), ReadFailure> {
-        let header = batch.header();
-        let position = chunk.bytes.len();
-        if position > 0 && header.base_offset < chunk.end {
+    fn add_batch(&self, chunk: &mut Chunk, header: &BatchHeader, out: &mut [u8]) -> Result<(), ReadFailure> {
+        let position = chunk.bytes.end;
+        if !chunk.bytes.is_empty() && header.base_offset < chunk.end {
             return Err(ReadFailure::Other(format!("its batches overlap at offset {}", header.base_offset)));
         }
 
         chunk.from = chunk.from.min(header.base_offset);
         chunk.end = header.next_offset();
-        chunk.bytes.extend_from_slice(batch.bytes());
+        chunk.bytes.end += header.size();
 
         // No repair reaches the links of deleted records. A batch gets the log's epoch here, as it would from a repair.
         if let Records::Links(links) = &self.records
             && let Some(epoch) = links.epoch_of(header.last_offset())
             && header.partition_leader_epoch != LeaderEpoch::NONE
         {
-            set_epoch(&mut chunk.bytes[position..], header, epoch);
+            set_epoch(&mut out[position..], header, epoch);
         }
         Ok(())
     }
 
-    fn read_intact(&self, offset: Offset, bytes: usize) -> Result<Vec<Batch>, ReadFailure> {
+    fn read_intact(&self, offset: Offset, bytes: usize, out: &mut Vec<u8>) -> Result<Vec<BatchHeader>, ReadFailure> {
         match &self.records {
             Records::Log(log, at_cut) => {
                 let log = open(log)?;
                 // A file that is truncated or replaced during the read only looks damaged.
-                read_verified(&log, offset, bytes)
+                read_verified(&log, offset, bytes, out)
                     .map_err(|failure| if version(&log) == *at_cut { failure } else { changed() })
             }
             Records::Links(links) => {
-                links.read_intact(offset, bytes).map_err(|error| ReadFailure::Other(error.to_string()))
+                let batches =
+                    links.read_intact(offset, bytes).map_err(|error| ReadFailure::Other(error.to_string()))?;
+                for batch in &batches {
+                    out.extend_from_slice(batch.bytes());
+                }
+                Ok(batches.iter().map(|batch| *batch.header()).collect())
             }
         }
     }

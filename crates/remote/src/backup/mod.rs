@@ -36,6 +36,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use stream_types::{NodeId, WallMillis};
 
+use crate::buffers::BufferPool;
+
 pub use at_time::{AmbiguousTime, backup_at};
 pub use cut::{Contents, Cut, Leader, Metadata, Source};
 pub use keys::{BackupId, Key, KeySet, MANIFESTS, Writer};
@@ -45,8 +47,8 @@ pub use manifest::{
 pub use plan::{Comparison, LastTransaction, Outcome, RestorePlan};
 pub use restored::Restored;
 pub use select::{Selection, select};
-pub use tail::{Coverage, Tail};
-pub use tail_object::{Heartbeat, SEAL, TailObject, TailRange, TailStart};
+pub use tail::{Coverage, Tail, TailUpload};
+pub use tail_object::{Heartbeat, SEAL, TailObject, TailRange, TailStart, UPLOADS_MAX};
 pub use undo::{PendingUndo, TopicState, Undo, UndoCause, UndoPartition};
 pub use verify::{LogDamage, raise_epochs};
 
@@ -57,6 +59,8 @@ pub struct Limits {
     pub piece_bytes: usize,
     /// Smaller pieces share an object, which is closed at this size.
     pub pack_bytes: usize,
+    /// An object of the tail ends at the first batch that reaches this size.
+    pub tail_object_bytes: usize,
     /// How often the store is compared with the manifests (milliseconds).
     pub sweep_interval_ms: i64,
     /// `hanzo.backup.retention.ms`.
@@ -68,7 +72,14 @@ pub struct Limits {
 impl Limits {
     /// Those of a broker.
     pub fn broker(retention_ms: i64, period_ms: u64) -> Limits {
-        Limits { piece_bytes: 8 << 20, pack_bytes: 1 << 20, sweep_interval_ms: 3_600_000, retention_ms, period_ms }
+        Limits {
+            piece_bytes: 8 << 20,
+            pack_bytes: 1 << 20,
+            tail_object_bytes: 8 << 20,
+            sweep_interval_ms: 3_600_000,
+            retention_ms,
+            period_ms,
+        }
     }
 }
 
@@ -130,6 +141,7 @@ pub struct Backup {
     /// Differs between processes.
     run: u16,
     limits: Limits,
+    buffers: BufferPool,
     /// The last two manifests, newest first.
     kept: Vec<Manifest>,
     /// The image that the newest of them names, unless an earlier process wrote it.
@@ -190,6 +202,7 @@ impl Backup {
             writer,
             run: random as u16,
             limits,
+            buffers: BufferPool::default(),
             kept: Vec::new(),
             image: None,
             completed_at: None,
@@ -205,6 +218,12 @@ impl Backup {
             interrupted: BTreeSet::new(),
             round: None,
         }
+    }
+
+    /// The same machine, sharing its buffers.
+    #[must_use]
+    pub fn with_buffers(self, buffers: BufferPool) -> Backup {
+        Backup { buffers, ..self }
     }
 
     /// The partitions that were compacted during their upload. Compaction should leave them alone until a round has had no such case.

@@ -18,7 +18,7 @@ impl Backup {
     /// Begins a round. The previous one must have ended.
     pub fn begin(&mut self, cut: Cut) {
         assert!(self.round.is_none(), "one round at a time");
-        self.round = Some(Round::new(cut, self.writer, self.limits));
+        self.round = Some(Round::new(cut, self.writer, self.limits, self.buffers.clone()));
         self.steps.push_back(Step::Plan);
     }
 
@@ -109,6 +109,7 @@ impl Backup {
         let round = self.round.as_mut().expect("a round is under way");
         self.last_id = self.last_id.next(round.cut.time, self.run);
         round.id = self.last_id;
+        round.previous_pieces = self.kept.first().map_or(0, |newest| newest.blobs().count());
     }
 
     fn collect(&mut self) {

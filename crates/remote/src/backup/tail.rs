@@ -20,6 +20,7 @@ use super::manifest::{Blob, Manifest, PartitionId, Piece, compress};
 use super::position::{Base, Pace, Position};
 use super::tail_object::{Section, TailObject, TailStart};
 use super::verify::{LogDamage, ReadFailure};
+use crate::buffers::BufferPool;
 
 /// A read fails when the log changes under it. One that keeps failing leaves the partition to the checkpoints, which report why.
 const FAILURES_MAX: u32 = 3;
@@ -30,6 +31,7 @@ pub struct Tail {
     writer: Writer,
     chain: BackupId,
     limits: Limits,
+    buffers: BufferPool,
     /// The number of the next object.
     next: u32,
     /// Counts the cuts of rounds and of checkpoints.
@@ -55,6 +57,17 @@ pub struct Tail {
     /// Partitions for which a checkpoint was requested.
     awaited: BTreeSet<PartitionId>,
     round: Option<Round>,
+}
+
+/// An object of the chain.
+#[derive(Debug)]
+pub struct TailUpload {
+    /// Its name.
+    pub key: Key,
+    /// Its content.
+    pub bytes: Bytes,
+    /// It makes its round count, so it may be sent only when all earlier objects are stored.
+    pub is_last: bool,
 }
 
 /// What a restore would have after a round.
@@ -92,6 +105,7 @@ impl Tail {
             writer,
             chain,
             limits,
+            buffers: BufferPool::default(),
             next: 1,
             cuts: 0,
             checkpoint: None,
@@ -107,6 +121,12 @@ impl Tail {
             awaited: BTreeSet::new(),
             round: None,
         }
+    }
+
+    /// The same tail, sharing its buffers.
+    #[must_use]
+    pub fn with_buffers(self, buffers: BufferPool) -> Tail {
+        Tail { buffers, ..self }
     }
 
     /// The id of the chain.
@@ -228,8 +248,8 @@ impl Tail {
         });
     }
 
-    /// Reads the logs for the round's next object. It must be stored before the next call.
-    pub fn next_object(&mut self) -> Option<(Key, Bytes)> {
+    /// Reads the logs for the round's next object.
+    pub fn next_object(&mut self) -> Option<TailUpload> {
         let mut round = self.round.take()?;
         let object = if round.is_over { None } else { self.collect(&mut round) };
         assert!(object.is_some() || round.is_over, "a round has another object until it has read every partition");
@@ -306,12 +326,13 @@ impl Tail {
         *highest = (*highest).max((leader_epoch, end));
     }
 
-    fn collect(&mut self, round: &mut Round) -> Option<(Key, Bytes)> {
+    fn collect(&mut self, round: &mut Round) -> Option<TailUpload> {
         assert!(self.checkpoint.is_some(), "a chain has no object before its first checkpoint begins");
-        let mut content = Vec::new();
+        let mut buffer = self.buffers.take();
+        let content = &mut buffer.bytes;
         let mut sections = Vec::new();
-        while content.len() < self.limits.piece_bytes && round.index < round.cut.partitions.len() {
-            if let Some(section) = self.next_section(round, &mut content) {
+        while content.len() < self.limits.tail_object_bytes && round.index < round.cut.partitions.len() {
+            if let Some(section) = self.next_section(round, content) {
                 self.last_objects.insert(section.id, self.next);
                 self.note_stored(section.id, section.leader_epoch, section.end);
                 sections.push(section);
@@ -323,7 +344,9 @@ impl Tail {
         let is_last = round.is_over && !round.has_failed;
         let mut image = None;
         if is_last && self.image.as_ref() != Some(&metadata.image) {
-            image = Some(self.place(&compress(&metadata.image), &mut content));
+            let compressed = compress(&metadata.image);
+            image = Some(Blob::of(&compressed, self.chain, self.next, content.len()));
+            content.extend_from_slice(&compressed);
             self.image = Some(metadata.image.clone());
         }
         if sections.is_empty() && image.is_none() && !(is_last && self.has_uncounted) {
@@ -349,7 +372,11 @@ impl Tail {
         };
         self.has_uncounted = !is_last;
         self.next += 1;
-        Some((Key::Data(self.writer, self.chain, self.next - 1), object.encode(content)))
+        Some(TailUpload {
+            key: Key::Data(self.writer, self.chain, self.next - 1),
+            bytes: object.encode(buffer),
+            is_last,
+        })
     }
 
     /// Adds batches of the round's current partition to `content`, and goes on to the next partition unless the round needs more.
@@ -401,7 +428,7 @@ impl Tail {
         // A small log need not wait for a checkpoint, which may have large ones to upload.
         let continued = known.filter(|position| position.is_continued_by(log));
         if continued.is_none_or(|position| position.base == Base::Pending && position.is_section_due)
-            && let Some(chunk) = self.read_small_log(id, log)
+            && let Some(chunk) = self.read_small_log(id, log, content)
         {
             self.positions.insert(id, Position::at(log, log.end, Base::Section, round.number));
             return Ok(Some(self.section(id, log, None, chunk, content)));
@@ -419,51 +446,45 @@ impl Tail {
             }
             Pace::CatchingUp if position.base == Base::New => round.share_bytes.max(self.limits.pack_bytes),
             Pace::CatchingUp => round.share_bytes,
-            Pace::InSync => self.limits.piece_bytes,
+            Pace::InSync => self.limits.tail_object_bytes - content.len(),
         };
         // Any offsets between the position and `log.from` are tiered or deleted, so the section then needs no earlier one.
         let follows = (position.base != Base::New && position.end >= log.from).then_some(position.end);
-        let chunk = log.read(follows.unwrap_or(log.from), bytes_max, None)?;
+        let chunk = log.read(follows.unwrap_or(log.from), bytes_max, None, content)?;
 
         self.positions.insert(id, position.advanced(log, &chunk, self.checkpoint_positions.get(&id)));
         Ok(Some(self.section(id, log, follows, chunk, content)))
     }
 
     /// The whole log, if one section can replace what is stored. A failed read is left to the checkpoint, which reports it.
-    fn read_small_log(&self, id: PartitionId, log: &LogCut) -> Option<Chunk> {
+    fn read_small_log(&self, id: PartitionId, log: &LogCut, content: &mut Vec<u8>) -> Option<Chunk> {
         let is_ignored = self.stored.get(&id).is_some_and(|stored| *stored >= (log.leader_epoch, log.end));
         if is_ignored || self.awaited.contains(&id) {
             return None;
         }
-        log.read(log.from, self.limits.pack_bytes, None).ok().filter(|chunk| chunk.end == log.end)
+
+        let chunk = log.read(log.from, self.limits.pack_bytes, None, content).ok()?;
+        if chunk.end < log.end {
+            content.truncate(chunk.bytes.start);
+            return None;
+        }
+        Some(chunk)
     }
 
     /// The section that has led to the partition's position.
-    fn section(
-        &self,
-        id: PartitionId,
-        log: &LogCut,
-        follows: Option<Offset>,
-        chunk: Chunk,
-        content: &mut Vec<u8>,
-    ) -> Section {
+    fn section(&self, id: PartitionId, log: &LogCut, follows: Option<Offset>, chunk: Chunk, content: &[u8]) -> Section {
         let Chunk { from, end, last_epoch, bytes } = chunk;
         // `LogCut::read` fails for batches that break either.
         assert!(end <= log.end, "a section has no record above its cut");
         assert!(follows.is_none_or(|previous| previous <= end), "a section never ends before the one that it follows");
 
-        let piece = (!bytes.is_empty()).then(|| Piece { from, end, last_epoch, blob: self.place(&bytes, content) });
+        let blob = Blob::of(&content[bytes.clone()], self.chain, self.next, bytes.start);
+        let piece = (!bytes.is_empty()).then_some(Piece { from, end, last_epoch, blob });
         let Position { leader_epoch, log_start, .. } = self.positions[&id];
         let tombstone_horizon =
             Some(log.tombstone_horizon).filter(|horizon| follows.is_none() && *horizon > Offset::ZERO);
         let append_times = log.append_times_of(from, end);
         Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon, append_times }
-    }
-
-    fn place(&self, bytes: &[u8], content: &mut Vec<u8>) -> Blob {
-        let blob = Blob::of(bytes, self.chain, self.next, content.len());
-        content.extend_from_slice(bytes);
-        blob
     }
 
     /// Whether the round fails with the read. Otherwise it goes on without the partition.

@@ -12,6 +12,11 @@ use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::keys::{BackupId, Key};
 use super::manifest::{AppendTimes, Blob, Entry, FormatError, Manifest, PartitionId, Piece, decode, encode};
+use crate::buffers::Buffer;
+
+/// From `hanzo.version` 5, so many consecutive objects of a chain may be in flight, but never the last of a round with
+/// another. Readers rely on this to tell an interrupted round from damage, so it is part of the format.
+pub const UPLOADS_MAX: u32 = 4;
 
 /// What a restore writes in place of a chain's next object. The broker's create-if-absent then fails, and it stops at once.
 pub const SEAL: &[u8] = b"hanzo-stream restore has ended this chain.\n";
@@ -165,11 +170,11 @@ impl TailObject {
         self.sections.iter().filter_map(|section| Some(section.piece?.blob)).chain(self.image)
     }
 
-    pub(super) fn encode(&self, mut content: Vec<u8>) -> Bytes {
+    pub(super) fn encode(&self, mut content: Buffer) -> Bytes {
         let header = encode(self);
-        content.extend_from_slice(&header);
-        content.extend_from_slice(&(header.len() as u32).to_be_bytes());
-        content.into()
+        content.bytes.extend_from_slice(&header);
+        content.bytes.extend_from_slice(&(header.len() as u32).to_be_bytes());
+        content.freeze()
     }
 }
 

@@ -6,11 +6,12 @@
 use std::io;
 
 use bytes::Bytes;
-use stream_codec::batch::{Batch, BatchHeader, BatchIter, HEADER_BYTES, check_checksum};
+use stream_codec::batch::{BatchError, BatchHeader, BatchIter, HEADER_BYTES, check_checksum};
 use stream_log::{LogReader, RangeError, ReadBound, ReadError, SlicePart};
 use stream_types::{LeaderEpoch, Offset};
 
 use super::manifest::{PartitionId, Piece};
+use crate::buffers::whole_batch;
 
 /// A log in which a backup has met damaged batches. The broker starts its repair.
 #[derive(Clone, Debug)]
@@ -106,8 +107,13 @@ pub fn raise_epochs(bytes: &Bytes, lowest: LeaderEpoch) -> Option<(Bytes, Offset
     with_epochs(bytes, &headers, &epochs)
 }
 
-/// Reads about `bytes_max` bytes, and verifies them like a Fetch.
-pub(super) fn read_verified(log: &LogReader, offset: Offset, bytes_max: usize) -> Result<Vec<Batch>, ReadFailure> {
+/// Appends about `bytes_max` bytes to `out`, and verifies them like a Fetch. Returns the headers of the whole batches.
+pub(super) fn read_verified(
+    log: &LogReader,
+    offset: Offset,
+    bytes_max: usize,
+    out: &mut Vec<u8>,
+) -> Result<Vec<BatchHeader>, ReadFailure> {
     let damaged = |reason: String| {
         log.suspect(offset);
         ReadFailure::Damaged(reason)
@@ -116,11 +122,10 @@ pub(super) fn read_verified(log: &LogReader, offset: Offset, bytes_max: usize) -
 
     // A read returns either one range of a file, or batches from memory.
     let slice = log.read(offset, bytes_max, ReadBound::LogEnd, true)?;
-    let bytes = match (slice.parts.as_slice(), slice.to_bytes()) {
+    let start = out.len();
+    let verified_bytes = match (slice.parts.as_slice(), slice.append_to(out)) {
         // Also a range that a Fetch would trust: these bytes may replace the only other copy.
-        ([SlicePart::File { file, position, .. }], Ok(bytes)) => {
-            Bytes::from(log.verify_bytes(offset, file, *position, Vec::from(bytes))?)
-        }
+        ([SlicePart::File { file, position, .. }], Ok(())) => log.verify_bytes(offset, file, *position, out, start)?,
         ([SlicePart::File { file, position, len }], Err(error)) => {
             // The log knows which I/O errors are damage.
             log.verify(offset, file, *position, *len)?;
@@ -129,16 +134,21 @@ pub(super) fn read_verified(log: &LogReader, offset: Offset, bytes_max: usize) -
             }
             return Err(unreadable(error));
         }
-        (_, bytes) => bytes.map_err(unreadable)?,
+        (_, read) => read.map(|()| 0).map_err(unreadable)?,
     };
 
     // The log has not verified batches from memory, and may have stopped early in a segment that was deleted meanwhile.
-    let mut batches = Vec::new();
-    for batch in BatchIter::new(bytes) {
-        let checked = batch.and_then(|batch| check_checksum(batch.bytes(), batch.header()).map(|()| batch));
-        batches.push(checked.map_err(|error| damaged(format!("records are corrupt on disk: {error}")))?);
+    let corrupt = |error: BatchError| damaged(format!("records are corrupt on disk: {error}"));
+    let mut headers = Vec::new();
+    let mut position = start;
+    while let Some(header) = whole_batch(&out[position..]).map_err(corrupt)? {
+        if position >= start + verified_bytes {
+            check_checksum(&out[position..], &header).map_err(corrupt)?;
+        }
+        position += header.size();
+        headers.push(header);
     }
-    Ok(batches)
+    Ok(headers)
 }
 
 /// Sets the epoch of the batch at the start of `bytes`, which has this `header`.

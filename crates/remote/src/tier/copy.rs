@@ -4,11 +4,12 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_codec::batch::{BatchError, BatchIter, check_checksum};
+use stream_codec::batch::{BatchError, check_checksum};
 use stream_log::{LogReader, ReadBound, ReadError};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::{RemoteSegment, SegmentId, SegmentIndex, SegmentState};
+use crate::buffers::whole_batch;
 
 /// Why a segment cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -71,23 +72,28 @@ impl SegmentCopy {
         SegmentCopy { log, generation, id, next_offset: id.base, size: 0, max_timestamp: -1, index }
     }
 
-    /// The next whole batches, about `max_bytes` of them; `None` at the end.
-    pub fn next_chunk(&mut self, max_bytes: usize) -> Result<Option<Bytes>, CopyError> {
-        if self.next_offset >= self.id.end {
-            return Ok(None);
-        }
-        let bytes = self.log.read(self.next_offset, max_bytes, ReadBound::LastStable, true)?.to_bytes()?;
-        let mut length = 0;
-        for batch in BatchIter::new(bytes.clone()) {
+    /// Whether every batch has been read.
+    pub fn is_complete(&self) -> bool {
+        self.next_offset >= self.id.end
+    }
+
+    /// Appends the next whole batches to `out`, about `max_bytes` of them. After an error `out` must be discarded.
+    pub fn read_into(&mut self, out: &mut Vec<u8>, max_bytes: usize) -> Result<(), CopyError> {
+        assert!(!self.is_complete(), "nothing is read beyond the segment");
+        let first_offset = self.next_offset;
+        let mut position = out.len();
+        self.log.read(first_offset, max_bytes, ReadBound::LastStable, true)?.append_to(out)?;
+
+        loop {
             let offset = self.next_offset;
             let damaged = |source| CopyError::Damaged { offset, source };
-            let batch = batch.map_err(damaged)?;
-            let header = batch.header();
+            let Some(header) = &whole_batch(&out[position..]).map_err(damaged)? else { break };
             if header.base_offset >= self.id.end {
                 self.next_offset = self.id.end;
-                return Ok(Some(bytes.slice(..length)));
+                break;
             }
-            check_checksum(batch.bytes(), header).map_err(damaged)?;
+
+            check_checksum(&out[position..], header).map_err(damaged)?;
             // The checksum does not cover the base offset.
             if !(offset..self.id.end).contains(&header.last_offset()) {
                 let text = format!("the batch at offset {offset} claims offset {}", header.base_offset);
@@ -97,9 +103,11 @@ impl SegmentCopy {
             self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
             self.next_offset = header.next_offset();
             self.size += header.size() as u64;
-            length += header.size();
+            position += header.size();
         }
-        if length == 0 { Err(CopyError::LogChanged) } else { Ok(Some(bytes.slice(..length))) }
+
+        out.truncate(position);
+        if self.next_offset == first_offset { Err(CopyError::LogChanged) } else { Ok(()) }
     }
 
     /// Collects the rest, after the last chunk.

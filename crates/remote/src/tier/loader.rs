@@ -67,6 +67,12 @@ impl ManifestLoader {
         }
     }
 
+    /// The keys that [`ManifestLoader::next_key`] is going to return, as far as they are known.
+    pub fn next_keys(&self) -> Vec<String> {
+        let Some(pages) = &self.missing_pages else { return Vec::from_iter(self.next_key()) };
+        pages.iter().filter(|id| !self.known_pages.contains_key(id)).map(|id| self.key.page(id)).collect()
+    }
+
     /// Takes the object that [`ManifestLoader::next_key`] named. After an error it needs the same one again.
     pub fn accept(&mut self, object: &[u8]) -> Result<(), FormatError> {
         let mut missing = match self.missing_pages.as_ref().and_then(VecDeque::front) {

@@ -4,14 +4,19 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stream_remote::backup::{PartitionId, Piece};
+use futures_util::future::join_all;
+use stream_remote::backup::{PartitionId, Piece, Writer};
 use stream_remote::tier::PartitionKey;
 use stream_types::Offset;
 use tokio::sync::Mutex;
 
-use super::{Backups, StoredPiece};
+use super::{Backups, PieceReader, StoredPiece};
 use crate::read::{Stored, StoredBatches, StoredIn};
 use crate::{Owner, Store, StoreError};
+
+/// Small pieces are read together, up to this number and size. One at a time, each would cost the store's latency.
+pub const JOINED_PIECES_MAX: usize = 16;
+const JOINED_BYTES_MAX: usize = 8 << 20;
 
 /// The backups as they were read last, for all repairs that run at the same time.
 #[derive(Debug, Default)]
@@ -94,6 +99,10 @@ async fn read_from(
         let stored = backups.reader().read(id, writer, &piece).await?;
         match (stored_from(&stored, &piece, offsets), stored.damage) {
             (Stored::Batches(batches), _) => {
+                let entries = backups.entries(owner, id);
+                let own = entries.iter().filter(|(found, _)| found.manifest.writer == writer);
+                let pieces: Vec<_> = own.flat_map(|(_, entry)| &entry.pieces).map(|piece| (writer, *piece)).collect();
+                let batches = extend(&backups.reader(), id, batches, &pieces, offsets.end).await;
                 return Ok(Stored::Batches(StoredBatches { tombstone_horizon: horizon, ..batches }));
             }
             // The log compares leader epochs, so it can also use a backup that the reader cannot prove to be the same.
@@ -104,6 +113,39 @@ async fn read_from(
             (absent, None) => return Ok(absent),
         }
     }
+}
+
+/// Adds those of the `pieces` that follow `first`, up to `end`. It stops before a failure, which the next read meets.
+pub(crate) async fn extend(
+    reader: &PieceReader,
+    id: PartitionId,
+    mut first: StoredBatches,
+    pieces: &[(Writer, Piece)],
+    end: Offset,
+) -> StoredBatches {
+    let mut size = first.bytes.len();
+    let mut reads = Vec::new();
+    for (writer, piece) in pieces.iter().filter(|(_, piece)| (first.end..end).contains(&piece.from)) {
+        size += piece.blob.size as usize;
+        if size > JOINED_BYTES_MAX || reads.len() == JOINED_PIECES_MAX {
+            break;
+        }
+        reads.push(async move { (piece, reader.read(id, *writer, piece).await) });
+    }
+    if reads.is_empty() {
+        return first;
+    }
+
+    let mut bytes = Vec::from(first.bytes);
+    for (piece, read) in join_all(reads).await {
+        let next = match read.map(|stored| stored_from(&stored, piece, &(piece.from..end))) {
+            Ok(Stored::Batches(next)) if piece.from == first.end => next,
+            _ => break,
+        };
+        bytes.extend_from_slice(&next.bytes);
+        first.end = next.end;
+    }
+    StoredBatches { bytes: bytes.into(), ..first }
 }
 
 /// What a piece has at the start of `offsets`.

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use stream_remote::backup::{Entry, Writer};
 use stream_types::{Uuid, WallMillis};
 
-use super::catalog::Catalog;
+use super::catalog::{Catalog, Summary};
 use super::find::read_manifest;
 use super::replay::TailCache;
-use crate::{Store, StoreError};
+use crate::{Concurrent, Store, StoreError};
 
 /// The entries of every checkpoint of `generation` from that time on, and one for each change in their tails. They overlap.
 pub async fn stored_since(
@@ -21,8 +21,15 @@ pub async fn stored_since(
     let (mut found, mut chains) = (Vec::new(), BTreeSet::new());
     for backups in catalog.by_writer().filter(|backups| backups[0].writer.generation == generation) {
         let first = backups.iter().rposition(|backup| backup.time <= since).unwrap_or(0);
+        let mut reads = Vec::new();
+        for &Summary { writer, id, .. } in &backups[first..] {
+            let store = store.clone();
+            reads.push(async move { read_manifest(&store, writer, id).await });
+        }
+
+        let mut manifests = Concurrent::new(reads.into_iter());
         for backup in &backups[first..] {
-            let manifest = match read_manifest(store, backup.writer, backup.id).await {
+            let manifest = match manifests.take().await {
                 Err(error) if error.is_damage() => continue,
                 manifest => manifest?,
             };

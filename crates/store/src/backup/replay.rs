@@ -2,13 +2,17 @@
 //!
 //! A `restore` ends at the first damaged object, so that all partitions are from one moment. A caller that wants every intact record reads
 //! only the headers, and goes on behind damage.
+//!
+//! A crash can leave holes among the objects that were in flight. Their round never counted, so that is no damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_remote::backup::{Blob, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, Writer};
+use stream_remote::backup::{
+    Blob, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, UPLOADS_MAX, Writer,
+};
 use stream_types::WallMillis;
 
 use super::find::read_blob;
@@ -19,8 +23,8 @@ use crate::{Concurrent, Store, StoreError};
 const CACHE_BYTES_MAX: usize = 128 << 20;
 /// Has the header of an object with several hundred partitions.
 const SUFFIX_BYTES: usize = 64 << 10;
-/// A chain ends at a missing object only if so many after it are missing too.
-const PROBES: usize = 8;
+/// So many objects after a missing one are read to decide whether the chain ends there.
+const PROBES: u32 = 8;
 /// A round this much older than the one before it is from a clock that was corrected (milliseconds).
 const CLOCK_STEP_MS: i64 = 2_000;
 
@@ -173,7 +177,7 @@ impl TailCache {
                     let key = Key::Data(manifest.writer, start.chain, number);
                     let is_vouched = heartbeat.is_some_and(|heartbeat| number < heartbeat.next);
                     let is_missing = matches!(error, StoreError::NotFound { .. }) && !is_vouched;
-                    if is_missing && !has_gap(store, key, &mut reads, u32::MAX).await? {
+                    if is_missing && !was_stored(store, key, &mut reads).await? {
                         break;
                     }
                     replayed.damage.get_or_insert(error);
@@ -200,12 +204,7 @@ impl TailCache {
             match reads.take().await? {
                 Read::Object(object) => manifest.replay_earlier(range, &object, unreadable),
                 Read::Damage(StoreError::Damaged { .. }) if self.skips_damaged => unreadable = Some(key),
-                Read::Damage(_)
-                    if self.skips_damaged && has_gap(store, key, &mut reads, range.until - number).await? =>
-                {
-                    unreadable = Some(key);
-                    reads = self.read_all(store, manifest.writer, TailRange { from: number + 1, ..range });
-                }
+                Read::Damage(_) if self.skips_damaged && is_lost(store, key).await? => unreadable = Some(key),
                 // The entries then keep their older time, which the report names.
                 Read::Damage(_) | Read::Seal => break,
             }
@@ -264,10 +263,20 @@ impl TailCache {
 type Request = std::pin::Pin<Box<dyn Future<Output = Result<Read, StoreError>> + Send>>;
 type Reads = Concurrent<Box<dyn Iterator<Item = Request> + Send + Sync>, Read>;
 
-/// Whether objects follow one that is missing, of the `left` ones from it on. A running broker may have written both since the first was read.
-async fn has_gap(store: &Store, missing: Key, later: &mut Reads, left: u32) -> Result<bool, StoreError> {
-    for _ in 0..PROBES.min(left as usize - 1) {
-        if matches!(later.take().await?, Read::Object(_)) {
+/// Whether an object that is missing from a chain has been there.
+pub(super) async fn is_lost(store: &Store, missing: Key) -> Result<bool, StoreError> {
+    let Key::Data(writer, chain, number) = missing else { unreachable!("a chain consists of data objects") };
+    let Some(until) = number.checked_add(PROBES + 1) else { return Ok(false) };
+
+    let later = TailRange { chain, from: number + 1, until };
+    was_stored(store, missing, &mut TailCache::skipping_damaged().read_all(store, writer, later)).await
+}
+
+/// The same, with reads of the `later` objects. The proof is one that is sent only when `missing` is stored.
+async fn was_stored(store: &Store, missing: Key, later: &mut Reads) -> Result<bool, StoreError> {
+    for distance in 1..=PROBES {
+        if matches!(later.take().await?, Read::Object(object) if object.is_last || distance >= UPLOADS_MAX) {
+            // A running broker may have written both since the first was read.
             return match store.size(&missing.to_string()).await {
                 Err(StoreError::NotFound { .. }) => Ok(true),
                 size => size.map(|_| false),

@@ -1,12 +1,13 @@
 //! Whether brokers still write backups, and how a restore ends their chains.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Heartbeat, Key, Latest, SEAL, Writer};
+use stream_remote::backup::{BackupId, Heartbeat, Key, Latest, SEAL, UPLOADS_MAX, Writer};
 
 use super::find::{manifest_keys, read_latest, read_manifest};
-use super::replay::read_heartbeat;
+use super::replay::{is_lost, read_heartbeat};
 use crate::{Created, Store, StoreError};
 
 /// A broker that writes faster than a restore can seal its chain learns of the restore from its next check of the claim.
@@ -23,8 +24,8 @@ pub struct SignOfLife {
     /// With a continuous backup.
     pub heartbeat: Option<Heartbeat>,
     newest: Option<BackupId>,
-    /// The number of the next object of the chains that its newest manifest and its heartbeat name.
-    tail_ends: BTreeMap<BackupId, u32>,
+    /// For the chains that its newest manifest and its heartbeat name: the last objects, among which there may be holes.
+    tail_ends: BTreeMap<BackupId, Range<u32>>,
 }
 
 /// Writes nothing.
@@ -50,26 +51,37 @@ pub async fn signs_of_life(store: &Store) -> Result<SignsOfLife, StoreError> {
             None => None,
         };
         let known = start.map(|it| (it.chain, it.next)).into_iter().chain(sign.heartbeat.map(|it| (it.chain, it.next)));
-        for (chain, next) in known {
-            let from = sign.tail_ends.get(&chain).map_or(next, |end| next.max(*end));
-            sign.tail_ends.insert(chain, first_missing(store, *writer, chain, from).await?);
+        // Sorted, so that the higher number counts if both name the same chain.
+        for (chain, from) in BTreeMap::from_iter(BTreeSet::from_iter(known)) {
+            let end = find_end(store, *writer, chain, from).await?;
+            sign.tail_ends.insert(chain, from.max(end.saturating_sub(UPLOADS_MAX))..end);
         }
     }
     Ok(signs)
 }
 
-/// A chain has no gaps, so the steps can grow.
-async fn first_missing(store: &Store, writer: Writer, chain: BackupId, from: u32) -> Result<u32, StoreError> {
-    let (mut end, mut step) = (from, 1u32);
+/// A missing object that is `from`, or follows a stored one. The steps grow, so they may pass a hole.
+async fn find_end(store: &Store, writer: Writer, chain: BackupId, from: u32) -> Result<u32, StoreError> {
+    let mut end = from;
+    let mut step = 1u32;
     while let Some(next) = end.checked_add(step) {
-        match store.size(&Key::Data(writer, chain, next - 1).to_string()).await {
-            Ok(_) => (end, step) = (next, step.saturating_mul(2)),
-            Err(StoreError::NotFound { .. }) if step == 1 => break,
-            Err(StoreError::NotFound { .. }) => step = 1,
-            Err(error) => return Err(error),
+        if exists(store, Key::Data(writer, chain, next - 1)).await? {
+            end = next;
+            step = step.saturating_mul(2);
+        } else if step == 1 {
+            break;
+        } else {
+            step = 1;
         }
     }
     Ok(end)
+}
+
+async fn exists(store: &Store, key: Key) -> Result<bool, StoreError> {
+    match store.size(&key.to_string()).await {
+        Err(StoreError::NotFound { .. }) => Ok(false),
+        size => size.map(|_| true),
+    }
 }
 
 /// Ends the chains of the generations from `generation` on, so that a broker that still runs stops with its next upload. Returns whether
@@ -78,15 +90,23 @@ pub async fn seal_tails(store: &Store, generation: u64, seen: &SignsOfLife) -> R
     let signs = signs_of_life(store).await?;
     let mut has_changed = signs != *seen;
     for (writer, sign) in signs.iter().filter(|(writer, _)| writer.generation >= generation) {
-        for (chain, end) in &sign.tail_ends {
-            for number in (*end..u32::MAX).take(SEALS_MAX) {
-                let key = Key::Data(*writer, *chain, number).to_string();
-                if store.create(&key, Bytes::from_static(SEAL)).await? == Created::Stored {
+        for (chain, last) in &sign.tail_ends {
+            for number in (last.start..u32::MAX).take(SEALS_MAX) {
+                if seal(store, Key::Data(*writer, *chain, number)).await? {
                     break;
                 }
-                has_changed = true;
+                has_changed |= number >= last.end;
             }
         }
     }
     Ok(has_changed)
+}
+
+/// Returns whether the chain now ends with a seal at `key`.
+async fn seal(store: &Store, key: Key) -> Result<bool, StoreError> {
+    // A seal in the place of a lost object would hide that damage, and all records behind it.
+    if exists(store, key).await? || is_lost(store, key).await? {
+        return Ok(false);
+    }
+    Ok(store.create(&key.to_string(), Bytes::from_static(SEAL)).await? == Created::Stored)
 }

@@ -33,6 +33,8 @@ pub(super) struct State {
     pub(super) is_listing_due: bool,
     /// What the running checkpoint has uploaded or copied.
     pub(super) checkpoint_bytes: u64,
+    /// What the tail has uploaded since the last checkpoint began.
+    pub(super) tail_bytes: u64,
     pub(super) completed: u64,
     pub(super) uploaded_bytes: u64,
     pub(super) uploaded_at: Option<Instant>,

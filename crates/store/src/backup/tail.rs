@@ -1,6 +1,6 @@
 //! The rounds of a continuous backup between its checkpoints, and its heartbeat.
 //!
-//! A round costs one request. It relies on the periodic check of the claim, because its object is safe in a store of any owner: only a
+//! A round usually costs one request. It relies on the periodic check of the claim, because its object is safe in a store of any owner: only a
 //! manifest makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
 
 use std::sync::Arc;
@@ -8,8 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
-use stream_remote::backup::{BackupId, Coverage, Heartbeat, Key, Tail, Writer};
+use stream_remote::backup::{BackupId, Coverage, Heartbeat, Key, Tail, TailUpload, UPLOADS_MAX, Writer};
 use stream_types::WallMillis;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -28,7 +29,7 @@ pub(super) struct Chain<'a, H> {
     pub(super) writer: Writer,
     pub(super) id: BackupId,
     pub(super) tail: Arc<Mutex<Tail>>,
-    /// The number after the last stored object, and the time up to which the chain is complete.
+    /// The first object that is not known to be stored, and the time up to which the chain is complete.
     pub(super) progress: Mutex<(u32, Option<WallMillis>)>,
     /// The next round is to show in its place that the broker runs.
     pub(super) has_heartbeat_failed: AtomicBool,
@@ -53,18 +54,8 @@ impl<H: Host> Chain<'_, H> {
             let mut period = interval;
             match spawn_blocking(cut).await.ok()? {
                 Ok(covered) => {
-                    while let Some((key, bytes)) = self.with_tail(Tail::next_object).await? {
-                        // The heartbeat vouches for every object below this number.
-                        let next = self.progress.lock().0;
-                        assert_eq!(
-                            key,
-                            Key::Data(self.writer, self.id, next),
-                            "a chain is stored in order, without gaps"
-                        );
-                        if !self.create(key, bytes).await {
-                            return Some(());
-                        }
-                        self.progress.lock().0 += 1;
+                    if !Box::pin(self.upload_round()).await? {
+                        return Some(());
                     }
                     let end = move |tail: &mut Tail| (next_round_after(tail, interval), tail.take_damage(), tail.end());
                     let (next_after, damage, coverage) = self.with_tail(end).await?;
@@ -83,6 +74,48 @@ impl<H: Host> Chain<'_, H> {
             }
             sleep_until(began + period).await;
         }
+    }
+
+    /// Stores the objects of the round. `false` if the chain has ended, and `None` with the runtime.
+    async fn upload_round(&self) -> Option<bool> {
+        // Release 0.7.0 takes every hole in a chain for damage.
+        let in_flight_max = if self.host.may_leave_holes() { UPLOADS_MAX as usize } else { 1 };
+        // The read that has not returned one of the round's earlier objects.
+        let final_read = Mutex::new(None);
+        let earlier = stream::unfold((), |()| async {
+            match self.with_tail(Tail::next_object).await {
+                Some(Some(upload)) if !upload.is_last => Some((upload, ())),
+                read => {
+                    *final_read.lock() = read;
+                    None
+                }
+            }
+        });
+
+        // The results come in order, so one slow upload holds up the window, and no hole lies far behind the end.
+        let mut results = earlier.map(|upload| self.create(upload)).buffered(in_flight_max).boxed();
+        while let Some(stored) = results.next().await {
+            let Some(key) = stored else { return Some(false) };
+            self.note_stored(key);
+        }
+
+        // The last object vouches for all others.
+        let last = final_read.lock().take()?;
+        if let Some(last) = last {
+            let Some(key) = self.create(last).await else { return Some(false) };
+            self.note_stored(key);
+        }
+        Some(true)
+    }
+
+    fn note_stored(&self, key: Key) {
+        let next = &mut self.progress.lock().0;
+        assert_eq!(
+            key,
+            Key::Data(self.writer, self.id, *next),
+            "the heartbeat vouches only for a prefix without holes"
+        );
+        *next += 1;
     }
 
     /// Runs until it is dropped.
@@ -118,8 +151,8 @@ impl<H: Host> Chain<'_, H> {
         spawn_blocking(move || work(&mut tail.lock())).await.ok()
     }
 
-    /// Waits for the end of an outage. `false` if the chain has ended.
-    async fn create(&self, key: Key, bytes: Bytes) -> bool {
+    /// Waits for the end of an outage. `None` if the chain has ended.
+    async fn create(&self, TailUpload { key, bytes, .. }: TailUpload) -> Option<Key> {
         let attempt = || async {
             self.store.check_owner_recently().await?;
             match self.host.writer() == self.writer {
@@ -129,16 +162,18 @@ impl<H: Host> Chain<'_, H> {
         };
         match Box::pin(self.store.retry(Task::Backup, SUBJECT, attempt)).await {
             Some(Created::Stored) => {
-                self.status.0.lock().uploaded_bytes += bytes.len() as u64;
-                true
+                let mut state = self.status.0.lock();
+                state.uploaded_bytes += bytes.len() as u64;
+                state.tail_bytes += bytes.len() as u64;
+                Some(key)
             }
             Some(Created::Exists(_)) => {
                 // A restore, or a twin of this process. The renewal fails and says which, unless this cluster still owns the store.
                 self.store.retry(Task::Backup, SUBJECT, || self.store.renew_claim()).await;
                 sleep(backoff(1)).await;
-                false
+                None
             }
-            None => false,
+            None => None,
         }
     }
 }

@@ -9,18 +9,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_log::disk::throttle::in_background;
 use stream_remote::backup::{
-    Action, Backup, BackupId, Blob, Cut, Key, KeySet, Limits, LogDamage, Manifest, PartitionId, Request, Response,
-    Tail, Writer,
+    Action, Backup, BackupId, Blob, Cut, Limits, LogDamage, Manifest, PartitionId, Response, Tail, Writer,
 };
 use stream_types::WallMillis;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
+use super::pace::Pace;
 use super::replay::TailCache;
+use super::requests::Requests;
 use super::status::Waiter;
 use super::tail::Chain;
 use super::{BackupStatus, Covered, read_blob};
-use crate::{ObjectInfo, Store, StoreError, Task, backoff};
+use crate::{Store, StoreError, Task, backoff};
 
 /// A round that omitted a partition is repeated early this many times: its leader was probably just elected.
 const EARLY_RETRIES_MAX: u32 = 8;
@@ -28,15 +29,8 @@ const EARLY_RETRIES_MAX: u32 = 8;
 const OMISSION_REPORTED_MS: i64 = 60_000;
 /// The subject of failures that delay the deletion of tiered segments.
 const OLDEST: &str = "the oldest metadata";
-
-/// The subject of failures to delete, which must stay visible while uploads succeed.
-const OLD_OBJECTS: &str = "old objects";
 /// An idle continuous backup shows this often that it runs.
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(5);
-/// An hour of the tail expires at once, and the next backup waits for its deletion.
-const DELETIONS_MAX: usize = 16;
-/// A deletion that fails so often ends those of its round. Fewer would end them early in a store that fails now and then.
-const DELETE_ATTEMPTS_MAX: u32 = 5;
 
 /// The keys `hanzo.backup.*` of a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,6 +41,8 @@ pub struct Schedule {
     pub tail_interval: Option<Duration>,
     /// How long backups are kept.
     pub retention: Duration,
+    /// In place of the usual size of the tail's objects.
+    pub tail_object_bytes: Option<usize>,
 }
 
 /// What a cut is for.
@@ -75,6 +71,9 @@ pub trait Host: Send + Sync + 'static {
     /// Whether every release that the cluster can roll back to is known to restore an anchor, and to keep its objects.
     fn may_write_anchor(&self) -> bool;
 
+    /// Whether every such release restores a chain with holes in its last, unfinished round.
+    fn may_leave_holes(&self) -> bool;
+
     /// The partitions in the blob of a stored image. Called on a thread that may block.
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String>;
 
@@ -97,8 +96,8 @@ struct Rounds<'a, H> {
     /// The oldest image that the host has.
     oldest_image: Option<Blob>,
     tail: Option<Arc<Mutex<Tail>>>,
-    /// Each says whether it has succeeded.
-    deletions: JoinSet<bool>,
+    requests: Requests<H>,
+    pace: Pace,
 }
 
 enum Outcome {
@@ -117,7 +116,8 @@ pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: 
     let (store, status, host) = (&store, &status, &Arc::new(host));
     let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
     let period = period(schedule.interval, schedule.tail_interval.is_some());
-    let limits = Limits::broker(millis(schedule.retention), millis(period).unsigned_abs());
+    let mut limits = Limits::broker(millis(schedule.retention), millis(period).unsigned_abs());
+    limits.tail_object_bytes = schedule.tail_object_bytes.unwrap_or(limits.tail_object_bytes);
     status.0.lock().started_at = Some(host.now());
     let mut id = BackupId::default();
     loop {
@@ -126,11 +126,14 @@ pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: 
         let resumes = id == BackupId::default();
         // Other low bits than the ids of this process's backups.
         id = id.next(host.now(), !(random as u16));
-        let tail = schedule.tail_interval.map(|_| Arc::new(Mutex::new(Tail::new(writer, id, limits))));
-        let deletions = JoinSet::new();
-        let rounds = Rounds { store, status, host, writer, oldest_image: None, tail: tail.clone(), deletions };
-        let checkpoints =
-            Box::pin(rounds.run(Backup::new(writer, limits, random), millis(schedule.interval).max(1), resumes));
+        let tail = Tail::new(writer, id, limits).with_buffers(store.buffers().clone());
+        let tail = schedule.tail_interval.map(|_| Arc::new(Mutex::new(tail)));
+        let backup = Backup::new(writer, limits, random).with_buffers(store.buffers().clone());
+
+        let requests = Requests::new(store, status, host, writer, tail.is_some());
+        let pace = Pace::new(schedule.interval);
+        let rounds = Rounds { store, status, host, writer, oldest_image: None, tail: tail.clone(), requests, pace };
+        let checkpoints = Box::pin(rounds.run(backup, millis(schedule.interval).max(1), resumes));
         let continuous = Box::pin(async {
             let Some((tail, interval)) = tail.zip(schedule.tail_interval) else { return std::future::pending().await };
             let (progress, has_heartbeat_failed) = (Mutex::new((1, None)), Default::default());
@@ -155,6 +158,7 @@ impl<H: Host> Rounds<'_, H> {
     async fn run(mut self, mut backup: Backup, interval_ms: i64, mut resumes: bool) -> Option<()> {
         let Rounds { store, status, host, .. } = self;
         let (mut complete_at, mut incomplete_rounds) = (host.now(), 0);
+        let mut is_scheduled = false;
         loop {
             if incomplete_rounds == 0 {
                 store.set_pending_since(Task::Backup, Some(host.now()));
@@ -166,22 +170,12 @@ impl<H: Host> Rounds<'_, H> {
             if std::mem::take(&mut resumes) && host.may_write_anchor() {
                 backup = Box::pin(self.resume(backup)).await?;
             }
-            let waiters = std::mem::take(&mut status.0.lock().waiters);
-            let (began, instant) = (host.now(), Instant::now());
-            let (source, tail) = (Arc::clone(host), self.tail.clone());
+
+            let began = host.now();
             let outcome;
-            (backup, outcome) = match spawn_blocking(move || cut(&*source, tail.as_deref())).await.ok()? {
-                Ok(cut) => {
-                    status.0.lock().damaged.keys().for_each(|key| backup.note_damaged(*key));
-                    if std::mem::take(&mut status.0.lock().is_listing_due) {
-                        backup.find_missing();
-                    }
-                    let covered = Covered { until: instant, others: cut.uncovered().into() };
-                    backup.begin(cut);
-                    self.round(backup, waiters, covered).await?
-                }
-                Err(reason) => (backup, Outcome::Failed(reason)),
-            };
+            (backup, outcome) = self.checkpoint(backup, is_scheduled).await?;
+            let was_paced = self.pace.end(matches!(outcome, Outcome::Complete));
+
             status.report_damage(store);
             match self.pass_oldest_image(backup.oldest_image()).await {
                 Ok(()) => store.succeeded(Task::Backup, OLDEST),
@@ -194,6 +188,8 @@ impl<H: Host> Rounds<'_, H> {
             };
             match outcome {
                 Outcome::Complete => store.succeeded(Task::Backup, "this broker"),
+                // The log may have changed only because the checkpoint was slow. The retry is not.
+                Outcome::Omitted(_) if was_paced => {}
                 Outcome::Omitted(_) if now.0.saturating_sub(complete_at.0) < OMISSION_REPORTED_MS => {}
                 Outcome::Omitted(reason) | Outcome::Failed(reason) => {
                     store.failed(Task::Backup, "this broker", &StoreError::Other(reason));
@@ -202,11 +198,38 @@ impl<H: Host> Rounds<'_, H> {
             let due = (began.0 - began.0.rem_euclid(interval_ms)).saturating_add(interval_ms);
             let wait = Duration::from_millis(due.saturating_sub(now.0).clamp(0, interval_ms).unsigned_abs());
             let is_early = (1..=EARLY_RETRIES_MAX).contains(&incomplete_rounds);
-            tokio::select! {
-                () = sleep(if is_early { wait.min(backoff(incomplete_rounds)) } else { wait }) => {}
-                () = status.1.notified() => {}
-            }
+            is_scheduled = tokio::select! {
+                () = sleep(if is_early { wait.min(backoff(incomplete_rounds)) } else { wait }) => incomplete_rounds == 0,
+                () = status.1.notified() => false,
+            };
         }
+    }
+
+    /// Takes a cut, and stores it. With `is_scheduled`, only the clock has asked for that.
+    async fn checkpoint(&mut self, mut backup: Backup, is_scheduled: bool) -> Option<(Backup, Outcome)> {
+        let status = self.status;
+        let waiters = std::mem::take(&mut status.0.lock().waiters);
+        let began = Instant::now();
+        let host = Arc::clone(self.host);
+        let tail = self.tail.clone();
+        let cut = match spawn_blocking(move || cut(&*host, tail.as_deref())).await.ok()? {
+            Ok(cut) => cut,
+            Err(reason) => return Some((backup, Outcome::Failed(reason))),
+        };
+
+        status.0.lock().damaged.keys().for_each(|key| backup.note_damaged(*key));
+        if std::mem::take(&mut status.0.lock().is_listing_due) {
+            backup.find_missing();
+        }
+
+        let tail_bytes = std::mem::take(&mut status.0.lock().tail_bytes);
+        if is_scheduled && waiters.is_empty() && cut.is_in_tail() {
+            self.pace.begin(began, tail_bytes);
+        }
+
+        let covered = Covered { until: began, others: cut.uncovered().into() };
+        backup.begin(cut);
+        self.round(backup, waiters, covered).await
     }
 
     fn is_current(&self) -> bool {
@@ -258,7 +281,8 @@ impl<H: Host> Rounds<'_, H> {
             self.host.report_damage(backup.take_damage());
             let Action::Request(request) = action else { return Some((backup, action)) };
 
-            let response = self.send(request).await;
+            self.pace.admit(&request, self.status).await;
+            let response = self.requests.send(request).await;
             self.is_current().then_some(())?;
             failures = if response == Response::Failed { failures + 1 } else { 0 };
             if failures > 0 {
@@ -315,10 +339,8 @@ impl<H: Host> Rounds<'_, H> {
                     }
                 }
                 Action::Done => {
-                    while let Some(deleted) = self.deletions.join_next().await {
-                        if !matches!(deleted, Ok(true)) {
-                            backup.sweep_soon();
-                        }
+                    if !self.requests.finish_deletions().await {
+                        backup.sweep_soon();
                     }
                     return Some((backup, outcome));
                 }
@@ -335,99 +357,6 @@ impl<H: Host> Rounds<'_, H> {
         self.oldest_image = oldest;
         Ok(())
     }
-
-    /// Data objects are deleted a few at a time, in any order: the manifests that named them are gone.
-    async fn delete_data(&mut self, key: String) -> Response {
-        if self.deletions.len() >= DELETIONS_MAX && !matches!(self.deletions.join_next().await, Some(Ok(true))) {
-            return Response::Failed;
-        }
-        if let Err(error) = self.store.check_owner().await {
-            self.store.failed(Task::Backup, OLD_OBJECTS, &error);
-            return Response::Failed;
-        }
-        if self.is_current() && !self.host.is_deletion_suspended() {
-            let store = self.store.clone();
-            self.deletions.spawn(async move {
-                let deleted = delete(&store, &key).await;
-                match &deleted {
-                    Ok(()) => store.succeeded(Task::Backup, OLD_OBJECTS),
-                    Err(error) => store.failed(Task::Backup, OLD_OBJECTS, error),
-                }
-                deleted.is_ok()
-            });
-        }
-        Response::Done
-    }
-
-    async fn send(&mut self, request: Request) -> Response {
-        let subject = match request {
-            Request::Delete(key) if matches!(Key::parse(&key), Some(Key::Data(..))) => {
-                return self.delete_data(key).await;
-            }
-            Request::Delete(_) => OLD_OBJECTS,
-            _ => "",
-        };
-        match Box::pin(self.attempt(request)).await {
-            Ok(response) => {
-                self.store.succeeded(Task::Backup, subject);
-                response
-            }
-            Err(error) => {
-                self.store.failed(Task::Backup, subject, &error);
-                Response::Failed
-            }
-        }
-    }
-
-    /// The owner is checked before every write, because a round can outlast a restore or a takeover.
-    async fn attempt(&self, request: Request) -> Result<Response, StoreError> {
-        let store = self.store;
-        match &request {
-            // As for the tail: a data object publishes nothing, and the manifest that names it renews the claim first.
-            Request::Put(key, _) if self.tail.is_some() && matches!(Key::parse(key), Some(Key::Data(..))) => {
-                store.check_owner_recently().await?;
-            }
-            Request::Put(key, _) | Request::Copy { key, .. } => match store.check_write(key).await {
-                // A cluster that has lost its quorum needs its backups most.
-                Err(StoreError::NoController) => store.check_owner().await?,
-                checked => checked?,
-            },
-            Request::Delete(_) => store.check_owner().await?,
-            Request::Get(_) | Request::List(_) => {}
-        }
-        match request {
-            _ if !self.is_current() => Ok(Response::Failed),
-            Request::Get(key) => match store.get(&key).await {
-                Ok(bytes) => Ok(Response::Object(Some(bytes))),
-                Err(error) if error.is_damage() => Ok(Response::Object(None)),
-                Err(error) => Err(error),
-            },
-            Request::List(directory) => list(store, &directory).await.map(Response::Keys),
-            Request::Put(key, bytes) => self.put(&key, bytes).await,
-            Request::Copy { original, key, bytes } => match store.copy(&original, &key).await {
-                Ok(()) => {
-                    let mut state = self.status.0.lock();
-                    state.checkpoint_bytes += bytes.len() as u64;
-                    state.uploaded_at = Some(Instant::now());
-                    Ok(Response::Done)
-                }
-                // The original may have expired, and not every server copies.
-                Err(_) => self.put(&key, bytes).await,
-            },
-            // A later sweep finds the object again.
-            Request::Delete(_) if self.host.is_deletion_suspended() => Ok(Response::Done),
-            Request::Delete(key) => delete(store, &key).await.map(|()| Response::Done),
-        }
-    }
-
-    async fn put(&self, key: &str, bytes: bytes::Bytes) -> Result<Response, StoreError> {
-        let size = bytes.len() as u64;
-        self.store.put(key, bytes).await?;
-        let mut state = self.status.0.lock();
-        state.checkpoint_bytes += size;
-        (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
-        Ok(Response::Done)
-    }
 }
 
 /// Applies its whole tail to a manifest, and reads the image of the result. Of the tail it reads only the headers.
@@ -440,27 +369,6 @@ async fn replay(store: &Store, mut manifest: Manifest) -> Result<(Manifest, byte
     manifest.time = manifest.time.max(replayed.complete_at.unwrap_or(manifest.time));
     let image = read_blob(store, manifest.writer, &manifest.image).await?;
     Ok((manifest, image))
-}
-
-async fn list(store: &Store, directory: &str) -> Result<KeySet, StoreError> {
-    let mut keys = KeySet::default();
-    let mut add = |object: ObjectInfo| {
-        Key::parse(&object.key).into_iter().for_each(|key| keys.insert(key));
-        Ok(())
-    };
-    store.visit(directory, &mut add).await?;
-    Ok(keys)
-}
-
-async fn delete(store: &Store, key: &str) -> Result<(), StoreError> {
-    for failures in 1..DELETE_ATTEMPTS_MAX {
-        match store.delete(key).await {
-            // After a timeout, the next backup has waited long enough.
-            Err(error @ StoreError::Unavailable { .. }) if error.is_transient() => sleep(backoff(failures)).await,
-            deleted => return deleted,
-        }
-    }
-    store.delete(key).await
 }
 
 /// Under the tail's lock, so that the checkpoint knows which objects of the chain come after it.

@@ -1,4 +1,4 @@
-//! The requests of the reader: manifests, indexes and ranges of segments. Each is one attempt.
+//! The requests of the reader: manifests, indexes and ranges of segments.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

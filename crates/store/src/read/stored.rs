@@ -14,11 +14,11 @@ use stream_types::{Offset, TieredRange};
 use super::RemoteReader;
 use super::chunk::Chunk;
 use super::download::span;
-use crate::backup::{PieceReader, SharedBackups, stored_from};
+use crate::backup::{PieceReader, SharedBackups, extend, stored_from};
 use crate::{Owner, StoreError};
 
 /// About the most that one read returns.
-const PIECE_BYTES: usize = 4 << 20;
+const PIECE_BYTES: usize = 8 << 20;
 
 /// What the store has at the start of a range of offsets.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -122,7 +122,11 @@ impl RemoteReader {
             (Some(range), _) => self.read_tiered(key, range, &(from..range.end)).await?,
             (None, Some((writer, piece))) => {
                 let id = PartitionId { topic_id: key.topic_id, index: key.partition };
-                stored_from(&PieceReader::new(store).read(id, *writer, piece).await?, piece, &offsets)
+                let reader = PieceReader::new(store);
+                match stored_from(&reader.read(id, *writer, piece).await?, piece, &offsets) {
+                    Stored::Batches(first) => Stored::Batches(extend(&reader, id, first, &plan.pieces, plan.end).await),
+                    absent => absent,
+                }
             }
             (None, None) => Stored::Batches(StoredBatches::within(&Bytes::new(), plan.end, &offsets, StoredIn::Backup)),
         };

@@ -16,7 +16,7 @@ use crate::tier::{Manifests, blocking};
 use crate::{OBJECT_BYTES_MAX, StoreError};
 
 /// Read at once, from the log or the store.
-const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 4 << 20;
 
 impl Scrubber {
     /// Returns where the content came from.
@@ -50,12 +50,12 @@ impl Scrubber {
         let local = |error: CopyError| StoreError::Other(error.to_string());
         let mut upload = (object == Object::Log).then(|| self.store.upload(&key.log(&id)));
         let mut copy = SegmentCopy::new(Arc::clone(log), id);
-        loop {
-            let chunk;
-            (chunk, copy) = blocking(move || (copy.next_chunk(CHUNK_BYTES), copy)).await;
-            let Some(chunk) = chunk.map_err(local)? else { break };
+        while !copy.is_complete() {
+            let mut chunk = Vec::new();
+            let read = move || copy.read_into(&mut chunk, CHUNK_BYTES).map(|()| (chunk, copy));
+            (chunk, copy) = blocking(read).await.map_err(local)?;
             if let Some(upload) = &mut upload {
-                upload.write(chunk).await?;
+                upload.write(chunk.into()).await?;
             }
         }
         let now = self.host.now();

@@ -9,7 +9,7 @@ use stream_remote::tier::{Manifest, ManifestLoader, PartitionKey, SegmentId, Seg
 use stream_types::TieredRange;
 use tokio::time::Instant;
 
-use crate::{Store, StoreError};
+use crate::{Concurrent, Store, StoreError};
 
 /// A manifest that was not used for this long is dropped at the next load.
 const IDLE_MAX: Duration = Duration::from_secs(600);
@@ -43,9 +43,7 @@ impl Manifests {
             return Ok(Arc::clone(manifest));
         }
         let mut loader = ManifestLoader::new(key, range, previous.as_deref());
-        while let Some(next) = loader.next_key() {
-            loader.accept(&self.store.get(&next).await?).map_err(|error| StoreError::damaged(next, error))?;
-        }
+        self.load(&mut loader).await?;
         let manifest = loader.finish().map_err(|error| StoreError::damaged(key.manifest(&range.manifest), error))?;
         let manifest = Arc::new(manifest);
         let mut cache = self.cache.lock();
@@ -54,6 +52,22 @@ impl Manifests {
             cache.insert(key, Cached { manifest: Arc::clone(&manifest), used: Instant::now() });
         }
         Ok(manifest)
+    }
+
+    /// Gives the loader its root, and then its pages, several at a time.
+    pub async fn load(&self, loader: &mut ManifestLoader) -> Result<(), StoreError> {
+        while loader.next_key().is_some() {
+            let keys = loader.next_keys();
+            let get = |key: String| {
+                let store = self.store.clone();
+                async move { store.get(&key).await }
+            };
+            let mut objects = Concurrent::new(keys.clone().into_iter().map(get));
+            for key in keys {
+                loader.accept(&objects.take().await?).map_err(|error| StoreError::damaged(key, error))?;
+            }
+        }
+        Ok(())
     }
 
     /// Reads a segment's index.

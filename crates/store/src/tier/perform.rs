@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::throttle::{Throttle, upload_rate};
 use super::{CommitError, TierHost, TierStatus};
-use crate::{Store, StoreError, backoff};
+use crate::{PART_BYTES, Store, StoreError, backoff};
 
 /// Segments that a broker uploads at a time. Each holds up to three parts in memory.
 const COPIES_MAX: usize = 4;
@@ -94,19 +94,30 @@ impl<H: TierHost> Context<H> {
         self.store.check_owner().await?;
         let mut upload = self.store.upload(&key.log(&id));
         let mut copy = SegmentCopy::new(log, id);
-        loop {
-            let read =
-                blocking(move || Ok::<_, CopyError>((in_background(|| copy.next_chunk(CHUNK_BYTES))?, copy))).await;
-            let chunk;
-            (chunk, copy) = match read {
+        let mut part = self.store.buffers().take();
+        while !copy.is_complete() {
+            let filled = part.bytes.len();
+            let read = move || {
+                in_background(|| copy.read_into(&mut part.bytes, CHUNK_BYTES.min(PART_BYTES - filled)))?;
+                Ok((copy, part))
+            };
+            (copy, part) = match blocking(read).await {
                 Ok(read) => read,
                 Err(error) => return copy_failed(error),
             };
-            let Some(chunk) = chunk else { break };
             let rate = || upload_rate(self.host.copy_bytes_per_second(), self.status.backlog_bytes());
-            self.throttle.acquire(chunk.len(), rate).await;
-            upload.write(chunk).await?;
+            self.throttle.acquire(part.bytes.len() - filled, rate).await;
+
+            // A part that shared its buffer with the next one would keep both in memory.
+            if part.bytes.len() >= PART_BYTES {
+                let rest = part.bytes.split_off(part.bytes.len() / PART_BYTES * PART_BYTES);
+                upload.write(part.freeze()).await?;
+                part = self.store.buffers().take();
+                part.bytes.extend(rest);
+            }
         }
+        upload.write(part.freeze()).await?;
+
         let now = self.host.now().wall;
         let copied = match blocking(move || copy.finish(now)).await {
             Ok(copied) => copied,

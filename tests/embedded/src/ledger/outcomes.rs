@@ -24,6 +24,7 @@ const SEEN: &[&str] = &[
     "fenced producer",
     "given-up batch",
     "given-up transaction",
+    "hole in a chain",
     "incremental fetch",
     "interrupted commit",
     "interrupted recovery",

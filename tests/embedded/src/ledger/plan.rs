@@ -135,7 +135,7 @@ impl Plan {
         }
         plan.draw_faults(if is_lone { 12 } else { 5 }, &mut random);
         plan.complications =
-            Complication::ALL.into_iter().filter(|it| random.chance(700) && it.applies(&plan)).collect();
+            Complication::OPTIONAL.into_iter().filter(|it| random.chance(700) && it.applies(&plan)).collect();
 
         plan.draw_disk_faults(&mut random);
         if plan.meets(Fault::FullDisks) || random.chance(250) {
@@ -143,6 +143,7 @@ impl Plan {
             plan.retry_limit =
                 Some(if gives_up_by_count { RetryLimit::ThreeRetries } else { RetryLimit::DeliveryTimeout });
         }
+        plan.complications.extend(Some(Complication::LostUploads).filter(|it| it.applies(&plan)));
         plan
     }
 

@@ -12,6 +12,7 @@ use super::clients::{DEAD_LETTERS, SESSION_TIMEOUT_MS, TOTALS, WORKERS};
 use super::faults::{ANALYTICS, HEADROOM_BYTES, RESERVE_BYTES};
 use super::model::Model;
 use super::operator::{Action, RING, RING_BATCHES, RING_VALUE};
+use super::procedures::Complication;
 use super::resumption::Successes;
 use super::{Fault, Feature, GROUP, PARTITIONS, Plan, Run, TOPIC};
 use crate::{Cluster, Scratch, record, retry};
@@ -208,6 +209,9 @@ fn feature_settings(plan: &Plan, name: &str, scratch: &Scratch) -> String {
             scratch.store(&format!("{name}-store")),
             plan.settings.backup_interval_ms
         );
+    }
+    if plan.complications.contains(&Complication::LostUploads) {
+        text += " tail.object.bytes=1000";
     }
     for feature in &plan.features {
         match feature {

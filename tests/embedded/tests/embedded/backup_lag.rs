@@ -185,3 +185,46 @@ fn the_backup_follows_any_other_rollback_only_after_a_takeover() {
         }
     });
 }
+
+#[test]
+fn only_a_checkpoint_that_nothing_waits_for_is_spread_out() {
+    on_virtual_host(async || {
+        for (settings, is_requested, is_spread) in
+            [(CONTINUOUS, false, true), (CONTINUOUS, true, false), (TIERING, false, false)]
+        {
+            let scratch = Scratch::create();
+            let cluster =
+                one_node(&format!("{settings} hanzo.backup.interval.ms=20000 {}", scratch.store("store"))).await;
+            cluster
+                .create_topic("orders", &[&[1]], if settings == TIERING { "remote.storage.enable=true" } else { "" })
+                .await;
+            let until_checkpoint = || Duration::from_millis(20_000 - stream_client::wall_millis() as u64 % 20_000);
+            sleep(until_checkpoint() + Duration::from_secs(1)).await;
+            for _ in 0..20 {
+                cluster.produce("orders", 0, &"x".repeat(1_000_000)).await;
+            }
+
+            let manifests = || {
+                scratch
+                    .files("store/backup/manifests")
+                    .iter()
+                    .filter(|path| path.to_string_lossy().ends_with(".gz"))
+                    .count()
+            };
+            let before = manifests();
+            sleep(until_checkpoint() + Duration::from_millis(100)).await;
+            let request = async {
+                if is_requested {
+                    cluster.back_up(&[1]).await;
+                }
+            };
+            let watch = async {
+                sleep(Duration::from_millis(800)).await;
+                assert_eq!(manifests() == before, is_spread, "{settings}, requested: {is_requested}");
+                sleep(Duration::from_secs(16)).await;
+                assert!(manifests() > before, "the checkpoint ends within its interval");
+            };
+            tokio::join!(request, watch);
+        }
+    });
+}

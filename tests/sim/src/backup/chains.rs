@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use stream_remote::backup::{
     Action, Backup, BackupId, Coverage, Cut, Entry, Key, Leader, Manifest, Metadata, PartitionId, Request, Response,
-    Tail, TailObject, TailRange, decompress_image, select,
+    Tail, TailObject, TailRange, TailUpload, decompress_image, select,
 };
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
@@ -140,11 +140,11 @@ impl World<'_> {
         }
 
         let broker = &mut self.brokers[node];
-        if let Some((key, bytes)) = broker.tail.next_object() {
+        if let Some(TailUpload { key, bytes, .. }) = broker.tail.next_object() {
             let object = TailObject::decode(&bytes, key).expect("a tail writes valid objects");
             self.trace.note(format_args!("{} {key}: {object:?}", self.now));
             self.decoded.insert(key, object);
-            self.objects.insert(key.to_string(), bytes);
+            self.objects.insert(key.to_string(), Bytes::copy_from_slice(&bytes));
             return self.check();
         }
 
@@ -184,7 +184,7 @@ impl World<'_> {
             match broker.backup.poll() {
                 Action::Request(Request::Put(key, bytes) | Request::Copy { key, bytes, .. }) => {
                     self.trace.note(format_args!("{} put {key}", self.now));
-                    self.objects.insert(key, bytes);
+                    self.objects.insert(key, Bytes::copy_from_slice(&bytes));
                     broker.backup.respond(Response::Done);
                     return true;
                 }

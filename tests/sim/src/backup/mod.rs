@@ -34,8 +34,14 @@ pub const OUTCOMES: &[&str] = &[
 ];
 
 const BROKERS: usize = 3;
-const LIMITS: Limits =
-    Limits { piece_bytes: 2_000, pack_bytes: 600, sweep_interval_ms: 20_000, retention_ms: 0, period_ms: INTERVAL };
+const LIMITS: Limits = Limits {
+    piece_bytes: 2_000,
+    pack_bytes: 600,
+    tail_object_bytes: 2_000,
+    sweep_interval_ms: 20_000,
+    retention_ms: 0,
+    period_ms: INTERVAL,
+};
 /// Of every other seed.
 const RETENTION: u64 = 15_000;
 /// Milliseconds: the step of time, between rounds, with faults, and after them.
@@ -232,7 +238,8 @@ impl World {
                             trace.note(format_args!("{} put {key}", self.now));
                             broker.written.extend(Key::parse(&key));
                             self.oracle.sent.extend(Key::parse(&key));
-                            Request::Put { key, bytes }
+                            // A copy, so that the buffer returns to its pool.
+                            Request::Put { key, bytes: Bytes::copy_from_slice(&bytes) }
                         }
                     };
                     broker.is_waiting = true;

@@ -78,7 +78,13 @@ impl Partition {
             true => Leader::Local(self.epoch, self.log.reader()),
             false => Leader::Other(Some(NodeId(self.leader as i32))),
         };
-        Source { id: self.id, name: TopicPartition::new("topic", self.id.index), contents, leader }
+        Source {
+            id: self.id,
+            name: TopicPartition::new("topic", self.id.index),
+            contents,
+            is_tiered: matches!(self.kind, Kind::Tiered),
+            leader,
+        }
     }
 
     pub(super) fn append(&mut self, now: u64, random: &mut Random) -> Checked {

@@ -142,10 +142,11 @@ impl World<'_> {
         let mut copy = SegmentCopy::new(self.replicas[token.0].reader(), id);
         let (mut object, chunk_bytes) = (Vec::new(), self.random.between(1, 600) as usize);
         let copied = loop {
-            match copy.next_chunk(chunk_bytes) {
-                Ok(Some(chunk)) => object.extend_from_slice(&chunk),
-                Ok(None) => break copy.finish(self.now().wall),
-                Err(error) => break Err(error),
+            if copy.is_complete() {
+                break copy.finish(self.now().wall);
+            }
+            if let Err(error) = copy.read_into(&mut object, chunk_bytes) {
+                break Err(error);
             }
         };
         match copied {

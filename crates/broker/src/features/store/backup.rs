@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
 use stream_metadata::config_def::{BACKUP_KEY, StaticConfig, effective_topic_config};
-use stream_metadata::features::has_version_4;
+use stream_metadata::features::{has_version_4, has_version_5};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord, PartitionImage, encode_entry};
 use stream_remote::backup::{
@@ -36,8 +36,12 @@ struct EncodedImage(Mutex<Option<(Arc<MetadataImage>, bytes::Bytes)>>);
 pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
     let config = &state.context.config;
     let Some(interval) = config.backup_interval else { return };
-    let schedule =
-        Schedule { interval, tail_interval: config.backup_tail_interval, retention: config.backup_retention };
+    let schedule = Schedule {
+        interval,
+        tail_interval: config.backup_tail_interval,
+        retention: config.backup_retention,
+        tail_object_bytes: config.backup_tail_object_bytes,
+    };
     let host = BrokerHost(Arc::clone(state), EncodedImage::default());
     let task = run(store.clone(), state.backups.clone(), host, schedule, clock::random_u64());
     store.spawn(tasks::until_stopped(&state.backups_end, task));
@@ -191,6 +195,10 @@ impl Host for BrokerHost {
         has_version_4(&self.0.context.image())
     }
 
+    fn may_leave_holes(&self) -> bool {
+        has_version_5(&self.0.context.image())
+    }
+
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String> {
         let image = decode_image(self.0.context.image().cluster_id(), blob)?;
         let mut partitions = BTreeSet::new();
@@ -228,6 +236,7 @@ impl Host for BrokerHost {
         let mut sources = Vec::new();
         for topic in image.topics().iter() {
             let of_topic = state.contents(&image, &topic.name);
+            let is_tiered = image.is_tiered(&topic.name);
             for (index, partition) in &topic.partitions {
                 let id = PartitionId { topic_id: topic.id, index: *index };
                 let contents = image
@@ -235,7 +244,7 @@ impl Host for BrokerHost {
                     .filter(|_| of_topic != Contents::Bounds)
                     .map_or(of_topic, |range| Contents::Records(range.end));
                 let name = TopicPartition::new(&*topic.name, *index);
-                sources.push(Source { id, name, contents, leader: leader(state, id, partition) });
+                sources.push(Source { id, name, contents, is_tiered, leader: leader(state, id, partition) });
             }
         }
         let mut cut = Cut::take(time, metadata, sources);

@@ -21,6 +21,7 @@ mod tier;
 pub(crate) mod undo;
 
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::disk::Disk;
@@ -44,6 +45,9 @@ use remote_reads::RemoteReads;
 pub(crate) use archive_group::ArchiveGroupRequest;
 pub(crate) use archive_status::ArchiveCounts;
 pub(crate) use remote_reads::TieredSize;
+
+/// A buffer of the uploads is freed when it was not needed for so long.
+const BUFFER_IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// This broker's use of the object store.
 #[derive(Debug)]
@@ -78,7 +82,7 @@ impl StoreState {
         memory: &Arc<Memory>,
         disk: Arc<dyn Disk>,
     ) -> StoreState {
-        let client = context.config.store.clone().map(Store::without_retries);
+        let client = context.config.store.clone().map(Store::for_broker);
         let scrub = Scrub::default();
         let remote_reads = RemoteReads::new(client.as_ref(), &scrub, memory, &context.static_config);
         let (tiering, archive, backups, backups_end, oldest_backup, undos) = Default::default();
@@ -126,6 +130,14 @@ impl StoreState {
         context.spawn("archive offsets", archive_offsets::report(Arc::clone(self)));
         context.spawn("undo space", Arc::clone(self).free_space_of_undos());
         backup::start(self, store);
+        spawn(context, store, release_buffers(store.clone()));
+    }
+}
+
+async fn release_buffers(store: Store) {
+    loop {
+        tokio::time::sleep(BUFFER_IDLE_MAX).await;
+        store.buffers().release_unused();
     }
 }
 

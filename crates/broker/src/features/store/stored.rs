@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_remote::backup::{PartitionId, RestorePlan};
 use stream_remote::tier::PartitionKey;
-use stream_store::backup::{Backups, SharedBackups};
+use stream_store::backup::{Backups, JOINED_PIECES_MAX, SharedBackups};
 use stream_store::read::{RemoteReader, Stored};
 use stream_store::{Store, StoreError};
 use stream_types::{Offset, WallMillis};
@@ -61,8 +61,9 @@ impl StoreState {
         plan: &RestorePlan,
         from: Offset,
     ) -> Result<Stored, StoreError> {
-        // A plan can have many pieces, and one read needs only one.
-        let pieces = plan.pieces.iter().copied().filter(|(_, piece)| piece.end > from).take(1).collect();
+        // A plan can have many pieces, and one read needs only the first few.
+        let pieces =
+            plan.pieces.iter().copied().filter(|(_, piece)| piece.end > from).take(1 + JOINED_PIECES_MAX).collect();
         let plan = RestorePlan { pieces, append_times: Vec::new(), ..*plan };
         self.request(|_, reader| async move { reader.read_planned(key, &plan, from).await }).await
     }

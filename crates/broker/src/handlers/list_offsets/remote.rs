@@ -13,7 +13,7 @@ use super::{Lookup, MAX_TIMESTAMP, is_in_memory};
 use crate::broker::Broker;
 
 /// Partitions of one request that are searched in the store at a time.
-const SEARCHES_MAX: usize = 16;
+const SEARCHES_MAX: usize = 64;
 
 /// What the metadata says about a partition of a tiered topic.
 #[derive(Clone, Copy, Debug)]

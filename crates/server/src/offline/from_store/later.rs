@@ -139,9 +139,7 @@ async fn newest_manifest(
     for id in stored.manifests_after(sequence, since) {
         let read = async {
             let mut loader = ManifestLoader::uncommitted(key, id, start);
-            while let Some(next) = loader.next_key() {
-                loader.accept(&store.get(&next).await?).map_err(|error| StoreError::damaged(next, error))?;
-            }
+            Manifests::new(store.clone()).load(&mut loader).await?;
             let manifest =
                 loader.finish_uncommitted().ok().filter(|manifest| stored.continues(manifest, sequence, generation));
             let Some(manifest) = manifest else { return Ok::<_, StoreError>(None) };

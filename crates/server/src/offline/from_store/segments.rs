@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use stream_remote::tier::PartitionKey;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError};
@@ -11,16 +12,15 @@ use super::plan::{PartitionPlan, Plan};
 
 /// Objects of one partition that are looked up and named.
 const OBJECTS_MAX: usize = 20;
+const PARTITIONS_AT_A_TIME: usize = 16;
 
 /// Returns a warning for each object that is missing, and for each segment of the wrong size.
 pub(super) async fn check(store: &Store, plan: &Plan) -> Result<Vec<String>, StoreError> {
-    let mut warnings = Vec::new();
-    for partition in plan.partitions.iter().filter(|partition| partition.remote.is_some()) {
-        if let Some(range) = plan.image.tiered(partition.id.topic_id, partition.id.index) {
-            warnings.extend(check_partition(store, partition, range).await?);
-        }
-    }
-    Ok(warnings)
+    let checks = plan.partitions.iter().filter(|partition| partition.remote.is_some()).filter_map(|partition| {
+        let range = plan.image.tiered(partition.id.topic_id, partition.id.index)?;
+        Some(check_partition(store, partition, range))
+    });
+    stream::iter(checks).buffered(PARTITIONS_AT_A_TIME).try_concat().await
 }
 
 async fn check_partition(

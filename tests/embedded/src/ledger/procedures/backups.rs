@@ -3,15 +3,19 @@
 //! The bounds follow from the plan's intervals alone. `cluster status` may promise more, and is then held to that too (rule 5).
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use futures_util::future::select;
 use stream_client::OffsetSpec;
 use stream_mirror::api::{Change, StartOptions};
+use stream_scheduler::{FileFault, set_file_fault};
 use stream_sim::random::Random;
 use stream_types::WallMillis;
 
 use super::Complication;
+use crate::ledger::faults::for_at_most;
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, setup, sleep_ms};
 use crate::retry;
 use crate::virtual_host::is_virtual;
@@ -55,7 +59,7 @@ impl Run {
         if self.plan.has(Feature::Continuous) && is_virtual() && random.chance(350) {
             self.delete_before_disaster().await;
         } else {
-            self.load_until_disaster(random, self.watch_backup(&safe_ends)).await;
+            self.load_until_disaster(random, self.watch_backup(&safe_ends, is_virtual())).await;
         }
         if self.is_due(Complication::FalseStart) {
             self.start_without_replication().await;
@@ -65,15 +69,64 @@ impl Run {
         if self.is_due(Complication::StalledMarker) {
             Box::pin(self.restore_without_marker(random)).await;
         }
+        if self.is_due(Complication::LostUploads) {
+            Box::pin(self.restore_without_last_uploads(random)).await;
+        }
+    }
+
+    /// The disaster waits for a hole in a chain, which an unattended restore must not take for damage.
+    async fn restore_without_last_uploads(&mut self, random: &mut Random) {
+        self.wait_for_backup().await;
+        let safe_ends = Cell::new(self.ends());
+        let data = self.store().join("backup/data");
+        let holes_before = self.holes();
+
+        set_file_fault(&data, Some(FileFault::Delays { longest: Duration::from_millis(random.between(20, 200)) }));
+        let earliest_ms = random.between(500, 2_500);
+        let hole = async {
+            sleep_ms(earliest_ms).await;
+            while self.holes().is_subset(&holes_before) {
+                sleep_ms(20).await;
+            }
+            self.reach("hole in a chain");
+        };
+        let last_moments = async {
+            for_at_most(5_000, select(Box::pin(hole), Box::pin(self.watch_backup(&safe_ends, false)))).await;
+            set_file_fault(&data, Some(FileFault::Fails { one_in: 1 }));
+        };
+        self.load_until(last_moments).await;
+        sleep_ms(250).await;
+        set_file_fault(&data, None);
+
+        self.replace_cluster();
+        self.cluster.start_from_store_if_empty(&self.scratch).await;
+        self.model.borrow_mut().forget_event_ids();
+        // The first restore has left one broker.
+        self.take_stock(safe_ends.get(), !self.plan.has(Feature::Tiering)).await;
+    }
+
+    /// The missing data objects that have stored ones with the same id before and after them.
+    fn holes(&self) -> BTreeSet<(String, u32)> {
+        let files = self.scratch.files(&format!("{}-store/backup/data", self.names[0]));
+        let names = files.iter().filter_map(|path| path.to_str()?.rsplit_once('-'));
+        let mut stored: Vec<(&str, u32)> = names.filter_map(|(id, number)| Some((id, number.parse().ok()?))).collect();
+        stored.sort_unstable();
+
+        let gaps = stored.windows(2).filter(|pair| pair[0].0 == pair[1].0 && pair[0].1 + 1 < pair[1].1);
+        gaps.map(|pair| (pair[0].0.to_owned(), pair[0].1 + 1)).collect()
     }
 
     /// Replaces the cluster that clients use.
     pub(super) async fn restore_cluster(&mut self, at: Option<WallMillis>) {
+        self.replace_cluster();
+        self.cluster.restore_and_start(&self.scratch, false, at).await;
+        self.model.borrow_mut().forget_event_ids();
+    }
+
+    fn replace_cluster(&mut self) {
         self.count_branches(&self.cluster);
         self.cluster = setup::lone_broker(&self.plan, self.names[0], &self.scratch, self.bugs);
         self.scratch.set_source(self.names[1], &self.cluster);
-        self.cluster.restore_and_start(&self.scratch, false, at).await;
-        self.model.borrow_mut().forget_event_ids();
     }
 
     /// Deletes records and an ACL of an idle cluster right after a checkpoint, so that only the tail can know it.
@@ -91,8 +144,8 @@ impl Run {
         self.cluster.kill(&self.cluster.nodes()).await;
     }
 
-    /// Keeps raising `safe_ends` to what the backup must have by now.
-    async fn watch_backup(&self, safe_ends: &Cell<[i64; 2]>) {
+    /// Keeps raising `safe_ends` to what the backup must have by now: by the status, and by its intervals if the store `is_fast`.
+    async fn watch_backup(&self, safe_ends: &Cell<[i64; 2]>, is_fast: bool) {
         let settings = &self.plan.settings;
         let is_continuous = self.plan.has(Feature::Continuous);
         let interval_ms = if is_continuous { settings.tail_interval_ms } else { settings.backup_interval_ms };
@@ -104,7 +157,7 @@ impl Run {
             let ends = PARTITIONS.map(|partition| self.model.borrow_mut().partition(partition).stable_end());
             acknowledged.push((Instant::now() + Duration::from_millis(interval_ms + SLACK_MS), ends));
             let now = Instant::now();
-            acknowledged.iter().filter(|(due, _)| is_virtual() && *due < now).for_each(|(_, ends)| raise(ends));
+            acknowledged.iter().filter(|(due, _)| is_fast && *due < now).for_each(|(_, ends)| raise(ends));
             if is_continuous
                 && let Ok(found) = client.list_offsets(TOPIC, &PARTITIONS.map(|it| (it, OffsetSpec::LastStable))).await
             {

@@ -4,7 +4,7 @@ use stream_log::checkpoint::{self, REPLICATION};
 use stream_sim::random::Random;
 use stream_types::Offset;
 
-use self::Complication::{FalseStart, LostPartition, StalledMarker};
+use self::Complication::{FalseStart, LostPartition, LostUploads, StalledMarker};
 use super::backups::SLACK_MS;
 use crate::disk::{Operation, Pause};
 use crate::ledger::clients::read_log;
@@ -22,15 +22,18 @@ pub(in crate::ledger) enum Complication {
     FalseStart,
     /// Before the topic is created again, every replica of a partition loses its log.
     LostPartition,
+    /// The store reorders the tail's uploads, and those in flight are lost with the volume. A second restore follows.
+    LostUploads,
 }
 
 impl Complication {
-    pub(in crate::ledger) const ALL: [Complication; 3] = [StalledMarker, FalseStart, LostPartition];
+    pub(in crate::ledger) const OPTIONAL: [Complication; 3] = [StalledMarker, FalseStart, LostPartition];
 
     pub(in crate::ledger) fn applies(self, plan: &Plan) -> bool {
         let has_transactions = plan.has(Feature::Transactions) || plan.has(Feature::Aggregator);
         let is_possible = match self {
             StalledMarker => plan.has(Feature::Restore) && plan.has(Feature::Continuous) && has_transactions,
+            LostUploads => plan.has(Feature::Restore) && plan.has(Feature::Continuous),
             FalseStart => plan.has(Feature::Restore) && plan.brokers.len() > 1,
             LostPartition => plan.has(Feature::Recreation) && plan.brokers.len() > 1,
         };
@@ -44,7 +47,7 @@ impl Run {
     pub(super) fn is_due(&self, complication: Complication) -> bool {
         self.plan.complications.contains(&complication)
             && match complication {
-                StalledMarker => is_virtual(),
+                StalledMarker | LostUploads => is_virtual(),
                 FalseStart => is_virtual() && self.cluster.brokers().len() > 1,
                 LostPartition => !self.has_sole_replicas(),
             }
