@@ -155,6 +155,7 @@ impl fmt::Display for AdminError {
 /// What is wrong with a partition that is offline: Kafka's name for it, or that its leader cannot be reached.
 pub fn short_reason(error: &ClientError) -> String {
     match error.code() {
+        Some(code) if error.is_of_object_store() => format!("{} of the object store", code.name()),
         Some(code) => code.name().to_owned(),
         None => one_line(&error.to_string()),
     }
@@ -223,6 +224,7 @@ fn advice(error: &ClientError) -> &'static str {
             Some(NotEnoughReplicas | NotEnoughReplicasAfterAppend) => {
                 "too few replicas are in sync: 'hanzo-stream topics describe' shows which"
             }
+            Some(KafkaStorageError) if error.is_of_object_store() => "'hanzo-stream cluster status' shows why",
             Some(KafkaStorageError) => {
                 "a disk of the broker is full, missing or broken: 'hanzo-stream cluster status' shows which"
             }

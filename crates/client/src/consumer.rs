@@ -319,7 +319,7 @@ impl Consumer {
                 {
                     gone.push((partition, reset));
                 } else if let Err(error) = self.take_partition(&partition, data) {
-                    first_error.get_or_insert(error);
+                    first_error.get_or_insert((partition, error));
                 }
             }
         }
@@ -329,7 +329,10 @@ impl Consumer {
                 self.set_position(&topic, partition, found.offset);
             }
         }
-        first_error.map_or(Ok(()), Err)
+
+        let Some((partition, error)) = first_error else { return Ok(()) };
+        let offset = self.positions.get(&partition).map_or(-1, |position| position.offset);
+        Err(self.client.explain_failed_fetch(&partition.0, partition.1, offset, error).await)
     }
 
     fn take_partition(&mut self, partition: &(String, i32), data: PartitionData) -> Result<(), ClientError> {

@@ -155,6 +155,8 @@ pub(crate) fn error_name(code: i16) -> String {
     ErrorCode::from_code(code).map_or_else(|| format!("error {code}"), |code| code.name().to_owned())
 }
 
+const OBJECT_STORE: &str = "the leader cannot read its tiered records from the object store";
+
 impl ClientError {
     /// An answer as an error, unless the code is 0.
     ///
@@ -171,6 +173,17 @@ impl ClientError {
     /// A refusal without the broker's words.
     pub fn refused(what: impl Into<String>, code: ErrorCode) -> ClientError {
         ClientError::Refused { what: what.into(), code: code.code(), message: None }
+    }
+
+    /// Kafka has one error code for disks and for tiered storage. This is it for the latter.
+    pub(crate) fn of_object_store(topic: &str, partition: i32) -> ClientError {
+        let what = format!("partition {topic}-{partition}");
+        ClientError::Refused { what, code: ErrorCode::KafkaStorageError.code(), message: Some(OBJECT_STORE.to_owned()) }
+    }
+
+    /// Whether the leader could not read tiered records.
+    pub fn is_of_object_store(&self) -> bool {
+        matches!(self, ClientError::Refused { message: Some(message), .. } if message == OBJECT_STORE)
     }
 
     /// Kafka's error, if the cluster gave one.

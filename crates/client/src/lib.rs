@@ -82,3 +82,4 @@ pub use registry::{
     SubjectSettings, VersionChoice,
 };
 pub use security::{Link, Security, SecurityError, TLS_KEYS};
+pub use stream_security::acl::Operation;

@@ -96,7 +96,9 @@ impl Client {
             if data.error_code == ErrorCode::OffsetOutOfRange.code() && data.log_start_offset > offsets.start {
                 return Ok(PartitionRead { batches: Vec::new(), next_offset: data.log_start_offset });
             }
-            ClientError::check(what, data.error_code, None)?;
+            if let Err(error) = ClientError::check(what, data.error_code, None) {
+                return Err(self.explain_failed_fetch(topic, partition, offsets.start, error).await);
+            }
             let read = parse(&data, offsets, read_committed);
             let read = read.map_err(|reason| ClientError::Records { what: what.to_owned(), reason })?;
             if read.next_offset > offsets.start {

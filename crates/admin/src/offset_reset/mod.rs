@@ -1,5 +1,6 @@
 //! Planning and committing an offset reset, for `groups reset-offsets` and the console.
 
+mod expiry;
 mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,8 @@ pub struct ResetPlan {
     pub offline: BTreeMap<(String, String), Vec<i32>>,
     /// How many partitions have no committed offset to shift.
     pub unshifted: usize,
+    /// That retention may overtake the group.
+    pub expiry_warning: Option<String>,
 }
 
 /// Whether the group exists.
@@ -109,6 +112,7 @@ impl OffsetReset<'_> {
         known.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         result.planned = plan(&known, self.destination);
         result.unshifted = known.len() - result.planned.len();
+        result.expiry_warning = Box::pin(self.expiry_warning(client, &known)).await;
         Ok(result)
     }
 

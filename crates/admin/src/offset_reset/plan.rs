@@ -54,7 +54,7 @@ pub(super) fn plan(known: &[PartitionOffsets], destination: Destination) -> Vec<
     known.iter().filter_map(|known| plan_partition(known, destination)).collect()
 }
 
-fn plan_partition(known: &PartitionOffsets, destination: Destination) -> Option<Planned> {
+pub(super) fn plan_partition(known: &PartitionOffsets, destination: Destination) -> Option<Planned> {
     let wanted = match destination {
         Destination::Earliest => known.earliest,
         Destination::Latest => known.latest,

@@ -123,6 +123,9 @@ pub(crate) async fn run(arguments: ResetOffsetsArguments) -> Result<(), CliError
         eprintln!("note: partitions without a committed offset are not shifted: {}", plan.unshifted);
     }
     warn_of_holds(&client, group, &plan).await;
+    if let Some(warning) = &plan.expiry_warning {
+        eprintln!("hanzo-stream: warning: {warning}");
+    }
     if arguments.execute {
         reset.commit(&client, &plan).await.tried(tried)?;
     }

@@ -1,6 +1,7 @@
 //! ListOffsets: where a partition begins and ends, and which offset a time has.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use stream_types::ErrorCode;
@@ -149,11 +150,48 @@ impl Client {
     pub(crate) async fn check_not_tiered(&self, topic: &str, partition: i32, offset: i64) -> Result<(), ClientError> {
         match self.list_offsets(topic, &[(partition, OffsetSpec::EarliestLocal)]).await {
             Ok(found) if found.get(&partition).is_some_and(|local_start| offset < local_start.offset) => {
-                Err(ClientError::refused(format!("partition {topic}-{partition}"), ErrorCode::KafkaStorageError))
+                Err(ClientError::of_object_store(topic, partition))
             }
             Err(error) if error.code() != Some(ErrorCode::UnsupportedVersion) => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// Names the object store in the storage error of a Fetch, if its offset is only there.
+    pub(crate) async fn explain_failed_fetch(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+        error: ClientError,
+    ) -> ClientError {
+        if error.code() != Some(ErrorCode::KafkaStorageError) {
+            return error;
+        }
+        let tiered = Box::pin(self.tiered_offsets(topic, &[partition])).await;
+        let is_tiered = tiered.get(&partition).is_some_and(|offsets| offsets.contains(&offset));
+        if is_tiered { ClientError::of_object_store(topic, partition) } else { error }
+    }
+
+    /// The same for lookups by time.
+    async fn explain_failed_lookups(&self, topic: &str, errors: &mut BTreeMap<i32, ClientError>) {
+        let failed = errors.iter().filter(|(_, error)| error.code() == Some(ErrorCode::KafkaStorageError));
+        let failed: Vec<i32> = failed.map(|(partition, _)| *partition).collect();
+        if !failed.is_empty() {
+            for partition in self.tiered_offsets(topic, &failed).await.into_keys() {
+                errors.insert(partition, ClientError::of_object_store(topic, partition));
+            }
+        }
+    }
+
+    /// The offsets that are only in tiered storage, if there are any. A leader whose disk has failed returns none.
+    async fn tiered_offsets(&self, topic: &str, partitions: &[i32]) -> BTreeMap<i32, Range<i64>> {
+        let all = |spec| partitions.iter().map(|partition| (*partition, spec)).collect::<Vec<_>>();
+        let ends = self.list_offsets_once(topic, &all(OffsetSpec::EarliestLocal)).await.unwrap_or_default().found;
+        let starts = self.list_offsets_once(topic, &all(OffsetSpec::Earliest)).await.unwrap_or_default().found;
+
+        let ranges = starts.iter().filter_map(|(index, start)| Some((*index, start.offset..ends.get(index)?.offset)));
+        ranges.filter(|(_, range)| !range.is_empty()).collect()
     }
 
     /// Asks for each partition until it answers, or for `patience`.
@@ -178,6 +216,10 @@ impl Client {
             let Some(error) = offsets.offline.values().next() else { return Ok(offsets) };
             self.forget_topic(topic);
             if retry.after(error.clone()).await.is_err() {
+                let is_by_time = |spec| matches!(spec, OffsetSpec::At(_) | OffsetSpec::MaxTimestamp);
+                if wanted.iter().any(|(_, spec)| is_by_time(*spec)) {
+                    Box::pin(self.explain_failed_lookups(topic, &mut offsets.offline)).await;
+                }
                 return Ok(offsets);
             }
         }

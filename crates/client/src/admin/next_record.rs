@@ -78,7 +78,9 @@ impl Client {
         let response = self.call_versioned(Target::Node(leader), BY_ID - 1, |_| request.clone()).await?;
         ClientError::check(what, response.error_code, None)?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-        ClientError::check(what, data.error_code, None)?;
+        if let Err(error) = ClientError::check(what, data.error_code, None) {
+            return Err(self.explain_failed_fetch(topic, partition, offset, error).await);
+        }
         if offset < data.last_stable_offset && data.records.as_ref().is_none_or(|records| records.is_empty()) {
             self.check_not_tiered(topic, partition, offset).await?;
         }

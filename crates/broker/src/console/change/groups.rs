@@ -63,6 +63,7 @@ pub(super) fn reset_offsets(
             effect.warnings.push(effect.impact.measured(sentence(&warning)));
         }
     }
+    effect.warnings.extend(plan.expiry_warning.as_deref().map(sentence));
     if is_share {
         effect
             .warnings
