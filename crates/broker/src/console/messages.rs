@@ -7,6 +7,7 @@ mod bounds;
 mod filter;
 mod lane;
 mod lines;
+mod prefetch;
 mod scan;
 mod select;
 mod source;
@@ -67,13 +68,17 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
             partitions.push(index);
         }
     }
-    let mut lanes = bounds::lanes(&mut source, &partitions, query, filter.times, &mut result.after);
+    let mut lanes =
+        bounds::lanes(&mut source, &partitions, query, filter.times, image.is_tiered(name), &mut result.after);
     let mut selector = Selector { topic: name, query, filter, decoder };
     let offsets: i64 = lanes.iter().map(Lane::left).sum();
     let selected = scan::run(&mut lanes, &mut source, &mut selector);
     add_records(&mut result, selected, query, &before);
     add_gaps(&mut result, source.into_failures(), &selector.filter, &lanes, query);
     add_progress(&mut result, &lanes, offsets, &before);
+    if query.file.is_none() && (before.is_cut_at_time || lanes.iter().any(|lane| lane.is_cut_at_time)) {
+        note_cut_at_time(&mut result);
+    }
     if !too_many.is_empty() {
         let reason = format!("a page reads {PAGE_PARTITIONS_MAX} partitions; choose one, or download the topic");
         result.missing.push(Missing::partitions(name, &too_many, &reason));
@@ -131,6 +136,15 @@ fn add_gaps(
     }
 }
 
+fn note_cut_at_time(result: &mut Messages) {
+    let note = "This search may have missed records that were produced more than a minute after their timestamp. \
+                Leave Until empty to find those too.";
+    result.notes.push(note.to_owned());
+    if let Some(cursor) = &mut result.cursor {
+        cursor.is_cut_at_time = true;
+    }
+}
+
 /// `offsets` were left before this piece.
 fn add_progress(result: &mut Messages, lanes: &[Lane], offsets: i64, before: &Cursor) {
     let left: i64 = lanes.iter().map(Lane::left).sum();
@@ -147,6 +161,7 @@ fn add_progress(result: &mut Messages, lanes: &[Lane], offsets: i64, before: &Cu
             skipped: result.skipped,
             positions: lanes.iter().filter_map(|lane| Some((lane.partition, lane.position()?))).collect(),
             missing: result.missing_partitions.iter().copied().collect(),
+            is_cut_at_time: false,
         });
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the offsets that a query has to scan in each partition.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_client::OffsetSpec;
@@ -8,7 +8,7 @@ use stream_http::console::{Cursor, CursorPosition, MessageQuery, Order};
 
 use super::filter::Times;
 use super::lane::Lane;
-use super::source::Source;
+use super::source::{Reader, Source};
 
 /// Records that are this much out of order are still found (milliseconds).
 const DISORDER_MILLIS: i64 = 60_000;
@@ -16,10 +16,12 @@ const DISORDER_MILLIS: i64 = 60_000;
 const PROBE_OFFSETS: i64 = 64;
 /// Probes that check whether timestamps rise.
 const SAMPLES: i64 = 16;
+/// Of tiered offsets, a page takes only one in so many of those probes: each costs two requests to the store.
+const TIERED_SAMPLE_INTERVAL: i64 = 4;
 /// Scanning this many offsets is cheaper than probing them.
 const UNPROBED_OFFSETS_MAX: i64 = 1000;
-/// After this time the remaining partitions are scanned to their end instead.
-const PROBING_TIME_MAX: Duration = Duration::from_secs(2);
+/// After this time a page takes no more samples. A download takes all, because it cannot say what it may have missed.
+const SAMPLING_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// A lane for each partition that has something to scan. `after` gets the high watermarks.
 pub(super) fn lanes(
@@ -27,6 +29,7 @@ pub(super) fn lanes(
     partitions: &[i32],
     query: &MessageQuery,
     times: Times,
+    is_tiered: bool,
     after: &mut Cursor,
 ) -> Vec<Lane> {
     let mut lanes = Vec::new();
@@ -35,6 +38,10 @@ pub(super) fn lanes(
         lanes.extend(lane(partition, end.offset, query));
     }
     look_up(source, &mut lanes, OffsetSpec::Earliest, |lane, offset, _| lane.start = lane.start.max(offset));
+    if is_tiered {
+        look_up(source, &mut lanes, OffsetSpec::EarliestLocal, |lane, offset, _| lane.local_start = offset);
+    }
+
     let is_first_piece = query.cursor.is_none();
     // Oldest first, a cursor is past `since` already.
     if let Some(since) = times.since.filter(|_| is_first_piece || query.order == Order::NewestFirst) {
@@ -51,7 +58,7 @@ pub(super) fn lanes(
         look_up(source, &mut lanes, spec, |lane, _, time| lane.unread_time = Some(time).filter(|time| *time >= 0));
     }
     if let Some(until) = times.until {
-        cut_at_time(source, &mut lanes, until.saturating_add(DISORDER_MILLIS));
+        cut_at_time(source, &mut lanes, until, query);
     }
     lanes
 }
@@ -91,45 +98,74 @@ fn look_up(
     });
 }
 
-/// Ends each lane where all records are later than `time`.
-fn cut_at_time(source: &mut Source<'_>, lanes: &mut Vec<Lane>, time: i64) {
-    let mut first_late = Vec::new();
+/// Ends each lane where its records are well past `until`.
+fn cut_at_time(source: &mut Source<'_>, lanes: &mut Vec<Lane>, until: i64, query: &MessageQuery) {
+    let time = until.saturating_add(DISORDER_MILLIS);
+    let mut first_late = BTreeMap::new();
     look_up(source, lanes, OffsetSpec::At(time.saturating_add(1)), |lane, offset, _| {
-        first_late.push((lane.partition, offset));
+        let first = lane.start.max(offset);
+        if offset >= 0 && lane.end - first > UNPROBED_OFFSETS_MAX {
+            first_late.insert(lane.partition, first);
+        }
     });
-    let deadline = source.elapsed() + PROBING_TIME_MAX;
-    for lane in lanes {
-        let first = first_late.iter().find(|(partition, offset)| *partition == lane.partition && *offset >= 0);
-        let Some(late) = first.map(|(_, offset)| lane.start.max(*offset)..lane.end) else { continue };
+
+    let is_over = source.timer(SAMPLING_TIME_MAX);
+    let takes_sample = |number: i64, is_tiered: bool| {
+        query.file.is_some() || (!is_over() && (!is_tiered || number % TIERED_SAMPLE_INTERVAL == 0))
+    };
+    let probed = lanes.iter_mut().filter_map(|lane| Some((*first_late.get(&lane.partition)?, lane))).collect();
+    source.concurrently(probed, async |reader, (first, lane): (i64, &mut Lane)| {
         // After a failure the scan reads on, and reports it if it persists.
-        if late.end - late.start > UNPROBED_OFFSETS_MAX
-            && source.elapsed() < deadline
-            && let Ok(end) = end_of(source, lane.partition, time, late)
-        {
+        if let Ok(end) = end_of(reader, lane, time, first, takes_sample).await {
+            lane.is_cut_at_time = end < lane.end;
             lane.end = end;
         }
+    });
+
+    // The scan begins with a minute that has hardly any match. In growing windows, that would take many downloads.
+    if query.order == Order::NewestFirst && lanes.iter().any(|lane| lane.end <= lane.local_start) {
+        look_up(source, lanes, OffsetSpec::At(until.saturating_add(1)), |lane, offset, _| {
+            if (0..lane.local_start).contains(&offset) {
+                lane.step = (lane.end - offset) / 2;
+            }
+        });
     }
 }
 
-/// The offset from which all records are later than `time`, or the end if timestamps do not rise: old records may have been resent.
-fn end_of(source: &mut Source<'_>, partition: i32, time: i64, offsets: Range<i64>) -> Result<i64, String> {
-    let Range { start: mut early, end } = offsets;
-    let mut is_later = |offset: i64| -> Result<bool, String> {
-        let read = source.read(partition, offset..end.min(offset.saturating_add(PROBE_OFFSETS)))?;
+/// The offset from which all records are later than `time`, or the end if timestamps do not rise: old records may have
+/// been resent. `first` is the first such record.
+async fn end_of(
+    reader: &mut Reader<'_>,
+    lane: &Lane,
+    time: i64,
+    first: i64,
+    takes_sample: impl Fn(i64, bool) -> bool,
+) -> Result<i64, String> {
+    let end = lane.end;
+    let mut is_later = async |offset: i64| -> Result<bool, String> {
+        let read = reader.read(lane.partition, offset..end.min(offset.saturating_add(PROBE_OFFSETS))).await?;
         Ok(!read.batches.is_empty() && read.batches.iter().all(|read| read.batch.header().base_timestamp > time))
     };
-    // Otherwise the first late record was an exception.
-    let mut late = if is_later(early)? { early } else { end };
-    while late - early > 1 {
+
+    // The first late record may be an exception, or in the middle of its batch. Growing steps keep the search near it.
+    let mut early = first;
+    let mut late = first;
+    while late < end && !is_later(late).await? {
+        early = late;
+        late = end.min(late.saturating_add((late - first).max(PROBE_OFFSETS)));
+    }
+    while late - early > PROBE_OFFSETS {
         let middle = early + (late - early) / 2;
-        if is_later(middle)? {
+        if is_later(middle).await? {
             late = middle;
         } else {
             early = middle;
         }
     }
-    for sample in (1..SAMPLES).map(|sample| late + (end - late) / SAMPLES * sample).filter(|offset| *offset < end) {
-        if !is_later(sample)? {
+
+    for number in 1..SAMPLES {
+        let offset = late + (end - late) / SAMPLES * number;
+        if offset < end && takes_sample(number, offset < lane.local_start) && !is_later(offset).await? {
             return Ok(end);
         }
     }

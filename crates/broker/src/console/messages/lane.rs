@@ -29,6 +29,12 @@ pub(super) struct Lane {
     pub(super) unread_time: Option<i64>,
     /// Offsets of the next window.
     pub(super) step: i64,
+    /// Lower offsets are read from the object store.
+    pub(super) local_start: i64,
+    /// The last offsets that the leader was made to download.
+    pub(super) prefetched: Range<i64>,
+    /// Its end was lowered to where the timestamps pass the query's, and what follows is not scanned.
+    pub(super) is_cut_at_time: bool,
     /// In the order of the result.
     pub(super) held: VecDeque<Held>,
     /// Offsets that were given up after a failure.
@@ -37,13 +43,33 @@ pub(super) struct Lane {
 
 impl Lane {
     pub(super) fn new(partition: i32, order: Order, Range { start, end }: Range<i64>) -> Lane {
-        Lane { partition, order, start, end, unread_time: None, step: 1, held: VecDeque::new(), abandoned: 0 }
+        Lane {
+            partition,
+            order,
+            start,
+            end,
+            unread_time: None,
+            step: 1,
+            local_start: 0,
+            prefetched: 0..0,
+            is_cut_at_time: false,
+            held: VecDeque::new(),
+            abandoned: 0,
+        }
     }
 
     /// The number of offsets for the next piece.
     pub(super) fn left(&self) -> i64 {
         let left = self.offsets_left();
         (left.end - left.start).max(0)
+    }
+
+    /// The next unread offsets, at most `count` of them.
+    pub(super) fn next_offsets(&self, count: i64) -> Range<i64> {
+        match self.order {
+            Order::NewestFirst => self.end.saturating_sub(count).max(self.start)..self.end,
+            Order::OldestFirst => self.start..self.start.saturating_add(count).min(self.end),
+        }
     }
 
     pub(super) fn has_left(&self, offset: i64) -> bool {

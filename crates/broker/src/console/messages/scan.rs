@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::lane::Lane;
 use super::select::{Selected, Selector};
 use super::source::Source;
-use super::window;
+use super::{prefetch, window};
 
 /// Read by one scan (bytes).
 const SCAN_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -24,11 +24,12 @@ pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>, selector: &mut Se
     let (limit, is_search) = (selector.query.limit, !selector.query.search.is_empty());
     let step = if is_search { SEARCH_STEP } else { (2 * limit / lanes.len().max(1)).max(STEP_MIN).min(limit) };
     for lane in lanes.iter_mut() {
-        lane.step = i64::try_from(step).unwrap_or(i64::MAX);
+        lane.step = lane.step.max(i64::try_from(step).unwrap_or(i64::MAX));
     }
     let deadline = source.elapsed() + SCAN_TIME_MAX;
     let (mut result, mut result_bytes, mut read_bytes, mut is_spent) = (Vec::new(), 0, 0, false);
     let mut drains = false;
+    let is_merge = lanes.len() > 1;
     while result.len() < limit && result_bytes < HELD_BYTES_MAX {
         let candidates = lanes.iter_mut().filter(|lane| !lane.held.is_empty() || (!drains && lane.start < lane.end));
         let Some(lane) = candidates.max_by_key(|lane| (lane.rank(), !lane.held.is_empty())) else { break };
@@ -40,6 +41,11 @@ pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>, selector: &mut Se
         if is_spent {
             break;
         }
+        if is_merge && prefetch::is_due(lane) {
+            prefetch::run(lanes, source);
+            continue;
+        }
+
         let room = limit - result.len();
         read_bytes += window::advance(lane, source, selector, room);
         is_spent = read_bytes >= SCAN_BYTES_MAX

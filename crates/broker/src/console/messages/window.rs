@@ -13,6 +13,7 @@ use stream_http::console::Order;
 use stream_types::limits;
 
 use super::lane::{Held, Lane};
+use super::prefetch;
 use super::scan::HELD_BYTES_MAX;
 use super::select::{Location, Selector};
 use super::source::Source;
@@ -49,7 +50,7 @@ pub(super) fn advance(lane: &mut Lane, source: &mut Source<'_>, selector: &mut S
     let mut read_bytes = 0;
     loop {
         let fitting = i64::try_from(WINDOW_BYTES_MAX / 2 / source.bytes_per_offset.max(1)).unwrap_or(i64::MAX);
-        let step = lane.step.min(fitting).max(1);
+        let step = prefetch::ready_offsets(lane).unwrap_or(fitting).min(fitting).min(lane.step).max(1);
         let mut window = Window::new(lane, step, room, source.busy());
         let result = window.read(source, selector);
         read_bytes += window.read_bytes;
@@ -72,10 +73,7 @@ pub(super) fn advance(lane: &mut Lane, source: &mut Source<'_>, selector: &mut S
 
 impl Window {
     fn new(lane: &Lane, step: i64, room: usize, began: Duration) -> Window {
-        let offsets = match lane.order {
-            Order::NewestFirst => lane.end.saturating_sub(step).max(lane.start)..lane.end,
-            Order::OldestFirst => lane.start..lane.start.saturating_add(step).min(lane.end),
-        };
+        let offsets = lane.next_offsets(step);
         Window {
             partition: lane.partition,
             order: lane.order,

@@ -29,6 +29,8 @@ pub struct Cursor {
     pub positions: BTreeMap<i32, CursorPosition>,
     /// Partitions that could not be read, wholly or in part.
     pub missing: BTreeSet<i32>,
+    /// The search leaves out later offsets, assuming that timestamps rise.
+    pub is_cut_at_time: bool,
 }
 
 /// Where a search continues in one partition.
@@ -54,6 +56,10 @@ impl fmt::Display for Cursor {
                 write!(f, "_{end}")?;
             }
         }
+        // Earlier releases read this as a count of zero, so a search can continue on any broker during an upgrade.
+        if self.is_cut_at_time {
+            f.write_str(".s0")?;
+        }
         self.missing.iter().try_for_each(|partition| write!(f, ".x{partition}"))?;
         if self.skipped > 0 { write!(f, ".s{}", self.skipped) } else { Ok(()) }
     }
@@ -73,6 +79,8 @@ impl FromStr for Cursor {
             }
             if let Some(partition) = part.strip_prefix('x') {
                 cursor.missing.insert(number(partition)?);
+            } else if part == "s0" {
+                cursor.is_cut_at_time = true;
             } else if let Some(skipped) = part.strip_prefix('s') {
                 cursor.skipped = number(skipped)?;
             } else {
@@ -116,9 +124,16 @@ mod tests {
             (0, CursorPosition { offset: 1500, time: Some(1_766_518_559_000), end: Some(1600) }),
             (12, CursorPosition { offset: i64::MAX, time: None, end: None }),
         ]);
-        let cursor =
-            Cursor { began: 1_766_518_560_000, looked: 7, found: 1, skipped: 2, positions, missing: [3].into() };
-        assert_eq!(cursor.to_string(), "1766518560000.7.1.0-1500-1000_1600.12-9223372036854775807.x3.s2");
+        let cursor = Cursor {
+            began: 1_766_518_560_000,
+            looked: 7,
+            found: 1,
+            skipped: 2,
+            positions,
+            missing: [3].into(),
+            is_cut_at_time: true,
+        };
+        assert_eq!(cursor.to_string(), "1766518560000.7.1.0-1500-1000_1600.12-9223372036854775807.s0.x3.s2");
         assert_eq!(cursor.to_string().parse(), Ok(cursor));
     }
 

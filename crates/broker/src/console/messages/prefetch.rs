@@ -1,0 +1,52 @@
+//! Has the leaders download the next tiered records of several lanes at once.
+//!
+//! A scan reads one window after another, and each would wait for the object store. These reads are discarded: they
+//! only fill the leaders' caches.
+
+use std::cmp::Reverse;
+
+use stream_http::console::Order;
+
+use super::lane::Lane;
+use super::source::{READERS_MAX, Source};
+
+/// For one lane, so that those of all readers fit into a leader's cache.
+const BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Windows double, so this covers the next two.
+const STEPS: i64 = 3;
+
+/// How many of the lane's next offsets are prefetched, if any are.
+pub(super) fn ready_offsets(lane: &Lane) -> Option<i64> {
+    lane.prefetched.contains(&lane.next_offsets(1).start).then(|| match lane.order {
+        Order::NewestFirst => lane.end - lane.prefetched.start,
+        Order::OldestFirst => lane.prefetched.end - lane.start,
+    })
+}
+
+/// Whether the lane's next window would wait for the store.
+pub(super) fn is_due(lane: &Lane) -> bool {
+    let next = lane.next_offsets(1);
+    !next.is_empty() && next.start < lane.local_start && ready_offsets(lane).is_none()
+}
+
+/// Prefetches for the lanes that the scan will need first.
+pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>) {
+    let mut due: Vec<&mut Lane> = lanes.iter_mut().rev().filter(|lane| is_due(lane)).collect();
+    due.sort_by_key(|lane| Reverse(lane.rank()));
+    due.truncate(READERS_MAX);
+
+    let fitting = i64::try_from(BYTES_MAX / source.bytes_per_offset.max(1)).unwrap_or(i64::MAX).max(1);
+    source.concurrently(due, async |reader, lane| {
+        lane.prefetched = lane.next_offsets(lane.step.saturating_mul(STEPS).clamp(1, fitting));
+        let mut left = lane.prefetched.clone();
+        let mut bytes = 0;
+        // After a failure the scan tries once more, and reports it.
+        while !left.is_empty()
+            && bytes < BYTES_MAX
+            && let Ok(read) = reader.read(lane.partition, left.clone()).await
+        {
+            left.start = read.next_offset;
+            bytes += read.batches.iter().map(|read| read.batch.header().size()).sum::<usize>();
+        }
+    });
+}
