@@ -114,6 +114,13 @@ impl LogSlice {
     }
 }
 
+/// Whom a read serves. The tail cache grows only for clients.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    Client,
+    Upload,
+}
+
 impl LogReader {
     /// Reads from `offset` up to `bound`, about `max_bytes` bytes. With `min_one` the first batch is
     /// returned even if it is larger. An offset between the bound and the log's end reads nothing.
@@ -124,8 +131,25 @@ impl LogReader {
         bound: ReadBound,
         min_one: bool,
     ) -> Result<LogSlice, ReadError> {
+        self.read_as(Reader::Client, offset, max_bytes, bound, min_one)
+    }
+
+    /// As [`LogReader::read`] of at least one batch, without making the tail cache grow. Uploads read every partition,
+    /// in large ranges that the page cache serves as well.
+    pub fn read_for_upload(&self, offset: Offset, max_bytes: usize, bound: ReadBound) -> Result<LogSlice, ReadError> {
+        self.read_as(Reader::Upload, offset, max_bytes, bound, true)
+    }
+
+    fn read_as(
+        &self,
+        reader: Reader,
+        offset: Offset,
+        max_bytes: usize,
+        bound: ReadBound,
+        min_one: bool,
+    ) -> Result<LogSlice, ReadError> {
         'retry: loop {
-            let (segments, limit) = match self.plan(offset, max_bytes, bound, min_one)? {
+            let (segments, limit) = match self.plan(reader, offset, max_bytes, bound, min_one)? {
                 Plan::Done(slice) => return Ok(slice),
                 Plan::File(segments, limit) => (segments, limit),
             };
@@ -157,7 +181,7 @@ impl LogReader {
     /// Whether `offset` has reached `bound`, so that [`LogReader::read`] would return neither records nor an error.
     pub fn reads_nothing(&self, offset: Offset, bound: ReadBound) -> bool {
         let view = self.view.read();
-        self.begin_read(&view, offset, bound).is_ok_and(|limit| offset >= limit.offset())
+        self.begin_read(&view, Reader::Client, offset, bound).is_ok_and(|limit| offset >= limit.offset())
     }
 
     /// As [`LogReader::read`], with the bytes read and split into whole batches. Their offsets are verified; a wrong checksum is left to the
@@ -216,19 +240,28 @@ impl LogReader {
     }
 
     /// Checks that `offset` can be read, and returns where the read has to stop.
-    fn begin_read(&self, view: &View, offset: Offset, bound: ReadBound) -> Result<Mark, ReadError> {
+    fn begin_read(&self, view: &View, reader: Reader, offset: Offset, bound: ReadBound) -> Result<Mark, ReadError> {
         self.check_readable(view)?;
         check_local(view, offset)?;
 
         // A reader at the log end counts too: the tail cache should keep what it will read next.
-        view.tail.note_reader();
+        if reader == Reader::Client {
+            view.tail.note_reader();
+        }
         read_limit(view, offset, bound)
     }
 
     /// Serves a read from memory, or selects its segments. One lock covers it all, so the offsets and the segments agree.
-    fn plan(&self, offset: Offset, max_bytes: usize, bound: ReadBound, min_one: bool) -> Result<Plan, ReadError> {
+    fn plan(
+        &self,
+        reader: Reader,
+        offset: Offset,
+        max_bytes: usize,
+        bound: ReadBound,
+        min_one: bool,
+    ) -> Result<Plan, ReadError> {
         let view = self.view.read();
-        let limit = self.begin_read(&view, offset, bound)?;
+        let limit = self.begin_read(&view, reader, offset, bound)?;
 
         if offset >= limit.offset() {
             return Ok(Plan::Done(LogSlice::default()));

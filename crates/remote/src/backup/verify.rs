@@ -121,7 +121,7 @@ pub(super) fn read_verified(
     let unreadable = |error: io::Error| ReadFailure::Other(format!("cannot read its log: {error}"));
 
     // A read returns either one range of a file, or batches from memory.
-    let slice = log.read(offset, bytes_max, ReadBound::LogEnd, true)?;
+    let slice = log.read_for_upload(offset, bytes_max, ReadBound::LogEnd)?;
     let start = out.len();
     let verified_bytes = match (slice.parts.as_slice(), slice.append_to(out)) {
         // Also a range that a Fetch would trust: these bytes may replace the only other copy.

@@ -82,7 +82,7 @@ impl SegmentCopy {
         assert!(!self.is_complete(), "nothing is read beyond the segment");
         let first_offset = self.next_offset;
         let mut position = out.len();
-        self.log.read(first_offset, max_bytes, ReadBound::LastStable, true)?.append_to(out)?;
+        self.log.read_for_upload(first_offset, max_bytes, ReadBound::LastStable)?.append_to(out)?;
 
         loop {
             let offset = self.next_offset;
