@@ -122,11 +122,11 @@ fn cut_at_time(source: &mut Source<'_>, lanes: &mut Vec<Lane>, until: i64, query
         }
     });
 
-    // The scan begins with a minute that has hardly any match. In growing windows, that would take many downloads.
+    // The scan begins with a minute that has hardly any match. Its prefetch needs to know where that ends.
     if query.order == Order::NewestFirst && lanes.iter().any(|lane| lane.end <= lane.local_start) {
         look_up(source, lanes, OffsetSpec::At(until.saturating_add(1)), |lane, offset, _| {
             if (0..lane.local_start).contains(&offset) {
-                lane.step = (lane.end - offset) / 2;
+                lane.first_too_late = offset;
             }
         });
     }

@@ -33,6 +33,8 @@ pub(super) struct Lane {
     pub(super) local_start: i64,
     /// The last offsets that the leader was made to download.
     pub(super) prefetched: Range<i64>,
+    /// The first record after the query's time, if it is tiered and was looked up.
+    pub(super) first_too_late: i64,
     /// Its end was lowered to where the timestamps pass the query's, and what follows is not scanned.
     pub(super) is_cut_at_time: bool,
     /// In the order of the result.
@@ -52,6 +54,7 @@ impl Lane {
             step: 1,
             local_start: 0,
             prefetched: 0..0,
+            first_too_late: i64::MAX,
             is_cut_at_time: false,
             held: VecDeque::new(),
             abandoned: 0,

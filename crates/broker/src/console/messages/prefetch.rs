@@ -14,6 +14,8 @@ use super::source::{READERS_MAX, Source};
 const BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Windows double, so this covers the next two.
 const STEPS: i64 = 3;
+/// About what a page shows of one lane.
+const PAGE_OFFSETS: i64 = 64;
 
 /// How many of the lane's next offsets are prefetched, if any are.
 pub(super) fn ready_offsets(lane: &Lane) -> Option<i64> {
@@ -37,7 +39,10 @@ pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>) {
 
     let fitting = i64::try_from(BYTES_MAX / source.bytes_per_offset.max(1)).unwrap_or(i64::MAX).max(1);
     source.concurrently(due, async |reader, lane| {
-        lane.prefetched = lane.next_offsets(lane.step.saturating_mul(STEPS).clamp(1, fitting));
+        let too_late = lane.end.saturating_sub(lane.first_too_late);
+        let wanted = if too_late > 0 { too_late + PAGE_OFFSETS } else { lane.step.saturating_mul(STEPS) };
+        lane.prefetched = lane.next_offsets(wanted.clamp(1, fitting));
+
         let mut left = lane.prefetched.clone();
         let mut bytes = 0;
         // After a failure the scan tries once more, and reports it.

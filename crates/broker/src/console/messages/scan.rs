@@ -24,7 +24,7 @@ pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>, selector: &mut Se
     let (limit, is_search) = (selector.query.limit, !selector.query.search.is_empty());
     let step = if is_search { SEARCH_STEP } else { (2 * limit / lanes.len().max(1)).max(STEP_MIN).min(limit) };
     for lane in lanes.iter_mut() {
-        lane.step = lane.step.max(i64::try_from(step).unwrap_or(i64::MAX));
+        lane.step = i64::try_from(step).unwrap_or(i64::MAX);
     }
     let deadline = source.elapsed() + SCAN_TIME_MAX;
     let (mut result, mut result_bytes, mut read_bytes, mut is_spent) = (Vec::new(), 0, 0, false);
