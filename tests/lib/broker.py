@@ -186,7 +186,7 @@ class Broker:
 
 def _environment() -> dict[str, str]:
     """Without what a broker would take for its configuration, and with the keys of the tests' object store."""
-    return {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "AWS_"))} | secrets.STORE_ENVIRONMENT
+    return {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "AWS_", "AZURE_", "GOOGLE_"))} | secrets.STORE_ENVIRONMENT
 
 
 class HanzoStream(Broker):

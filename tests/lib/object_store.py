@@ -198,6 +198,10 @@ class Bucket(ObjectStore):
         """Responds with the error that the rule returns for a request, if any."""
         self._gateway.refusal = rule
 
+    def drop_headers(self, rule: Callable[[Request], set[str]]) -> None:
+        """Makes a server that ignores them."""
+        self._gateway.dropped_headers = rule
+
     def truncate_listings(self, listings: Listings) -> None:
         self._gateway.listings = listings
 

@@ -131,6 +131,8 @@ class Gateway:
         # A request for which this returns an error is not passed on. Calls are serialized.
         self.refusal: Callable[[Request], Error | None] | None = None
         self.listings: Listings | None = None
+        # Returns the headers that the server is not to see of a request. Calls are not serialized.
+        self.dropped_headers: Callable[[Request], set[str]] = lambda _: set()
         self.lock = threading.Lock()
         self.connections: set[socket.socket] = set()
         self.hung: set[socket.socket] = set()
@@ -235,6 +237,9 @@ class _Handler(BaseHTTPRequestHandler):
             else:
                 self.refuse(*error)
             return
+        if dropped := gateway.dropped_headers(Request(self.command, self.path, headers)) & headers.keys():
+            kept = {"range", "if-none-match", "x-amz-copy-source"} & headers.keys() - dropped
+            headers = signed_headers(self.command, gateway.upstream_port, self.path, {name: headers[name] for name in kept})
         listings = gateway.listings if "prefix=" in self.path else None
         target = listings.target(self.path) if listings else self.path
         # MinIO has no key service here, so it gets no encryption headers.

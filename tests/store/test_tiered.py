@@ -385,7 +385,7 @@ def test_a_store_that_never_answers_is_reported(tmp_path, bucket, topic_name):
         topic.assert_readable(0)
 
 
-def test_a_damaged_manifest_stops_uploads_and_deletes_nothing(tmp_path, directory, topic_name):
+def test_a_manifest_that_cannot_be_rebuilt_stops_uploads_and_deletes_nothing(tmp_path, directory, topic_name):
     with running(OneNode(tmp_path / "node", SETTINGS | directory.settings()), directory) as node:
         topic = Topic(node, topic_name(), MOVED)
         topic.write(SEGMENT + BATCH)
@@ -393,13 +393,17 @@ def test_a_damaged_manifest_stops_uploads_and_deletes_nothing(tmp_path, director
         node.kill()
         [manifest] = [key for key in topic.objects() if "/manifest-" in key]
         intact, keys = directory.read(manifest), topic.objects()
+        [index] = [key for key in keys if key.endswith(".index")]
+        intact_index = directory.read(index)
         directory.damage(manifest)
+        directory.damage(index)
         node.start()
         topic.write(SEGMENT)
         message = wait_for(lambda: problems(node).get("store-object"), SECONDS, "a finding", every=0.2)
         assert manifest in message and "checksum" in message
         topic.wait_for_metric("lag_segments", 1)
         assert (topic.objects(), topic.offset(EARLIEST_LOCAL)) == (keys, 1000)
+        directory.write(index, intact_index)
         directory.write(manifest, intact)
         topic.wait_for_offset(EARLIEST_LOCAL, 2000)
         topic.assert_readable(0)

@@ -368,7 +368,18 @@ def test_the_status_says_what_a_hung_store_keeps_it_from_checking(node, node_buc
     node.command("groups", "delete", "unchecked")
 
 
-@pytest.mark.parametrize(("pattern", "fault"), [(".log", "damaged"), (".log", "missing"), ("/manifest", "missing")])
+def test_a_reader_puts_a_missing_manifest_back(node, node_bucket):
+    topic = tiered_topic(node, "missing-manifest", remote=100)
+    key = objects(node, node_bucket, topic, "/manifest")[-1]
+    intact = node_bucket.read(key)
+    node.expect_complaint(f"{re.escape(key)} .* it was rebuilt")
+    node_bucket.delete(key)
+
+    assert consume(node, topic) == {0: expected(range(200))}
+    assert node_bucket.read(key) == intact
+
+
+@pytest.mark.parametrize(("pattern", "fault"), [(".log", "damaged"), (".log", "missing")])
 def test_a_bad_object_gives_one_message_and_a_finding(node, node_bucket, pattern, fault):
     topic = tiered_topic(node, f"{fault}-{pattern[1:]}", remote=100)
     [key] = objects(node, node_bucket, topic, pattern)[-1:]

@@ -3,7 +3,7 @@
 use std::path::{self, Component, Path, PathBuf};
 use std::time::Duration;
 
-use stream_store::{Credentials, Encryption, StoreConfig, StoreUrl, check_endpoint};
+use stream_store::{Credentials, CredentialsError, Encryption, Provider, StoreConfig, StoreUrl, check_endpoint};
 
 use super::declared::Outside;
 use super::error::ConfigError;
@@ -46,19 +46,25 @@ pub(super) fn resolve(
         return Err(reader.invalid(REGION, "give the name of a region, such as us-east-1"));
     }
     let endpoint = parse(reader, ENDPOINT, check_endpoint)?;
-    let uses_s3 = [&url, &archive_url].iter().any(|url| matches!(url, StoreUrl::S3 { .. }));
-    let credentials = match reader.text_or_default(CREDENTIALS) {
-        _ if !uses_s3 => Credentials::None,
-        "platform" => Credentials::Platform,
-        _ => keys(outside)?,
-    };
+    let provider = url.provider().or(archive_url.provider());
+    if archive_url.provider().is_some_and(|of_archive| Some(of_archive) != provider) {
+        let problem =
+            format!("it uses the credentials of {URL}, so it must be a bucket of the same kind, or a directory");
+        return Err(reader.invalid(ARCHIVE_URL, problem));
+    }
+    let credentials = provider.map_or(Ok(Credentials::None), |provider| credentials(reader, provider, outside))?;
     let request_timeout = Duration::from_millis(reader.size("hanzo.store.request.timeout.ms")? as u64);
-    let (region, encryption) = (region.to_owned(), encryption(reader, uses_s3)?);
+    let (region, encryption) = (region.to_owned(), encryption(reader, provider)?);
     Ok(Some((StoreConfig { url, endpoint, region, credentials, request_timeout, encryption }, archive_url)))
 }
 
-fn encryption(reader: Reader<'_>, uses_s3: bool) -> Result<Option<Encryption>, ConfigError> {
+fn encryption(reader: Reader<'_>, provider: Option<Provider>) -> Result<Option<Encryption>, ConfigError> {
     let (algorithm, kms_key_id) = (reader.text_or_default(ENCRYPTION), reader.text(KMS_KEY_ID));
+    if provider.is_some_and(|provider| !provider.takes_encryption()) && (algorithm != "default" || kms_key_id.is_some())
+    {
+        let key = if algorithm == "default" { KMS_KEY_ID } else { ENCRYPTION };
+        return Err(reader.invalid(key, "it needs an s3:// store; set the key on the bucket or the storage account"));
+    }
     if kms_key_id.is_some() && !algorithm.starts_with("aws:kms") {
         return Err(reader.invalid(KMS_KEY_ID, format!("it needs {ENCRYPTION}=aws:kms")));
     }
@@ -67,7 +73,7 @@ fn encryption(reader: Reader<'_>, uses_s3: bool) -> Result<Option<Encryption>, C
     }
     match algorithm {
         "default" => Ok(None),
-        _ if !uses_s3 => {
+        _ if provider.is_none() => {
             Err(reader.invalid(ENCRYPTION, "it needs an s3:// store; encrypt the volume of a file:// store"))
         }
         _ => Ok(Some(Encryption { algorithm: algorithm.to_owned(), kms_key_id: kms_key_id.map(str::to_owned) })),
@@ -120,34 +126,20 @@ fn parse<T>(
             key: key.to_owned(),
             value: HIDDEN.to_owned(),
             given: reader.settings.source(key),
-            problem: "it takes no password and no query; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned(),
+            problem: "it takes no password and no query; keys go into the environment, such as AWS_ACCESS_KEY_ID"
+                .to_owned(),
         });
     }
     parse(text).map(Some).map_err(|problem| reader.invalid(key, problem))
 }
 
-fn keys(outside: &Outside<'_>) -> Result<Credentials, ConfigError> {
-    let optional = |name: &'static str| {
-        // A Kubernetes secret that was made from a file ends with a line feed.
-        let text = (outside.variable)(name).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-        if text.as_ref().is_some_and(|text| !text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ')) {
-            let problem = "its value has characters that are not printable ASCII".to_owned();
-            return Err(ConfigError::Store { key: name.to_owned(), store: HIDDEN.to_owned(), problem });
+fn credentials(reader: Reader<'_>, provider: Provider, outside: &Outside<'_>) -> Result<Credentials, ConfigError> {
+    let is_platform = reader.text_or_default(CREDENTIALS) == "platform";
+    let read_file = |path: &Path| Ok((outside.read_file)(path)?.text);
+    Credentials::read(provider, is_platform, outside.variable, read_file).map_err(|error| match error {
+        CredentialsError::Missing(key, problem) => ConfigError::Missing { key, problem },
+        CredentialsError::Invalid(key, problem) => {
+            ConfigError::Store { key: key.to_owned(), store: HIDDEN.to_owned(), problem }
         }
-        Ok(text)
-    };
-    let required = |name: &'static str| {
-        optional(name)?.ok_or_else(|| ConfigError::Missing {
-            key: name,
-            problem: format!(
-                "an s3:// store needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or \
-                 {CREDENTIALS}=platform for a web identity or an instance role"
-            ),
-        })
-    };
-    Ok(Credentials::Keys {
-        access_key_id: required("AWS_ACCESS_KEY_ID")?,
-        secret_access_key: required("AWS_SECRET_ACCESS_KEY")?,
-        session_token: optional("AWS_SESSION_TOKEN")?,
     })
 }

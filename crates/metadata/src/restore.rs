@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecord, ProducerIdsRecord};
 use stream_types::{
-    ArchiveProgress, LeaderEpoch, ManifestId, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid,
-    WallMillis,
+    ArchiveProgress, LeaderEpoch, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid, WallMillis,
 };
 
 use crate::config_def::StaticConfig;
@@ -144,24 +143,6 @@ pub fn set_remote_segments(
     range: &TieredRange,
 ) -> Result<(), MetadataError> {
     image.replay(&manifest_record(topic_id, index, range))
-}
-
-/// The image in which a tiered partition has no segments in the object store, and begins at `start`.
-///
-/// # Errors
-/// When there is no such partition.
-pub fn without_remote_segments(
-    image: &MetadataImage,
-    topic_id: Uuid,
-    index: PartitionIndex,
-    start: Offset,
-) -> Result<MetadataImage, MetadataError> {
-    let manifest = ManifestId { sequence: image.tiered_sequence(topic_id, index) + 1, ..ManifestId::default() };
-    let last_epoch = LeaderEpoch::NONE;
-    let empty = TieredRange { manifest, start, end: start, last_epoch, bytes: 0, segments: 0, max_timestamp: -1 };
-    let mut image = image.clone();
-    image.replay(&manifest_record(topic_id, index, &empty))?;
-    Ok(image)
 }
 
 /// Lets the archive of a partition continue at `offset`, after objects that were written since the backup. The restored log may not

@@ -37,6 +37,9 @@ enum Command {
     /// Take over the data directory of a stopped Apache Kafka node (3.7 to 4.x, KRaft)
     #[command(after_help = ADOPT_EXAMPLES)]
     Adopt(AdoptCommand),
+    /// Check that an object store does what a broker needs
+    #[command(subcommand, after_help = STORE_EXAMPLES)]
+    Store(StoreCommand),
     /// Restore a lost node from the object store, or prepare a copied backup for its first start
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(RestoreCommand),
@@ -97,6 +100,14 @@ Examples:
 
 Exit status: 0 done (with --dry-run: possible), 2 refused, 4 the storage failed.";
 
+const STORE_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream store check --config server.properties
+      needs no broker, is safe beside a running one, and ends within a minute
+  hanzo-stream store check --set hanzo.store.url=s3://my-bucket/stream --output json
+
+Exit status: 0 a broker can use the store, 1 it would fail there, 2 wrong usage or configuration.";
+
 const RESTORE_EXAMPLES: &str = "\
 Examples:
   hanzo-stream restore --config server.properties --dry-run
@@ -147,6 +158,28 @@ Examples:
       sets the damaged bytes aside; every other record keeps its offset
 
 Exit status: 0 done, 2 refused (such as a running node, or other replicas), 4 the storage failed.";
+
+#[derive(Subcommand)]
+enum StoreCommand {
+    /// Try every kind of request on hanzo.store.url, with objects of its own
+    #[command(after_help = STORE_EXAMPLES)]
+    Check(StoreCheckArguments),
+}
+
+#[derive(Args)]
+struct StoreCheckArguments {
+    /// Read keys from the broker's .properties file
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+
+    /// Set a key, overriding the file and the environment; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+    set: Vec<(String, String)>,
+
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "table")]
+    output: OutputFormat,
+}
 
 #[derive(Args)]
 struct RepairLogCommand {
@@ -337,6 +370,7 @@ fn main() -> ExitCode {
             };
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
+        Command::Store(StoreCommand::Check(arguments)) => check_store(arguments),
         Command::Restore(RestoreCommand { in_place: true, node, .. }) => repair(node, offline::restore_in_place),
         Command::Restore(RestoreCommand { skip_damaged, at, clone, force, if_empty, node, .. }) => {
             repair(node, |config, dry_run| {
@@ -368,6 +402,15 @@ fn main() -> ExitCode {
         }
         Command::Client(command) => stream_cli::run(command, CommandLine::command()),
     }
+}
+
+fn check_store(StoreCheckArguments { config, set, output }: StoreCheckArguments) -> ExitCode {
+    let mut has_failed = false;
+    let status = repair(StoppedNodeArguments { config, set, data_dir: None, dry_run: false }, |config, _| {
+        has_failed = !offline::check_store(config, matches!(output, OutputFormat::Json))?;
+        Ok(())
+    });
+    if has_failed { ExitCode::FAILURE } else { status }
 }
 
 fn list_backups(list: &ListBackupsArguments) -> ExitCode {

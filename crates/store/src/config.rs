@@ -1,16 +1,18 @@
-//! Where the store is, and how the client authenticates.
+//! Where the store is.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::credentials::Credentials;
+
 /// `hanzo.store.*`
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoreConfig {
     /// `hanzo.store.url`
     pub url: StoreUrl,
-    /// `hanzo.store.endpoint`, accepted by [`check_endpoint`]; none for AWS.
+    /// `hanzo.store.endpoint`, accepted by [`check_endpoint`]; none for the cloud's own.
     pub endpoint: Option<String>,
     /// `hanzo.store.region`
     pub region: String,
@@ -45,39 +47,40 @@ impl StoreConfig {
     }
 }
 
-/// How requests to S3 are signed.
-#[derive(Clone, PartialEq, Eq)]
-pub enum Credentials {
-    /// Only directories can be used.
-    None,
-    /// Static keys. Each is printable ASCII, because it becomes part of a header.
-    Keys {
-        /// `AWS_ACCESS_KEY_ID`
-        access_key_id: String,
-        /// `AWS_SECRET_ACCESS_KEY`
-        secret_access_key: String,
-        /// `AWS_SESSION_TOKEN`
-        session_token: Option<String>,
-    },
-    /// Web identity, or the role of the container or instance. Only this variant contacts a metadata service.
-    Platform,
+/// The API of a bucket.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Provider {
+    /// Amazon S3, and the servers that are compatible with it.
+    S3,
+    /// Azure Blob Storage, where a bucket is called a container.
+    Azure,
+    /// The XML API of Google Cloud Storage.
+    Google,
 }
 
-impl fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Credentials::None => "None",
-            Credentials::Keys { .. } => "Keys",
-            Credentials::Platform => "Platform",
-        })
+impl Provider {
+    /// Of its URLs.
+    pub fn scheme(self) -> &'static str {
+        match self {
+            Provider::S3 => "s3",
+            Provider::Azure => "az",
+            Provider::Google => "gs",
+        }
+    }
+
+    /// Whether a write can request an [`Encryption`].
+    pub fn takes_encryption(self) -> bool {
+        self == Provider::S3
     }
 }
 
-/// `s3://bucket/prefix` or `file:///directory`.
+/// `s3://bucket/prefix`, the same with `az://` or `gs://`, or `file:///directory`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum StoreUrl {
     /// The objects of a bucket below a prefix.
-    S3 {
+    Bucket {
+        /// Its API.
+        provider: Provider,
         /// The bucket's name.
         bucket: String,
         /// Without a leading or final slash; may be empty.
@@ -93,11 +96,18 @@ impl StoreUrl {
         StoreUrl::Directory(path.to_owned())
     }
 
+    /// `None` for a directory.
+    pub fn provider(&self) -> Option<Provider> {
+        if let StoreUrl::Bucket { provider, .. } = self { Some(*provider) } else { None }
+    }
+
     /// The URL of a directory below this one.
     #[must_use]
     pub fn join(&self, directory: &str) -> StoreUrl {
         match self {
-            StoreUrl::S3 { bucket, prefix } => StoreUrl::S3 { bucket: bucket.clone(), prefix: join(prefix, directory) },
+            StoreUrl::Bucket { provider, bucket, prefix } => {
+                StoreUrl::Bucket { provider: *provider, bucket: bucket.clone(), prefix: join(prefix, directory) }
+            }
             StoreUrl::Directory(path) => StoreUrl::Directory(path.join(directory)),
         }
     }
@@ -105,7 +115,9 @@ impl StoreUrl {
     /// The path from `parent` to this URL, which is empty if they are equal; none if this URL is elsewhere.
     pub fn below(&self, parent: &StoreUrl) -> Option<String> {
         let rest = match (self, parent) {
-            (StoreUrl::S3 { bucket, prefix }, StoreUrl::S3 { bucket: other, prefix: above }) if bucket == other => {
+            (StoreUrl::Bucket { bucket, prefix, .. }, StoreUrl::Bucket { bucket: other, prefix: above, .. })
+                if bucket == other && self.provider() == parent.provider() =>
+            {
                 Path::new(prefix).strip_prefix(above)
             }
             (StoreUrl::Directory(path), StoreUrl::Directory(above)) => path.strip_prefix(above),
@@ -119,7 +131,7 @@ impl FromStr for StoreUrl {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<StoreUrl, &'static str> {
-        const FORMS: &str = "give s3://BUCKET/PREFIX or file:///DIRECTORY";
+        const FORMS: &str = "give s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or file:///DIRECTORY";
         let (scheme, rest) = text.split_once("://").ok_or(FORMS)?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         let path = path.trim_end_matches('/');
@@ -132,11 +144,14 @@ impl FromStr for StoreUrl {
         }
         let is_bucket = host.starts_with(|first: char| first.is_ascii_alphanumeric())
             && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-        match scheme {
-            "s3" if is_bucket => Ok(StoreUrl::S3 { bucket: host.to_owned(), prefix: path.to_owned() }),
-            "s3" => Err("a bucket's name has only letters, digits, '-', '.' and '_'"),
-            "file" if host.is_empty() && !path.is_empty() => Ok(StoreUrl::Directory(Path::new("/").join(path))),
-            "file" => Err("give an absolute path after file://, such as file:///mnt/store"),
+        let provider = [Provider::S3, Provider::Azure, Provider::Google].into_iter().find(|it| it.scheme() == scheme);
+        match (provider, scheme) {
+            (Some(provider), _) if is_bucket => {
+                Ok(StoreUrl::Bucket { provider, bucket: host.to_owned(), prefix: path.to_owned() })
+            }
+            (Some(_), _) => Err("a bucket's name has only letters, digits, '-', '.' and '_'"),
+            (_, "file") if host.is_empty() && !path.is_empty() => Ok(StoreUrl::Directory(Path::new("/").join(path))),
+            (_, "file") => Err("give an absolute path after file://, such as file:///mnt/store"),
             _ => Err(FORMS),
         }
     }
@@ -145,13 +160,15 @@ impl FromStr for StoreUrl {
 impl fmt::Display for StoreUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StoreUrl::S3 { bucket, prefix } => write!(f, "s3://{}", join(bucket, prefix)),
+            StoreUrl::Bucket { provider, bucket, prefix } => {
+                write!(f, "{}://{}", provider.scheme(), join(bucket, prefix))
+            }
             StoreUrl::Directory(path) => write!(f, "file://{}", path.display()),
         }
     }
 }
 
-/// Validates the address of an S3 server, and returns it in its canonical form.
+/// Validates the address of a server, and returns it in its canonical form.
 ///
 /// # Errors
 /// What is wrong with it.
@@ -181,7 +198,7 @@ mod tests {
 
     #[test]
     fn urls_print_without_their_final_slash() {
-        for text in ["s3://bucket", "s3://my.bucket/a/b", "file:///mnt/a b"] {
+        for text in ["s3://bucket", "az://container/a", "gs://bucket/a", "s3://my.bucket/a/b", "file:///mnt/a b"] {
             assert_eq!(url(&format!("{text}/")).to_string(), text);
             assert_eq!(url(text).join("archive").to_string(), format!("{text}/archive"));
         }
@@ -192,7 +209,7 @@ mod tests {
         for text in [
             "",
             "bucket",
-            "gs://bucket",
+            "ftp://bucket",
             "https://host/bucket",
             "s3://",
             "s3://..",
@@ -215,6 +232,7 @@ mod tests {
         assert_eq!(below("file:///a", "file:///a").as_deref(), Some(""));
         assert_eq!(below("s3://b/ab", "s3://b/a"), None);
         assert_eq!(below("s3://c/a", "s3://b"), None);
+        assert_eq!(below("gs://b/a", "s3://b"), None);
     }
 
     #[test]

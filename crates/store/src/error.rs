@@ -10,7 +10,41 @@ use std::time::Duration;
 const REASON_CHARACTERS_MAX: usize = 200;
 pub(crate) const STATUS_PREFIX: &str = "status code: ";
 
-/// A failed operation. The first three variants concern one object or task, the others the whole store.
+/// Why the store is [`StoreError::Unavailable`], as far as that decides what is tried next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// There was no HTTP status, as when the server had closed the connection.
+    NoResponse,
+    /// The object was written too recently: Google accepts one write a second.
+    Throttled,
+    /// Another write of the object is in flight.
+    Conflict,
+    /// Any other failure that may pass in a moment.
+    Transient,
+    /// The server objects to the form of the request, as it does to a missing or an unknown header.
+    BadRequest,
+    /// The same, for a feature that it lacks.
+    NotImplemented,
+    /// The same request would be refused again.
+    Refused,
+}
+
+impl Cause {
+    fn of(status: Option<u16>, code: Option<&str>) -> Cause {
+        match (status, code) {
+            (None, None) => Cause::NoResponse,
+            (Some(429), _) => Cause::Throttled,
+            (Some(409), _) => Cause::Conflict,
+            (Some(408), _) | (Some(400), Some("RequestTimeout")) => Cause::Transient,
+            (Some(400), _) => Cause::BadRequest,
+            (Some(501), _) => Cause::NotImplemented,
+            (Some(300..=499), _) => Cause::Refused,
+            _ => Cause::Transient,
+        }
+    }
+}
+
+/// A failed operation. The first four variants concern one object or task, the others the whole store.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// The store works, and has no such object.
@@ -25,6 +59,14 @@ pub enum StoreError {
         /// Below the store's URL.
         key: String,
         /// What is wrong with it.
+        reason: String,
+    },
+    /// The object is missing, and the broker has no copy of it.
+    #[error("the object {key} in the object store is damaged: it is missing; it cannot be repaired: {reason}")]
+    Lost {
+        /// Below the store's URL.
+        key: String,
+        /// Why the repair has failed.
         reason: String,
     },
     /// A failure of a task, as a complete message.
@@ -65,6 +107,8 @@ pub enum StoreError {
         url: String,
         /// The status and code, or the innermost error.
         reason: String,
+        /// What kind of failure that is.
+        cause: Cause,
     },
     /// The `cluster` object names another cluster.
     #[error(
@@ -141,7 +185,7 @@ impl StoreError {
     /// The kind of its finding in `cluster status`.
     pub fn kind(&self) -> &'static str {
         match self {
-            StoreError::NotFound { .. } | StoreError::Damaged { .. } => "store-object",
+            StoreError::NotFound { .. } | StoreError::Damaged { .. } | StoreError::Lost { .. } => "store-object",
             StoreError::Other(_) | StoreError::NoController => "store-task",
             StoreError::Denied { .. } => "store-denied",
             StoreError::NoBucket { .. } | StoreError::NoDirectory { .. } | StoreError::OwnerMissing { .. } => {
@@ -157,17 +201,15 @@ impl StoreError {
 
     /// Whether one object is missing or damaged, in a store that works.
     pub fn is_damage(&self) -> bool {
-        matches!(self, StoreError::NotFound { .. } | StoreError::Damaged { .. })
+        matches!(self, StoreError::NotFound { .. } | StoreError::Damaged { .. } | StoreError::Lost { .. })
     }
 
     /// Whether the same request may succeed a moment later.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
             StoreError::Timeout { .. } => true,
-            StoreError::Unavailable { reason, .. } => {
-                let begins = |texts: &[&str]| texts.iter().any(|text| reason.starts_with(text));
-                !begins(&["HTTP 3", "HTTP 4", "HTTP 501"])
-                    || begins(&["HTTP 400 RequestTimeout", "HTTP 408", "HTTP 409", "HTTP 429"])
+            StoreError::Unavailable { cause, .. } => {
+                !matches!(cause, Cause::BadRequest | Cause::NotImplemented | Cause::Refused)
             }
             _ => false,
         }
@@ -175,8 +217,16 @@ impl StoreError {
 
     /// Whether the server objects to the form of the request, as it does to a missing or an unknown header.
     pub(crate) fn is_bad_request(&self) -> bool {
-        let StoreError::Unavailable { reason, .. } = self else { return false };
-        (reason.starts_with("HTTP 400") || reason.starts_with("HTTP 501")) && !self.is_transient()
+        matches!(self.cause(), Some(Cause::BadRequest | Cause::NotImplemented))
+    }
+
+    pub(crate) fn cause(&self) -> Option<Cause> {
+        if let StoreError::Unavailable { cause, .. } = self { Some(*cause) } else { None }
+    }
+
+    /// A failure that is not one of an HTTP request.
+    pub(crate) fn unavailable(url: String, reason: impl Display) -> StoreError {
+        StoreError::Unavailable { url, reason: reason.to_string(), cause: Cause::Transient }
     }
 
     /// The store's URL, if the error concerns the whole store.
@@ -184,6 +234,7 @@ impl StoreError {
         match self {
             StoreError::NotFound { .. }
             | StoreError::Damaged { .. }
+            | StoreError::Lost { .. }
             | StoreError::Other(_)
             | StoreError::NoController => None,
             StoreError::Denied { url, .. }
@@ -224,24 +275,32 @@ impl StoreError {
             || innermost.downcast_ref::<std::io::Error>().map(std::io::Error::kind)
                 == Some(std::io::ErrorKind::PermissionDenied);
         let is_past_the_end = status == Some(416) || text.starts_with("Wanted range starting at");
+        let cause = Cause::of(status, code);
         match (key, code) {
-            (_, Some("NoSuchBucket")) => StoreError::NoBucket { url },
-            (_, Some("AuthorizationHeaderMalformed")) => {
-                StoreError::Unavailable { url, reason: format!("{reason}; check hanzo.store.region") }
+            (_, Some("NoSuchBucket" | "ContainerNotFound" | "ContainerBeingDeleted" | "ResourceNotFound")) => {
+                StoreError::NoBucket { url }
             }
-            (Some(key), Some("InvalidObjectState")) => {
+            (_, Some("AuthorizationHeaderMalformed")) => {
+                StoreError::Unavailable { url, reason: format!("{reason}; check hanzo.store.region"), cause }
+            }
+            (Some(key), Some("InvalidObjectState" | "BlobArchived")) => {
                 StoreError::damaged(key, "it is in a storage class that cannot be read, such as Glacier")
             }
             _ if is_denied => StoreError::Denied { url, reason },
             (Some(key), _) if is_not_found => StoreError::NotFound { key: key.to_owned() },
             (Some(key), _) if is_past_the_end => StoreError::too_short(key),
-            _ => StoreError::Unavailable { url, reason },
+            _ => StoreError::Unavailable { url, reason, cause },
         }
     }
 
     pub(crate) fn too_short(key: &str) -> StoreError {
         StoreError::damaged(key, "it is shorter than expected")
     }
+}
+
+/// `None` if the object is missing or damaged.
+pub(crate) fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    result.map(Some).or_else(|error| if error.is_damage() { Ok(None) } else { Err(error) })
 }
 
 #[cfg(test)]

@@ -38,6 +38,10 @@ impl Store {
 
     /// Reads so many bytes at the end of an object, or all of a smaller one.
     pub(crate) async fn get_suffix(&self, key: &str, bytes: usize) -> Result<Bytes, StoreError> {
+        if !self.root.client().await?.has_suffix_ranges() {
+            let size = self.size(key).await?;
+            return self.get_range(key, size.saturating_sub(bytes as u64)..size).await;
+        }
         self.read(key, Some(GetRange::Suffix(bytes as u64)), bytes as u64 > SMALL_READ_BYTES).await
     }
 

@@ -2,6 +2,7 @@
 
 pub mod archive;
 pub mod backup;
+pub mod check;
 pub mod read;
 pub mod scrub;
 pub mod tier;
@@ -11,6 +12,7 @@ mod claim;
 mod client;
 mod concurrent;
 mod config;
+mod credentials;
 mod error;
 mod get;
 mod list;
@@ -28,8 +30,9 @@ mod upload;
 
 pub use claim::{Cluster, ClusterState};
 pub use concurrent::Concurrent;
-pub use config::{Credentials, Encryption, StoreConfig, StoreUrl, check_endpoint};
-pub use error::StoreError;
+pub use config::{Encryption, Provider, StoreConfig, StoreUrl, check_endpoint};
+pub use credentials::{Credentials, CredentialsError};
+pub use error::{Cause, StoreError};
 pub use owner::{Claim, Owner};
 pub use retry::backoff;
 pub use status::{StoreProblem, Task};

@@ -3,15 +3,16 @@
 
 use std::sync::Arc;
 
+use chrono::DateTime;
 use futures_util::StreamExt;
-use object_store::aws::AwsAuthorizer;
-use object_store::client::{HttpRequest, HttpRequestBody};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore};
+use reqwest::Method;
 use stream_types::WallMillis;
 
-use crate::client::{Bucket, Client};
-use crate::error::{STATUS_PREFIX, StoreError};
+use crate::client::{Bucket, Client, encode, failure};
+use crate::config::Provider;
+use crate::error::StoreError;
 use crate::store::{ObjectInfo, Store};
 
 /// The most objects in one listing.
@@ -66,10 +67,20 @@ impl Store {
 
     /// The same objects in any order, and possibly twice. Only a page of them is in memory.
     pub(crate) async fn visit(&self, directory: &str, visit: Visit<'_>) -> Result<(), StoreError> {
+        self.visit_in_pages(directory, None, visit).await
+    }
+
+    /// The same with pages of this size, instead of the server's.
+    pub(crate) async fn visit_in_pages(
+        &self,
+        directory: &str,
+        page_size: Option<usize>,
+        visit: Visit<'_>,
+    ) -> Result<(), StoreError> {
         let path = self.path(directory)?;
         match self.root.client().await? {
             Client::Directory(files) => Box::pin(self.list_files(&*files, &path, visit)).await,
-            Client::Bucket(bucket) => Box::pin(self.list_bucket(&bucket, &path, visit)).await,
+            Client::Bucket(bucket) => Box::pin(self.list_bucket(&bucket, &path, page_size, visit)).await,
         }
     }
 
@@ -86,13 +97,20 @@ impl Store {
         self.root.check_directory().await
     }
 
-    async fn list_bucket(&self, bucket: &Arc<Bucket>, path: &Path, visit: Visit<'_>) -> Result<(), StoreError> {
+    async fn list_bucket(
+        &self,
+        bucket: &Arc<Bucket>,
+        path: &Path,
+        page_size: Option<usize>,
+        visit: Visit<'_>,
+    ) -> Result<(), StoreError> {
         let prefix = if path.as_ref().is_empty() { String::new() } else { format!("{path}/") };
         let mut cursor = Cursor::Start;
         for _ in 0..PAGES_MAX {
             let attempt = || async {
-                let page = self.root.run(0, request_page(Arc::clone(bucket), query(&prefix, &cursor))).await?;
-                page.map_err(|source| self.root.classify(&object_store::Error::Generic { store: "S3", source }, None))
+                let query = query(bucket.provider(), &prefix, &cursor, page_size);
+                let page = self.root.run(0, request_page(Arc::clone(bucket), query)).await?;
+                page.map_err(|error| self.root.classify(&error, None))
             };
             let page = self.small_request(attempt).await?;
             page.objects.iter().filter_map(|meta| self.info(meta)).try_for_each(&mut *visit)?;
@@ -103,7 +121,7 @@ impl Store {
             }
         }
         let reason = format!("it truncates the listing of '{prefix}', and does not continue it");
-        Err(StoreError::Unavailable { url: self.root.url(), reason })
+        Err(StoreError::unavailable(self.root.url(), reason))
     }
 
     fn info(&self, meta: &ObjectMeta) -> Option<ObjectInfo> {
@@ -135,6 +153,25 @@ impl Page {
         Some(Page { keys, objects, token, is_truncated })
     }
 
+    /// The response to Azure's List Blobs. Only its marker says whether more follows: a page may even be empty.
+    fn parse_blobs(body: &str) -> Option<Page> {
+        let (body, _) = body.rsplit_once("</EnumerationResults>")?;
+        let mut objects = Vec::new();
+        // An account with a hierarchical namespace lists its directories too.
+        for entry in body.split("<Blob>").skip(1).filter(|entry| !entry.contains("<ResourceType>directory<")) {
+            // A name that XML cannot hold has an attribute. No broker writes one.
+            let Some(key) = element(entry, "Name") else { continue };
+            if let Some(location) = Path::parse(&key).ok().filter(|path| path.as_ref() == key) {
+                let last_modified = DateTime::parse_from_rfc2822(&element(entry, "Last-Modified")?).ok()?.to_utc();
+                let size = element(entry, "Content-Length")?.parse().ok()?;
+                objects.push(ObjectMeta { location, last_modified, size, e_tag: None, version: None });
+            }
+        }
+
+        let token = element(body, "NextMarker").filter(|token| !token.is_empty());
+        Some(Page { keys: Vec::new(), objects, token, is_truncated: false })
+    }
+
     /// `None` after the last page, and `cursor` again if the listing cannot be continued.
     fn next(mut self, cursor: &Cursor) -> Option<Cursor> {
         Some(match (cursor, self.token) {
@@ -149,36 +186,25 @@ impl Page {
     }
 }
 
-fn query(prefix: &str, cursor: &Cursor) -> String {
-    let start = match cursor {
-        Cursor::Start => "list-type=2".to_owned(),
-        Cursor::Token(token) => format!("list-type=2&continuation-token={}", encode(token)),
-        Cursor::StartAfter(key) => format!("list-type=2&start-after={}", encode(key)),
-        Cursor::Marker(key) => format!("marker={}", encode(key)),
+fn query(provider: Provider, prefix: &str, cursor: &Cursor, page_size: Option<usize>) -> String {
+    let start = match (provider, cursor) {
+        (Provider::Azure, Cursor::Token(token)) => format!("restype=container&comp=list&marker={}", encode(token)),
+        (Provider::Azure, _) => "restype=container&comp=list".to_owned(),
+        (_, Cursor::Start) => "list-type=2".to_owned(),
+        (_, Cursor::Token(token)) => format!("list-type=2&continuation-token={}", encode(token)),
+        (_, Cursor::StartAfter(key)) => format!("list-type=2&start-after={}", encode(key)),
+        (_, Cursor::Marker(key)) => format!("marker={}", encode(key)),
     };
-    format!("{start}&prefix={}", encode(prefix))
+
+    let size_name = if provider == Provider::Azure { "maxresults" } else { "max-keys" };
+    let size = page_size.map(|size| format!("&{size_name}={size}")).unwrap_or_default();
+    format!("?{start}{size}&prefix={}", encode(prefix))
 }
 
-/// As Signature Version 4 encodes a query.
-fn encode(text: &str) -> String {
-    let is_unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    text.bytes()
-        .map(|byte| if is_unreserved(byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
-        .collect()
-}
-
-async fn request_page(bucket: Arc<Bucket>, query: String) -> Result<Page, Box<dyn std::error::Error + Send + Sync>> {
-    let mut request = HttpRequest::new(HttpRequestBody::empty());
-    *request.uri_mut() = format!("{}?{query}", bucket.endpoint).parse()?;
-    let credential = bucket.s3(false).credentials().get_credential().await?;
-    AwsAuthorizer::new(&credential, "s3", &bucket.region).try_authorize(&mut request, None)?;
-    let (head, body) = bucket.http.execute(request).await?.into_parts();
-    let body = body.bytes().await?;
-    let body = String::from_utf8_lossy(&body);
-    if !head.status.is_success() {
-        return Err(format!("{STATUS_PREFIX}{}: {body}", head.status).into());
-    }
-    Ok(Page::parse(&body).ok_or("its listing is malformed")?)
+async fn request_page(bucket: Arc<Bucket>, query: String) -> object_store::Result<Page> {
+    let body = bucket.send(Method::GET, &query).await?;
+    let page = if bucket.provider() == Provider::Azure { Page::parse_blobs(&body) } else { Page::parse(&body) };
+    page.ok_or_else(|| failure("its listing is malformed"))
 }
 
 /// The text of the first XML element of this name.

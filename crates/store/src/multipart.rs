@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use object_store::aws::AmazonS3;
-use object_store::multipart::{MultipartStore, PartId};
+use object_store::multipart::PartId;
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStoreExt, PutPayload};
 
-use crate::client::{Bucket, Client};
+use crate::client::{Bucket, Client, Objects};
 use crate::error::StoreError;
 use crate::retry::Attempts;
 use crate::root::Root;
@@ -53,7 +52,8 @@ impl Multipart {
             Client::Bucket(bucket) => {
                 let has_checksum = bucket.parts_have_checksum.load(Ordering::Relaxed);
                 let object = Object { root: Arc::clone(&root), bucket, path, has_checksum };
-                let id = object.request((), |s3, path, ()| async move { s3.create_multipart(&path).await }).await?;
+                let id =
+                    object.request((), |client, path, ()| async move { client.create_multipart(&path).await }).await?;
                 Target::Object(object, id)
             }
         };
@@ -63,7 +63,7 @@ impl Multipart {
     pub(crate) fn put_part(&mut self, payload: PutPayload) -> Part {
         let (root, index) = (Arc::clone(&self.root), self.parts);
         self.parts += 1;
-        match self.target.as_mut().expect("only completion and drop take it") {
+        match self.target.as_mut().expect("the upload is open") {
             Target::File(upload) => {
                 let part = upload.put_part(payload);
                 Scoped::spawn(async move {
@@ -73,8 +73,8 @@ impl Multipart {
             Target::Object(object, id) => {
                 let (object, part) = (object.clone(), (id.clone(), payload));
                 Scoped::spawn(async move {
-                    let sent = object.request(part, |s3, path, (id, payload)| async move {
-                        s3.put_part(&path, &id, index, payload).await
+                    let sent = object.request(part, |client, path, (id, payload)| async move {
+                        client.put_part(&path, &id, index, payload).await
                     });
                     sent.await.map(Some)
                 })
@@ -82,11 +82,18 @@ impl Multipart {
         }
     }
 
+    /// As dropping it, with the outcome.
+    pub(crate) async fn abort(mut self) -> Result<(), StoreError> {
+        self.target.take().expect("the upload is open").abort(Arc::clone(&self.root)).await
+    }
+
     pub(crate) async fn complete(mut self, parts: Vec<PartId>) -> Result<(), StoreError> {
         if let Some(Target::Object(object, id)) = &self.target {
             let (object, upload) = (object.clone(), (id.clone(), parts));
             object
-                .request(upload, |s3, path, (id, parts)| async move { s3.complete_multipart(&path, &id, parts).await })
+                .request(upload, |client, path, (id, parts)| async move {
+                    client.complete_multipart(&path, &id, parts).await
+                })
                 .await?;
         }
         let Some(Target::File(mut upload)) = self.target.take() else { return Ok(()) };
@@ -101,10 +108,10 @@ impl Object {
     async fn request<A: Clone, T: Send + 'static, F: Future<Output = object_store::Result<T>> + Send + 'static>(
         &self,
         arguments: A,
-        send: impl Fn(AmazonS3, Path, A) -> F,
+        send: impl Fn(Arc<dyn Objects>, Path, A) -> F,
     ) -> Result<T, StoreError> {
         let attempt = || async {
-            let request = send(self.bucket.s3(self.has_checksum), self.path.clone(), arguments.clone());
+            let request = send(self.bucket.objects(self.has_checksum), self.path.clone(), arguments.clone());
             self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
         };
         let result = Box::pin(self.root.retry_transient(Attempts::MANY, attempt)).await;
@@ -119,14 +126,20 @@ impl Drop for Multipart {
     fn drop(&mut self) {
         let (root, Some(target)) = (Arc::clone(&self.root), self.target.take()) else { return };
         // If this fails too, the parts stay until the bucket's lifecycle rule removes them.
-        RUNTIME.spawn(async move {
-            match target {
-                Target::File(mut upload) => drop(root.run(0, async move { upload.abort().await }).await),
-                Target::Object(object, id) => {
-                    drop(object.request(id, |s3, path, id| async move { s3.abort_multipart(&path, &id).await }).await);
-                }
+        RUNTIME.spawn(target.abort(root));
+    }
+}
+
+impl Target {
+    async fn abort(self, root: Arc<Root>) -> Result<(), StoreError> {
+        match self {
+            Target::File(mut upload) => {
+                root.run(0, async move { upload.abort().await }).await?.map_err(|error| root.classify(&error, None))
             }
-        });
+            Target::Object(object, id) => {
+                object.request(id, |client, path, id| async move { client.abort_multipart(&path, &id).await }).await
+            }
+        }
     }
 }
 

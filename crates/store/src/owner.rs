@@ -15,7 +15,7 @@ use stream_remote::claim::publishes;
 use tokio::time::Instant;
 
 use crate::claim::Cluster;
-use crate::error::StoreError;
+use crate::error::{Cause, StoreError};
 use crate::store::{Created, Store};
 
 pub(crate) const OWNER_KEY: &str = "cluster";
@@ -217,7 +217,7 @@ impl Store {
                     self.root.honours_create.store(true, Ordering::Relaxed);
                     return Ok(());
                 }
-                Err(StoreError::Unavailable { reason, .. }) if reason.starts_with("HTTP 501") => break,
+                Err(StoreError::Unavailable { cause: Cause::NotImplemented, .. }) => break,
                 Err(error) => return Err(error),
             }
         }

@@ -29,7 +29,7 @@ impl Store {
         }
         let (root, object) = (root.clone(), root.join(self.path(key)?.as_ref()));
         let restricted = self.root.wait(0, Scoped::spawn_blocking(async move { restrict(&root, &object) })).await?;
-        restricted.map_err(|error| StoreError::Unavailable { url: self.root.url(), reason: error.to_string() })
+        restricted.map_err(|error| StoreError::unavailable(self.root.url(), error))
     }
 }
 

@@ -8,14 +8,16 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::error::StoreError;
+use crate::error::{Cause, StoreError};
 use crate::root::Root;
 use crate::status::Task;
-use crate::store::Store;
+use crate::store::{PART_BYTES, Store};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// A request is sent again after this time, and a second for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
+/// Added after [`Cause::Throttled`].
+const THROTTLED_BACKOFF: Duration = Duration::from_secs(1);
+/// A request is sent again after this time, and at most a second more for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
 pub(crate) const RESEND_AFTER: Duration = Duration::from_secs(2);
 const UPLOAD_BYTES_PER_SECOND_MIN: f64 = 1024.0 * 1024.0;
 /// For a large read that no client waits for. Many of those run at once, and may have filled the link.
@@ -27,14 +29,23 @@ pub(crate) struct Attempts {
     total: u32,
     /// How many of them may time out.
     timeouts: u32,
+    /// Which errors are worth another one.
+    is_retried: fn(&StoreError) -> bool,
 }
 
 impl Attempts {
     /// The pauses add up to 11 seconds.
-    pub(crate) const MANY: Attempts = Attempts { total: 8, timeouts: 3 };
+    pub(crate) const MANY: Attempts = Attempts { total: 8, timeouts: 3, is_retried: StoreError::is_transient };
     /// The pauses add up to 0.3 seconds, so an outage still fails promptly.
-    const FEW: Attempts = Attempts { total: 3, timeouts: 1 };
-    const ONE: Attempts = Attempts { total: 1, timeouts: 1 };
+    const FEW: Attempts = Attempts { total: 3, timeouts: 1, ..Attempts::MANY };
+    /// What a healthy store does when writes race for a key: it throttles them, or closes the losers' connections.
+    const AFTER_RACE: Attempts = Attempts {
+        is_retried: |error| matches!(error.cause(), Some(Cause::NoResponse | Cause::Throttled)),
+        ..Attempts::FEW
+    };
+    /// Until the winner's object is there.
+    pub(crate) const AFTER_CONFLICT: Attempts =
+        Attempts { total: 5, timeouts: 1, is_retried: |error| error.cause() == Some(Cause::Conflict) };
 }
 
 /// When the store last sent something. Clones share it.
@@ -60,13 +71,31 @@ impl Activity {
     }
 }
 
-/// As [`resend_if_silent`], for a request of so many `bytes` with a short response.
-pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
-    bytes: usize,
-    attempt: impl Fn() -> F,
-) -> Result<T, StoreError> {
-    let wait = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
-    resend_if_silent(wait, &Activity::new(), attempt).await
+/// How long large uploads have recently taken. One that gets no response holds up the whole tail.
+#[derive(Debug, Default)]
+pub(crate) struct UploadTimes {
+    /// The longest, fading with each later upload.
+    longest: Mutex<Option<Duration>>,
+}
+
+impl UploadTimes {
+    /// As [`resend_if_silent`], for an upload of so many `bytes`, whose progress cannot be seen.
+    pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        bytes: usize,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
+        let longest_wait = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+        let wait = self.longest.lock().map_or(longest_wait, |longest| (3 * longest).clamp(RESEND_AFTER, longest_wait));
+
+        let began = Instant::now();
+        let result = resend_if_silent(wait, &Activity::new(), attempt).await;
+        if result.is_ok() && bytes >= PART_BYTES / 2 {
+            let mut longest = self.longest.lock();
+            *longest = Some(began.elapsed().max(longest.unwrap_or_default() * 3 / 4));
+        }
+        result
+    }
 }
 
 /// Makes further attempts while none shows `activity`, and returns the first success, or the outcome of the first attempt.
@@ -117,7 +146,7 @@ impl Root {
         let mut timeouts = 0;
         loop {
             let error = match Box::pin(attempt()).await {
-                Err(error) if error.is_transient() => error,
+                Err(error) if (attempts.is_retried)(&error) => error,
                 result => return result.inspect(|_| self.successes.note()),
             };
 
@@ -127,18 +156,19 @@ impl Root {
                 return Err(error);
             }
             tracing::debug!("retrying a request: {error}");
-            tokio::time::sleep(backoff(failures)).await;
+            let throttled = if error.cause() == Some(Cause::Throttled) { THROTTLED_BACKOFF } else { Duration::ZERO };
+            tokio::time::sleep(throttled + backoff(failures)).await;
         }
     }
 }
 
 impl Store {
-    /// Makes a request that changes the store, with retries if the store was opened with them.
+    /// Makes a request that changes the store. A broker's tasks retry and count its failures themselves.
     pub(crate) async fn request<T, F: Future<Output = Result<T, StoreError>>>(
         &self,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
-        self.root.retry_transient(if self.has_retries { Attempts::MANY } else { Attempts::ONE }, attempt).await
+        self.root.retry_transient(if self.has_retries { Attempts::MANY } else { Attempts::AFTER_RACE }, attempt).await
     }
 
     /// Makes a read. Even a broker retries it: its failure would reach a client, or repeat a step of many requests.
@@ -165,7 +195,8 @@ impl Store {
         if self.root.is_directory() {
             return self.read_request(attempt).await;
         }
-        self.read_request(|| resend_if_slow(0, &attempt)).await
+        let activity = Activity::new();
+        self.read_request(|| resend_if_silent(RESEND_AFTER, &activity, &attempt)).await
     }
 
     /// Repeats an attempt until it succeeds, whatever the error, and reports each outcome.

@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl};
 use crate::error::StoreError;
 use crate::owner::OWNER_KEY;
-use crate::retry::Activity;
+use crate::retry::{Activity, UploadTimes};
 use crate::runtime::Scoped;
 use crate::store::PART_BYTES;
 
@@ -23,6 +23,7 @@ pub(crate) struct Root {
     pub(crate) marker: OnceLock<&'static str>,
     /// Of requests to a bucket.
     pub(crate) successes: Activity,
+    pub(crate) upload_times: UploadTimes,
 }
 
 impl Root {
@@ -33,6 +34,7 @@ impl Root {
             honours_create: AtomicBool::new(false),
             marker: OnceLock::new(),
             successes: Activity::new(),
+            upload_times: UploadTimes::default(),
         })
     }
 
@@ -71,7 +73,7 @@ impl Root {
         let timeout = self.config.request_timeout.saturating_mul(parts.max(1));
         match tokio::time::timeout(timeout, task.join()).await {
             Ok(Ok(output)) => Ok(output),
-            Ok(Err(_)) => Err(StoreError::Unavailable { url: self.url(), reason: "the client failed".to_owned() }),
+            Ok(Err(_)) => Err(StoreError::unavailable(self.url(), "the client failed")),
             Err(_) => Err(StoreError::Timeout { url: self.url(), timeout }),
         }
     }
@@ -100,6 +102,6 @@ fn check_directory(path: &Path, marker: Option<&str>, url: String) -> Result<(),
         Ok(true) => Ok(()),
         Ok(false) if marker == Some(OWNER_KEY) && path.is_dir() => Err(StoreError::OwnerMissing { url }),
         Ok(false) => Err(StoreError::NoDirectory { url }),
-        Err(error) => Err(StoreError::Unavailable { url, reason: error.to_string() }),
+        Err(error) => Err(StoreError::unavailable(url, error)),
     }
 }

@@ -66,6 +66,8 @@ pub struct StoreProblem {
     pub name: String,
     /// One line.
     pub message: String,
+    /// The failure.
+    pub error: StoreError,
 }
 
 /// The kind and the name of a problem.
@@ -86,6 +88,7 @@ struct State {
 struct Failure {
     cause: Cause,
     message: String,
+    error: StoreError,
     at: Instant,
     /// False after a single transient error, which S3 returns routinely, or a single claim that a new controller does not show yet.
     is_confirmed: bool,
@@ -159,7 +162,8 @@ impl State {
         }
         let is_confirmed =
             is_repeated || !matches!(error, StoreError::Unavailable { .. } | StoreError::NotWriter { .. });
-        let failure = Failure { cause: cause.clone(), message: message.clone(), at: now, is_confirmed };
+        let failure =
+            Failure { cause: cause.clone(), message: message.clone(), error: error.clone(), at: now, is_confirmed };
         if let Some(before) = self.failures.insert(key, failure) {
             self.resolve(&before.cause);
         }
@@ -169,7 +173,7 @@ impl State {
     /// Records a warning, unless the cause and the object have been logged. Returns whether it did.
     fn warn(&mut self, cause: Cause, error: &StoreError, now: Instant) -> bool {
         let object = match error {
-            StoreError::NotFound { key } | StoreError::Damaged { key, .. } => Some(key),
+            StoreError::NotFound { key } | StoreError::Damaged { key, .. } | StoreError::Lost { key, .. } => Some(key),
             _ => None,
         };
         let is_new = match self.warnings.get(&cause) {
@@ -218,11 +222,12 @@ impl State {
     fn problems(&mut self, now: Instant) -> Vec<StoreProblem> {
         self.expire(now);
         let confirmed = self.failures.values().filter(|failure| failure.is_confirmed);
-        let causes: BTreeMap<&Cause, &String> = confirmed.map(|failure| (&failure.cause, &failure.message)).collect();
-        let problem = |(cause, message): (&Cause, &String)| StoreProblem {
+        let causes: BTreeMap<&Cause, &Failure> = confirmed.map(|failure| (&failure.cause, failure)).collect();
+        let problem = |(cause, failure): (&Cause, &Failure)| StoreProblem {
             kind: cause.0,
             name: cause.1.clone(),
-            message: message.clone(),
+            message: failure.message.clone(),
+            error: failure.error.clone(),
         };
         causes.into_iter().map(problem).collect()
     }
@@ -233,7 +238,7 @@ mod tests {
     use super::*;
 
     fn unavailable() -> StoreError {
-        StoreError::Unavailable { url: "s3://b".to_owned(), reason: "HTTP 503".to_owned() }
+        StoreError::unavailable("s3://b".to_owned(), "HTTP 503")
     }
 
     #[test]

@@ -1,20 +1,23 @@
 //! Operations on objects. Each attempt has a deadline; a write that failed may still have taken effect.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use parking_lot::Mutex;
 use stream_remote::buffers::BufferPool;
+use stream_remote::tier::{Manifest, PartitionKey};
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 
 use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl, join};
-use crate::error::StoreError;
+use crate::error::{Cause, StoreError};
 use crate::owner::Ownership;
-use crate::retry::resend_if_slow;
+use crate::retry::Attempts;
 use crate::root::Root;
 use crate::runtime::RUNTIME;
 use crate::status::Status;
@@ -44,6 +47,8 @@ pub(crate) struct Shared {
     pub(crate) ownership: Ownership,
     pub(crate) status: Status,
     buffers: BufferPool,
+    /// The committed manifests that this broker's uploaders hold, from which a lost object is written again.
+    pub(crate) led_manifests: Mutex<BTreeMap<PartitionKey, Manifest>>,
     pub(crate) has_retries: bool,
 }
 
@@ -86,6 +91,7 @@ impl Store {
             ownership: Ownership::default(),
             status: Status::default(),
             buffers: BufferPool::default(),
+            led_manifests: Mutex::default(),
             has_retries,
         };
         Store::new(Arc::new(shared), main, "")
@@ -104,7 +110,7 @@ impl Store {
     pub(crate) fn new(shared: Arc<Shared>, root: Arc<Root>, directory: &str) -> Store {
         let url = if directory.is_empty() { root.config.url.clone() } else { root.config.url.join(directory) };
         let prefix = match &url {
-            StoreUrl::S3 { prefix, .. } => prefix.as_str().into(),
+            StoreUrl::Bucket { prefix, .. } => prefix.as_str().into(),
             StoreUrl::Directory(_) => directory.into(),
         };
         Store { has_retries: shared.has_retries, shared, root, url: Arc::new(url), prefix }
@@ -137,6 +143,10 @@ impl Store {
 
     /// Writes an object unless it exists.
     pub async fn create(&self, key: &str, bytes: Bytes) -> Result<Created, StoreError> {
+        self.root.retry_transient(Attempts::AFTER_CONFLICT, || self.create_once(key, bytes.clone())).await
+    }
+
+    async fn create_once(&self, key: &str, bytes: Bytes) -> Result<Created, StoreError> {
         if self.write(key, bytes.clone().into(), PutMode::Create).await? {
             return Ok(Created::Stored);
         }
@@ -144,9 +154,11 @@ impl Store {
             Ok(existing) if existing == bytes => Ok(Created::Stored),
             Ok(existing) => Ok(Created::Exists(existing)),
             // S3 also reports a conflict with a write that is in flight.
-            Err(StoreError::NotFound { .. }) => {
-                Err(StoreError::Unavailable { url: self.root.url(), reason: "two writes conflicted".to_owned() })
-            }
+            Err(StoreError::NotFound { .. }) => Err(StoreError::Unavailable {
+                url: self.root.url(),
+                reason: "two writes conflicted".to_owned(),
+                cause: Cause::Conflict,
+            }),
             Err(error) => Err(error),
         }
     }
@@ -159,6 +171,10 @@ impl Store {
     /// Has the store copy an object of at most [`OBJECT_BYTES_MAX`].
     pub(crate) async fn copy(&self, original: &str, key: &str) -> Result<(), StoreError> {
         let (client, from, to) = (self.root.client().await?, self.path(original)?, self.path(key)?);
+        if !client.can_copy() {
+            return Err(StoreError::Other("this kind of store is not asked to copy".to_owned()));
+        }
+
         self.root.check_directory().await?;
         self.restrict_modes(key).await?;
         let copied = self.root.run(PART_BYTES as u64, async move { client.objects().copy(&from, &to).await }).await?;
@@ -174,7 +190,19 @@ impl Store {
     async fn size_once(&self, key: &str) -> Result<u64, StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         let meta = self.root.run(0, async move { client.objects().head(&path).await }).await?;
-        Ok(self.found(key, meta).await?.size)
+        match self.found(key, meta).await {
+            Err(StoreError::NotFound { .. }) if !self.root.is_directory() => Box::pin(self.size_by_get(key)).await,
+            meta => Ok(meta?.size),
+        }
+    }
+
+    /// The response to a HEAD has no body, so only a GET tells a missing object from a missing bucket.
+    async fn size_by_get(&self, key: &str) -> Result<u64, StoreError> {
+        let client = self.root.client().await?;
+        let path = self.path(key)?;
+        let response =
+            self.root.run(0, async move { client.objects().get_opts(&path, GetOptions::new()).await }).await?;
+        Ok(self.found(key, response).await?.meta.size)
     }
 
     /// Deletes an object, if it exists.
@@ -185,7 +213,7 @@ impl Store {
     pub(crate) async fn delete_once(&self, key: &str) -> Result<(), StoreError> {
         let (client, path) = (self.root.client().await?, self.path(key)?);
         self.root.check_directory().await?;
-        let deleted = self.root.run(0, async move { client.objects().delete(&path).await }).await?;
+        let deleted = self.root.run(0, async move { client.delete(&path).await }).await?;
         match self.found(key, deleted).await {
             Err(StoreError::NotFound { .. }) => Ok(()),
             other => other,
@@ -203,12 +231,12 @@ impl Store {
             Client::Directory(files) => return Box::pin(self.write_once(files, key, payload, mode)).await,
             Client::Bucket(bucket) => bucket,
         };
-        let once =
-            |has_checksum| self.write_once(Arc::new(bucket.s3(has_checksum)), key, payload.clone(), mode.clone());
-        let attempt = |has_checksum| resend_if_slow(payload.content_length(), move || once(has_checksum));
+        let once = |has_checksum| self.write_once(bucket.objects(has_checksum), key, payload.clone(), mode.clone());
+        let attempt =
+            |has_checksum| self.root.upload_times.resend_if_slow(payload.content_length(), move || once(has_checksum));
         let has_checksum = bucket.puts_have_checksum.load(Ordering::Relaxed);
         match self.request(|| attempt(has_checksum)).await {
-            Err(error) if error.is_bad_request() => {}
+            Err(error) if error.is_bad_request() && bucket.can_send_checksums() => {}
             written => return written,
         }
         let is_written = self.request(|| attempt(!has_checksum)).await?;

@@ -17,7 +17,7 @@ use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex};
 use tokio::sync::oneshot;
 
 use super::repair::recover;
-use super::{LossCause, advance, end_restore, has_lost_disk, report_replica, undeleted, verdict};
+use super::{LossCause, advance, end_restore, has_lost_disk, report_replica, tiered_loss, undeleted, verdict};
 use crate::broker::Broker;
 use crate::net::Session;
 use crate::storage::partitions::Partition;
@@ -88,6 +88,10 @@ impl Broker {
         self.spawn("accept a loss", async move {
             if let Err(error) = broker.accept(&partition, request.clone(), &mut report).await {
                 report.refusal = Some(error.to_string());
+            }
+            // One kind of loss at a time: a damaged local log may have to be accepted while the store is down.
+            if report.is_leader && report.refusal.is_none() && report.holes.is_empty() && report.obstacles.is_empty() {
+                Box::pin(tiered_loss::accept(&broker, &partition, request.dry_run, &mut report)).await;
             }
             if let Some(what) = audit_text(&request, &report) {
                 broker.audit.changed(&session, "AcceptLoss", what);

@@ -19,6 +19,7 @@ mod repair;
 mod report_replica;
 mod staged_copy;
 mod start;
+pub(crate) mod tiered_loss;
 mod tiered_producers;
 
 use std::ops::Range;

@@ -65,9 +65,15 @@ pub(crate) async fn run(arguments: AcceptLossArguments) -> Result<(), CliError> 
             "holes": list(&report.holes),
             "beginnings": list(&report.beginnings),
             "obstacles": report.obstacles,
+            "unreadable": list(&report.unreadable),
+            "earlier_manifest": report.earlier_manifest,
+            "notes": report.notes,
         }));
     }
     let outcome = match (report.holes.is_empty() && report.beginnings.is_empty(), dry_run) {
+        (true, true) if report.earlier_manifest.is_some() => "this was a dry run; no record would be lost".to_owned(),
+        (true, false) if report.earlier_manifest.is_some() => "the manifest is replaced; no record is lost".to_owned(),
+        (true, _) if !report.unreadable.is_empty() => "nothing was changed".to_owned(),
         (true, _) => format!("no records of {name} are known to be lost"),
         (false, true) => "this was a dry run; nothing was changed".to_owned(),
         (false, false) => format!("the loss is accepted; consumers of {name} skip these offsets"),
@@ -127,6 +133,8 @@ fn describe(report: &LossReport) -> String {
         lines.push(format!("lost: {}", offsets(hole)));
         lines.extend(hole.transactions.iter().map(|transaction| format!("  {transaction}")));
     }
+    lines.extend(report.unreadable.iter().map(|lost| format!("unreadable: {}", offsets(lost))));
+    lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
     lines.extend(report.obstacles.iter().map(|obstacle| format!("warning: {obstacle}")));
     lines.iter().map(|line| format!("{}\n", escaped(line))).collect()
 }

@@ -39,6 +39,15 @@ pub struct LossReport {
     pub beginnings: Vec<LostOffsets>,
     /// Why the holes are given up only by force: for example, a replica that has not answered.
     pub obstacles: Vec<String>,
+    /// Tiered offsets whose objects are missing. They are not given up, so that the objects can be put back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<LostOffsets>,
+    /// The earlier manifest that takes the place of a lost one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_manifest: Option<String>,
+    /// What is wrong in the object store, and what to do, for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Why the request was not carried out.
     pub refusal: Option<String>,
 }

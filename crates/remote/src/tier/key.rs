@@ -19,6 +19,11 @@ pub(super) fn naming_epoch(generation: u64, leader_epoch: LeaderEpoch) -> Leader
     LeaderEpoch(leader_epoch.0.saturating_add((generation % GENERATIONS) as i32 * EPOCHS_PER_GENERATION))
 }
 
+/// Whether the leader of `leader_epoch` has uploaded the segment, in any generation.
+pub(super) fn is_uploaded_in(id: &SegmentId, leader_epoch: LeaderEpoch) -> bool {
+    id.leader_epoch.0.wrapping_sub(leader_epoch.0) % EPOCHS_PER_GENERATION == 0
+}
+
 /// A partition, by topic id: a topic that is created again shares nothing with its predecessor.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PartitionKey {
@@ -43,7 +48,8 @@ pub struct SegmentId {
 
 /// What the name of a listed object says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum ObjectName {
+pub enum ObjectName {
+    /// One of its three objects.
     Segment(SegmentId),
     /// A manifest or a page.
     Listing(ManifestId),
@@ -55,6 +61,14 @@ pub fn topic_directory(topic_id: Uuid) -> String {
 }
 
 impl PartitionKey {
+    /// The partition of a tiered object, and what the object is.
+    pub fn of_object(key: &str) -> Option<(PartitionKey, ObjectName)> {
+        let [_, topic_id, index, _] = key.split('/').collect::<Vec<_>>()[..] else { return None };
+        let partition =
+            PartitionKey { topic_id: topic_id.parse().ok()?, partition: PartitionIndex(index.parse().ok()?) };
+        Some((partition, partition.parse(key)?))
+    }
+
     /// The directory of the partition's objects.
     pub fn directory(&self) -> String {
         format!("{}/{}", topic_directory(self.topic_id), self.partition)

@@ -153,23 +153,34 @@ impl Manifest {
         }
         while self.tail.len() >= page_segments {
             let segments: Vec<_> = self.tail.drain(..page_segments).collect();
-            let (object, checksum) = frame::seal(PAGE, |out| frame::write_list(out, &segments, write_segment));
+            let (object, checksum) = encode_page(&segments);
             let id = ManifestId { checksum, ..self.id };
             objects.push((key.page(&id), object));
             self.pages.push(Arc::new(Page { id, segments }));
         }
-        let (object, checksum) = frame::seal(ROOT, |out| {
-            frame::write_list(out, &self.pages, |out, page| {
-                out.put_i64(page.id.sequence);
-                out.put_i32(page.id.leader_epoch.0);
-                out.put_u32(page.id.checksum);
-            });
-            frame::write_list(out, &self.tail, write_segment);
-        });
+        let pages: Vec<ManifestId> = self.pages.iter().map(|page| page.id).collect();
+        let (object, checksum) = encode_root(&pages, &self.tail);
         self.id.checksum = checksum;
         objects.push((key.manifest(&self.id), object));
         objects
     }
+}
+
+/// The object and its checksum.
+pub(super) fn encode_root(pages: &[ManifestId], tail: &[RemoteSegment]) -> (Bytes, u32) {
+    frame::seal(ROOT, |out| {
+        frame::write_list(out, pages, |out, page| {
+            out.put_i64(page.sequence);
+            out.put_i32(page.leader_epoch.0);
+            out.put_u32(page.checksum);
+        });
+        frame::write_list(out, tail, write_segment);
+    })
+}
+
+/// The object and its checksum.
+pub(super) fn encode_page(segments: &[RemoteSegment]) -> (Bytes, u32) {
+    frame::seal(PAGE, |out| frame::write_list(out, segments, write_segment))
 }
 
 /// The pages and the newest segments in the root object `id`.

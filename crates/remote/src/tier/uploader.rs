@@ -244,6 +244,11 @@ impl Uploader {
         }
     }
 
+    /// The committed manifest, once it is loaded.
+    pub fn manifest(&self) -> Option<&Manifest> {
+        if let Committed::Loaded(manifest) = &self.committed { Some(manifest) } else { None }
+    }
+
     /// Why the partition needs an operator, as of the last round.
     pub fn problem(&self) -> Option<&TierProblem> {
         self.problem.as_ref()

@@ -4,6 +4,7 @@
 //! Each checks everything before it writes, replaces the metadata last and in one atomic step, and can be repeated after a crash.
 
 mod append;
+mod check_store;
 mod committed_offsets;
 mod error;
 mod evict_members;
@@ -17,6 +18,7 @@ mod restore;
 mod share_state;
 mod stopped_node;
 
+pub use check_store::check_store;
 pub use error::OfflineError;
 pub use from_store::{RestoreOptions, list_backups, restore_from_store};
 pub use recover_metadata::{MetadataSource, recover_metadata};

@@ -43,9 +43,11 @@ impl Pace {
     }
 
     /// Paces the checkpoint that has just taken its cut. It has about as much to upload as the tail since the last one.
-    pub(super) fn begin(&mut self, began: Instant, tail_bytes: u64) {
+    /// Returns the longest time that it may be slowed.
+    pub(super) fn begin(&mut self, began: Instant, tail_bytes: u64) -> Duration {
         let bytes_per_second = (tail_bytes as f64 / self.spread.as_secs_f64()).max(BYTES_PER_SECOND_MIN);
         self.running = Some(Running { began, bytes_per_second, sent_bytes: 0, has_waited: false });
+        self.spread
     }
 
     /// Waits until the request is due, or until anything needs a checkpoint.

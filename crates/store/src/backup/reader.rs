@@ -16,6 +16,7 @@ use tokio::sync::OnceCell;
 
 use super::find::{manifest_keys, read_manifest};
 use super::replay::TailCache;
+use crate::error::unless_damaged;
 use crate::{Store, StoreError};
 
 /// Of each broker, the checkpoints before a damaged object that are searched. A restart in between has ended the tail of the first.
@@ -190,10 +191,6 @@ impl PieceReader {
         }
         Ok(found)
     }
-}
-
-fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
-    result.map(Some).or_else(|error| if error.is_damage() { Ok(None) } else { Err(error) })
 }
 
 fn by_offset(batches: impl Iterator<Item = Batch>) -> BTreeMap<Offset, Bytes> {

@@ -224,7 +224,9 @@ impl<H: Host> Rounds<'_, H> {
 
         let tail_bytes = std::mem::take(&mut status.0.lock().tail_bytes);
         if is_scheduled && waiters.is_empty() && cut.is_in_tail() {
-            self.pace.begin(began, tail_bytes);
+            // Until then the checkpoint is not late.
+            let spread_ms = self.pace.begin(began, tail_bytes).as_millis() as i64;
+            self.store.set_pending_since(Task::Backup, Some(WallMillis(cut.time().0.saturating_add(spread_ms))));
         }
 
         let covered = Covered { until: began, others: cut.uncovered().into() };

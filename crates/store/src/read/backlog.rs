@@ -121,11 +121,11 @@ impl RemoteReader {
             let index = self.attempt(source, from, self.index(source.key, segment)).await?;
             let is_aborted = |header: &BatchHeader| index.aborted.iter().any(|aborted| aborted.contains(header));
             let mut scan = Scan::new(self, source, segment, &offsets);
-            while let Some(chunk) = scan.next().await? {
+            while let Some(mut batches) = scan.next().await? {
                 let has_records = |header: &BatchHeader| {
                     !header.attributes.is_control() && header.record_count > 0 && !is_aborted(header)
                 };
-                let first = chunk.batches().find(|batch| has_records(batch.header()) && reaches(batch, from));
+                let first = batches.find(|batch| has_records(batch.header()) && reaches(batch, from));
                 let Some(header) = first.map(|batch| *batch.header()) else { continue };
                 let timestamp = match header.attributes.timestamp_type() {
                     TimestampType::CreateTime => header.base_timestamp,

@@ -32,6 +32,8 @@ pub(crate) struct Chunk {
     ends: Vec<BatchEnd>,
     /// Those that overlap the batches.
     pub(super) aborted: Vec<AbortedTransaction>,
+    /// No segment has the requested offset, so markers may be missing before its batches.
+    pub(super) is_after_loss: bool,
 }
 
 /// The result of [`Chunk::take`].
@@ -47,7 +49,7 @@ pub(super) struct Taken {
 impl Chunk {
     /// For offsets without batches.
     pub(super) fn empty(end: Offset) -> Chunk {
-        Chunk { end, bytes: Bytes::new(), ends: Vec::new(), aborted: Vec::new() }
+        Chunk { end, bytes: Bytes::new(), ends: Vec::new(), aborted: Vec::new(), is_after_loss: false }
     }
 
     /// Keeps the batches from the one with offset `from`. The chunk ends before the first damaged batch; it is an error only if no
@@ -114,8 +116,9 @@ impl Chunk {
         Taken { bytes: self.bytes.slice(start..taken.last().map_or(start, |end| end.position)), next, is_full }
     }
 
-    pub(super) fn batches(&self) -> impl Iterator<Item = Batch> + use<> {
-        BatchIter::new(self.bytes.clone()).map_while(Result::ok)
+    /// From the one that holds `offset`.
+    pub(super) fn batches_from(&self, offset: Offset) -> impl Iterator<Item = Batch> + use<> {
+        BatchIter::new(self.bytes.slice(self.bytes_below(offset)..)).map_while(Result::ok)
     }
 }
 
@@ -177,7 +180,7 @@ mod tests {
     }
 
     fn bases(chunk: &Chunk) -> Vec<i64> {
-        chunk.batches().map(|batch| batch.header().base_offset.get()).collect()
+        chunk.batches_from(Offset::ZERO).map(|batch| batch.header().base_offset.get()).collect()
     }
 
     #[test]

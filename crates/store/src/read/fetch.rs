@@ -201,6 +201,7 @@ impl RemoteReader {
         let mut chunk = self.download(source.key, segment, &span, key.offset).await?;
         let overlapping = index.aborted.iter().filter(|aborted| overlaps(aborted, key.offset, chunk.end));
         chunk.aborted = overlapping.copied().collect();
+        chunk.is_after_loss = key.offset < segment.id.base;
         Ok(chunk)
     }
 }
@@ -219,6 +220,11 @@ fn read_cached(chunks: &mut ChunkCache, source: &Source, request: ReadRequest, e
         && let Some(entry) = chunks.find(key(source, cached.next))
         && let Content::Loaded(chunk) = &entry.content
     {
+        // Within one response, a consumer drops a producer's records until it meets the abort marker.
+        if chunk.is_after_loss && !cached.records.aborted.is_empty() {
+            break;
+        }
+
         let (chunk, records) = (Arc::clone(chunk), &mut cached.records);
         let room = request.bytes_max.saturating_sub(records.len);
         let taken = chunk.take(cached.next..end, room, request.min_one && records.len == 0);
@@ -240,6 +246,6 @@ fn overlaps(aborted: &AbortedTransaction, from: Offset, end: Offset) -> bool {
     aborted.last_offset >= from && aborted.first_offset < end
 }
 
-fn key(source: &Source, offset: Offset) -> Key {
+pub(super) fn key(source: &Source, offset: Offset) -> Key {
     Key { partition: source.key, leader_epoch: source.range.manifest.leader_epoch, offset }
 }

@@ -14,8 +14,9 @@ use stream_types::Offset;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::panics::isolated_fn;
 
-use super::chunk::Chunk;
+use super::cache::Content;
 use super::download::span;
+use super::fetch::key;
 use super::{RemoteReader, Source};
 use crate::StoreError;
 use crate::runtime::Scoped;
@@ -46,12 +47,21 @@ impl<'a> Scan<'a> {
         Scan { reader, source, segment, offsets, size: 1 }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Chunk>, StoreError> {
+    /// The next batches.
+    pub(super) async fn next(&mut self) -> Result<Option<impl Iterator<Item = Batch> + use<>>, StoreError> {
         if self.offsets.is_empty() {
             return Ok(None);
         }
         let (reader, source, segment, from, size) =
             (self.reader, self.source, self.segment, self.offsets.start, self.size);
+
+        // Otherwise the lag of a slow group would download more than the group reads.
+        let cached = reader.0.state.lock().chunks.find(key(source, from)).map(|entry| entry.content.clone());
+        if let Some(Content::Loaded(chunk)) = cached {
+            self.offsets.start = chunk.end;
+            return Ok(Some(chunk.batches_from(from)));
+        }
+
         let chunk = reader.attempt(source, from, async {
             let index = reader.index(source.key, segment).await?;
             let span = span(source.key, segment, &index, from, size)?;
@@ -60,7 +70,7 @@ impl<'a> Scan<'a> {
         let (chunk, bytes) = chunk.await?;
         reader.report_success(source, from..chunk.end);
         (self.offsets.start, self.size) = (chunk.end, (2 * bytes as usize).min(SCAN_BYTES_MAX));
-        Ok(Some(chunk))
+        Ok(Some(chunk.batches_from(from)))
     }
 
     /// Skips the index intervals whose timestamps are all below `timestamp`.
@@ -166,8 +176,8 @@ impl RemoteReader {
         }
         let mut scan = Scan::new(self, source, segment, offsets);
         scan.seek(timestamp).await?;
-        while let Some(chunk) = scan.next().await? {
-            for batch in chunk.batches().filter(|batch| batch.header().max_timestamp >= timestamp) {
+        while let Some(batches) = scan.next().await? {
+            for batch in batches.filter(|batch| batch.header().max_timestamp >= timestamp) {
                 if let Some(found) = self.search(batch, offsets, Some(timestamp)).await {
                     return Ok(Some(found));
                 }
@@ -180,8 +190,8 @@ impl RemoteReader {
     async fn scan_for_max(&self, source: &Source, segment: &RemoteSegment, offsets: &Range<Offset>) -> Found {
         let mut scan = Scan::new(self, source, segment, offsets);
         let (mut in_first, mut best) = (None, None::<Batch>);
-        while let Some(chunk) = scan.next().await? {
-            for batch in chunk.batches().filter(|batch| batch.header().base_offset < offsets.end) {
+        while let Some(batches) = scan.next().await? {
+            for batch in batches.filter(|batch| batch.header().base_offset < offsets.end) {
                 if batch.header().base_offset < offsets.start {
                     in_first = self.search(batch, offsets, None).await;
                 } else if best.as_ref().is_none_or(|best| batch.header().max_timestamp > best.header().max_timestamp) {

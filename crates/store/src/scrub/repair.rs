@@ -11,6 +11,7 @@ use stream_types::Offset;
 
 use super::Scrubber;
 use super::segments::Object;
+use crate::error::unless_damaged;
 use crate::read::Source;
 use crate::tier::{Manifests, blocking};
 use crate::{OBJECT_BYTES_MAX, StoreError};
@@ -95,9 +96,9 @@ impl Scrubber {
         }
         for segment in damaged.into_iter().rev() {
             if let Some(next) = manifest.segment_from(segment.end) {
-                aborted.extend(unless_damaged(objects.index(source.key, &next.id).await)?.aborted);
+                aborted.extend(unless_damaged(objects.index(source.key, &next.id).await)?.unwrap_or_default().aborted);
             }
-            let epochs = unless_damaged(objects.state(source.key, &segment.id).await)?.epochs;
+            let epochs = unless_damaged(objects.state(source.key, &segment.id).await)?.unwrap_or_default().epochs;
             let mut rebuild = IndexRebuild::new(*segment, epochs, &aborted);
             self.read_object(source, segment, |batch| rebuild.add(batch).map(ControlFlow::Continue)).await?;
             self.read_markers(source, manifest, segment.end, &mut rebuild).await?;
@@ -163,8 +164,4 @@ impl Scrubber {
         }
         if rest.is_empty() { Ok(()) } else { Err(StoreError::damaged(key, "a batch has a wrong length")) }
     }
-}
-
-fn unless_damaged<T: Default>(read: Result<T, StoreError>) -> Result<T, StoreError> {
-    read.or_else(|error| if error.is_damage() { Ok(T::default()) } else { Err(error) })
 }

@@ -201,10 +201,11 @@ impl Sample {
 }
 
 fn with_reason(damage: StoreError, failure: &StoreError) -> StoreError {
-    let (key, reason) = match damage {
-        StoreError::Damaged { key, reason } => (key, reason),
-        StoreError::NotFound { key } => (key, "it is missing".to_owned()),
-        other => return other,
-    };
-    StoreError::Damaged { key, reason: format!("{reason}; it cannot be repaired: {failure}") }
+    match damage {
+        StoreError::Damaged { key, reason } => {
+            StoreError::damaged(key, format!("{reason}; it cannot be repaired: {failure}"))
+        }
+        StoreError::NotFound { key } => StoreError::Lost { key, reason: failure.to_string() },
+        other => other,
+    }
 }

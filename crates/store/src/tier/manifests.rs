@@ -17,7 +17,9 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 /// Clones share the cache.
 #[derive(Clone, Debug)]
 pub struct Manifests {
-    store: Store,
+    pub(super) store: Store,
+    /// When the rebuild of an object, by its key, may be attempted again.
+    pub(super) next_rebuilds: Arc<Mutex<BTreeMap<String, Instant>>>,
     cache: Arc<Mutex<BTreeMap<PartitionKey, Cached>>>,
 }
 
@@ -30,10 +32,10 @@ struct Cached {
 impl Manifests {
     /// An empty cache.
     pub fn new(store: Store) -> Manifests {
-        Manifests { store, cache: Arc::default() }
+        Manifests { store, next_rebuilds: Arc::default(), cache: Arc::default() }
     }
 
-    /// The manifest of a committed range. Only its root and new pages are read.
+    /// The manifest of a committed range. Only its root and new pages are read. A lost one is rebuilt if that is possible.
     pub async fn get(&self, key: PartitionKey, range: TieredRange) -> Result<Arc<Manifest>, StoreError> {
         let previous = self.cache.lock().get_mut(&key).map(|cached| {
             cached.used = Instant::now();
@@ -43,8 +45,23 @@ impl Manifests {
             return Ok(Arc::clone(manifest));
         }
         let mut loader = ManifestLoader::new(key, range, previous.as_deref());
-        self.load(&mut loader).await?;
+        let mut rebuilt = Vec::new();
+        while let Err(error) = self.load(&mut loader).await {
+            let Some(lost) = loader.next_key().filter(|_| error.is_damage()) else { return Err(error) };
+            let Some(object) = Box::pin(self.rebuild(key, &lost, range)).await? else { return Err(error) };
+            loader.accept(&object).map_err(|error| StoreError::damaged(&lost, error))?;
+            rebuilt.push((lost, object, error));
+        }
+
+        // This compares the manifest with the committed range, so it comes before any write.
         let manifest = loader.finish().map_err(|error| StoreError::damaged(key.manifest(&range.manifest), error))?;
+        for (lost, object, error) in rebuilt {
+            // A restore and a clone only read. If a broker's write fails, the next reader rebuilds the object again.
+            if self.store.check_owner().await.is_ok() && Box::pin(self.store.put(&lost, object)).await.is_ok() {
+                tracing::warn!("{error}; it was rebuilt with the committed checksum, and uploaded again");
+            }
+        }
+
         let manifest = Arc::new(manifest);
         let mut cache = self.cache.lock();
         cache.retain(|_, cached| cached.used.elapsed() < IDLE_MAX);

@@ -1,6 +1,7 @@
 //! Tiered storage: runs the uploader of each partition that this broker leads, and reads manifests.
 
 mod host;
+mod lost_objects;
 mod manifests;
 mod partition;
 mod perform;

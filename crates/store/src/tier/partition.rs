@@ -7,7 +7,7 @@ use stream_log::LogReader;
 use stream_remote::tier::{Action, Outcome, PAGE_SEGMENTS, PartitionView, TierProblem, Uploader};
 
 use super::perform::{Context, blocking};
-use super::{LedPartition, TierHost};
+use super::{LedPartition, Manifests, TierHost};
 use crate::{StoreError, Task};
 
 struct PartitionTask<H> {
@@ -15,15 +15,21 @@ struct PartitionTask<H> {
     led: LedPartition,
     subject: String,
     uploader: Uploader,
+    /// Rebuilds a manifest that the uploader cannot load.
+    manifests: Manifests,
 }
 
 /// Runs until it is dropped.
 pub(super) async fn run<H: TierHost>(context: Arc<Context<H>>, led: LedPartition) {
     let uploader = Uploader::new(led.key, led.leader_epoch, PAGE_SEGMENTS).in_generation(led.generation);
-    let mut task = PartitionTask { context, subject: led.name.to_string(), led, uploader };
+    let manifests = Manifests::new(context.store.clone());
+    let mut task = PartitionTask { context, subject: led.name.to_string(), led, uploader, manifests };
     let mut failed_rounds = 0u32;
     loop {
         failed_rounds = if task.round().await { 0 } else { failed_rounds.saturating_add(1) };
+        if failed_rounds > 0 {
+            Box::pin(task.rebuild_manifest()).await;
+        }
         tokio::time::sleep(task.context.pause(failed_rounds)).await;
     }
 }
@@ -51,6 +57,7 @@ impl<H: TierHost> PartitionTask<H> {
                 self.context.store.succeeded(Task::Tier, &self.subject);
             }
             self.uploader.complete(self.context.host.now(), outcome);
+            self.share_manifest();
         }
         let error = match self.uploader.problem().cloned() {
             Some(TierProblem::Damaged { key, source }) => StoreError::Damaged { key, reason: source.to_string() },
@@ -64,6 +71,27 @@ impl<H: TierHost> PartitionTask<H> {
         };
         self.context.store.failed(Task::Tier, &self.subject, &error);
         false
+    }
+
+    fn share_manifest(&self) {
+        let mut shared = self.context.store.shared.led_manifests.lock();
+        if let Some(manifest) = self.uploader.manifest()
+            && shared.get(&self.led.key).is_none_or(|known| known.id() != manifest.id())
+        {
+            shared.insert(self.led.key, manifest.clone());
+        }
+    }
+
+    /// The next round loads the result, or reports the damage again.
+    async fn rebuild_manifest(&mut self) {
+        let committed = self.context.host.partition(&self.led).and_then(|(_, policy)| policy.committed);
+        if let Some(range) = committed
+            && self.uploader.manifest().is_none()
+            && self.manifests.get(self.led.key, range).await.is_ok()
+        {
+            // Its upload may have failed, and a cached manifest is not uploaded again.
+            self.manifests = Manifests::new(self.context.store.clone());
+        }
     }
 
     async fn apply_hold(&mut self, view: &mut PartitionView) {
@@ -102,6 +130,7 @@ impl<H: TierHost> PartitionTask<H> {
 impl<H> Drop for PartitionTask<H> {
     fn drop(&mut self) {
         self.context.status.0.backlogs.lock().remove(&self.led);
+        self.context.store.shared.led_manifests.lock().remove(&self.led.key);
         self.context.store.succeeded(Task::Tier, &self.subject);
     }
 }

@@ -29,6 +29,7 @@ const SEEN: &[&str] = &[
     "interrupted commit",
     "interrupted recovery",
     "large batch",
+    "lost manifest",
     "lost partition",
     "offline replica",
     "partial repair",

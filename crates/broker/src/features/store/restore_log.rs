@@ -189,7 +189,8 @@ pub async fn state_after(
     Ok(LogState { offset: range.end, epochs: stored.epochs, producers: stored.producers })
 }
 
-fn last_epoch_only(range: TieredRange) -> LogState {
+/// What the metadata alone says about the state after the tiered records.
+pub fn last_epoch_only(range: TieredRange) -> LogState {
     let last_epoch = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
     let epochs = [last_epoch].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
     LogState { offset: range.end, epochs, ..LogState::default() }

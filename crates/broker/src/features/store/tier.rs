@@ -33,6 +33,19 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
     super::spawn(&state.context, store, tier::run(host, store.clone(), state.tiering.clone(), interval));
 }
 
+impl StoreState {
+    /// Sends a manifest of a partition that this broker leads to the controller.
+    pub(crate) async fn commit_manifest(&self, key: PartitionKey, range: TieredRange) -> Result<(), CommitError> {
+        let PartitionKey { topic_id, partition } = key;
+        let command = CommitManifest { broker_id: self.context.node_id(), topic_id, partition, range };
+        match self.context.controller.submit(Command::CommitManifest(command)).await {
+            Ok(Reply::CommitManifest(reply)) => reply.map_err(|error| CommitError::Refused(error.message)),
+            Ok(_) => Err(CommitError::Unknown("it answered another command".to_owned())),
+            Err(code) => Err(CommitError::Unknown(code.to_string())),
+        }
+    }
+}
+
 impl Host {
     /// Whether deletions wait for `hanzo.backup.retention.ms`.
     fn keeps_backups(&self) -> bool {
@@ -125,13 +138,7 @@ impl TierHost for Host {
     }
 
     async fn commit(&self, key: PartitionKey, range: TieredRange) -> Result<(), CommitError> {
-        let PartitionKey { topic_id, partition } = key;
-        let command = CommitManifest { broker_id: self.0.context.node_id(), topic_id, partition, range };
-        match self.0.context.controller.submit(Command::CommitManifest(command)).await {
-            Ok(Reply::CommitManifest(reply)) => reply.map_err(|error| CommitError::Refused(error.message)),
-            Ok(_) => Err(CommitError::Unknown("it answered another command".to_owned())),
-            Err(code) => Err(CommitError::Unknown(code.to_string())),
-        }
+        self.0.commit_manifest(key, range).await
     }
 
     /// The active broker with the lowest id deletes them. It does no harm if two do for a while.

@@ -52,7 +52,13 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
 fn lag_finding(broker: &Broker, interval: Duration, age_ms: i64) -> Finding {
     let (node, mut lag) = (broker.node_id(), broker.store.backup_lag());
     lag.unprotected.sort_by(|one, other| one.id.cmp(&other.id));
+    let mut problems = broker.store.client.iter().flat_map(|store| store.problems());
+    let has_damage = problems.any(|problem| problem.error.is_damage());
     let message = match lag.known() {
+        Some(lag) if lag < BEHIND_MIN && has_damage => format!(
+            "broker {node}: objects are missing or damaged, although it has uploaded every record that is older than {:.1} s",
+            lag.as_secs_f64()
+        ),
         Some(lag) if lag < BEHIND_MIN => {
             format!("broker {node}: the object store has every record that is older than {:.1} s", lag.as_secs_f64())
         }

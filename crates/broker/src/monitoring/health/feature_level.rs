@@ -22,7 +22,7 @@ pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
 
 fn title<'a>(image: &MetadataImage, feature: &'a str) -> &'a str {
     match feature {
-        HANZO_VERSION if features::has_version_4(image) => "ACLs that allow a subnet",
+        HANZO_VERSION if features::has_version_4(image) => "ACLs that allow a subnet, and a faster backup",
         HANZO_VERSION if features::has_version_3(image) => "checks before replicas give up records",
         HANZO_VERSION if features::are_identity_checks_enabled(image) => "topics restore",
         HANZO_VERSION if features::is_recovery_enabled(image) => "checks against cloned nodes",

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_store::Task;
+use stream_remote::tier::{ObjectName, PartitionKey};
+use stream_store::{StoreError, Task};
 
 use crate::broker::Broker;
+use crate::recovery::tiered_loss::segment_remedy;
 
 /// Problems that one broker reports. Its log has the others.
 const PROBLEMS_MAX: usize = 10;
@@ -28,7 +30,12 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         findings.push(Finding::note("store", node.to_string(), message));
     }
     for problem in problems.into_iter().take(PROBLEMS_MAX) {
-        findings.push(Finding::problem(problem.kind, problem.name, format!("broker {node}: {}", problem.message)));
+        let remedy = remedy(broker, &problem.error).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+        findings.push(Finding::problem(
+            problem.kind,
+            problem.name,
+            format!("broker {node}: {}{remedy}", problem.message),
+        ));
     }
     for task in Task::WRITERS {
         let lag = store.lag(task, broker.clock.wall());
@@ -39,4 +46,30 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// For a tiered object that the broker does not repair by itself.
+fn remedy(broker: &Broker, error: &StoreError) -> Option<String> {
+    let (StoreError::NotFound { key } | StoreError::Lost { key, .. } | StoreError::Damaged { key, .. }) = error else {
+        return None;
+    };
+    let (owner, object) = PartitionKey::of_object(key)?;
+    let partition = broker.partitions.get(owner.topic_id, owner.partition)?;
+
+    let ObjectName::Segment(id) = object else {
+        return Some(format!(
+            "unless the broker rebuilds it in a moment, put the object back, or else run 'hanzo-stream cluster \
+             accept-loss {} --dry-run'",
+            partition.id
+        ));
+    };
+    let is_unreadable = match error {
+        // A missing index is rebuilt first, and no consumer needs the state.
+        StoreError::NotFound { .. } => *key == owner.log(&id),
+        StoreError::Lost { .. } => *key != owner.state(&id),
+        // The segment's other batches can still be read.
+        _ => false,
+    };
+    (is_unreadable && id.base < partition.reader()?.local_start())
+        .then(|| segment_remedy(&partition.id, id.base..id.end))
 }

@@ -282,8 +282,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
     string("hanzo.store.credentials", "environment")
         .one_of(&["environment", "platform"])
         .honoured()
-        .doc("How the broker authenticates to S3.")
-        .note("`environment`: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. `platform`: a web identity or an instance role."),
+        .doc("How the broker authenticates to the bucket.")
+        .note("`environment`: keys such as AWS_ACCESS_KEY_ID. `platform`: the identity of the workload or the machine."),
     string("hanzo.store.encryption", "default")
         .one_of(&["default", "AES256", "aws:kms", "aws:kms:dsse"])
         .honoured()
@@ -293,14 +293,14 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .doc("The id, ARN or alias of the KMS key for server-side encryption."),
     unset("hanzo.store.endpoint", ConfigType::String)
         .honoured()
-        .doc("The address of an S3 server other than AWS, beginning with https:// or http://."),
-    string("hanzo.store.region", "us-east-1").honoured().doc("The region of the bucket."),
+        .doc("The address of a server other than the cloud's own, beginning with https:// or http://."),
+    string("hanzo.store.region", "us-east-1").honoured().doc("The region of an S3 bucket."),
     long("hanzo.store.request.timeout.ms", "30000")
         .range(100, 3_600_000)
         .honoured()
         .doc("How long a request to the object store may take for each 8 MiB before it is retried."),
     unset("hanzo.store.url", ConfigType::String)
         .honoured()
-        .doc("The object store for the archive, tiered storage and backups: s3://BUCKET/PREFIX or file:///DIRECTORY.")
+        .doc("The object store for the archive, tiered storage and backups: s3://, az:// or gs://BUCKET/PREFIX, or file:///DIRECTORY.")
         .note("See docs/object-storage.md."),
 ];

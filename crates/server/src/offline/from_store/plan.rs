@@ -6,12 +6,11 @@ use std::ops::Range;
 
 use stream_admin::time::format_moment;
 use stream_broker::offline::TRANSACTIONS_TOPIC;
-use stream_broker::offline::restore_log::tiered_state;
+use stream_broker::offline::restore_log::{last_epoch_only, tiered_state};
 use stream_broker::offline::{ambiguity, read_image, shortfall};
 use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
-use stream_metadata::restore::without_remote_segments;
 use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Writer, raise_epochs, select};
 use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, Catalog, Found, PieceReader, Spool, signs_of_life};
@@ -269,13 +268,15 @@ impl Verifier<'_> {
                     plan.warnings.push(format!("{error}; {} lacks its old leader epochs", partition.name));
                     partition.remote = Some(state);
                 }
+                // The range stays committed. Without it, the broker would delete the intact segments.
                 Err(error) if self.skips(&error) => {
-                    plan.warnings
-                        .push(format!("{error}; {} lacks its records below offset {}", partition.name, range.end));
-                    plan.image =
-                        without_remote_segments(&plan.image, partition.id.topic_id, partition.id.index, range.end)
-                            .map_err(|error| StoreError::Other(error.to_string()))?;
-                    partition.records.log_start = range.end;
+                    let name = &partition.name;
+                    plan.warnings.push(format!(
+                        "{error}; {name} cannot serve its records below offset {} until you put the object back, or \
+                         run `hanzo-stream cluster accept-loss {name}`",
+                        range.end
+                    ));
+                    partition.remote = Some(last_epoch_only(range));
                 }
                 Ok((_, Some(error))) | Err(error) => return Err(error),
             }

@@ -29,7 +29,11 @@ async fn check_partition(
     range: TieredRange,
 ) -> Result<Vec<String>, StoreError> {
     let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
-    let manifest = Manifests::new(store.clone()).get(key, range).await?;
+    let manifest = match Manifests::new(store.clone()).get(key, range).await {
+        // With `--skip-damaged`, and the plan has a warning for it.
+        Err(error) if error.is_damage() => return Ok(Vec::new()),
+        manifest => manifest?,
+    };
     let listing = store.list(&key.directory()).await?;
     let sizes: BTreeMap<String, u64> = listing.into_iter().map(|object| (object.key, object.size)).collect();
     let mut suspects = Vec::new();

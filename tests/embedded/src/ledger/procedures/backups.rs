@@ -64,6 +64,7 @@ impl Run {
         if self.is_due(Complication::FalseStart) {
             self.start_without_replication().await;
         }
+        self.lose_tiered_manifests();
         self.restore_cluster(None).await;
         self.take_stock(safe_ends.get(), is_atomic).await;
         if self.is_due(Complication::StalledMarker) {
@@ -71,6 +72,16 @@ impl Run {
         }
         if self.is_due(Complication::LostUploads) {
             Box::pin(self.restore_without_last_uploads(random)).await;
+        }
+    }
+
+    /// Deletes the newest manifest of each topic's partition 0. Its segments are intact, so that may cost no record.
+    fn lose_tiered_manifests(&self) {
+        let mut manifests = self.scratch.files(&format!("{}-store/tier", self.names[0]));
+        manifests.retain(|path| path.to_str().is_some_and(|path| path.contains("/0/manifest-") && !path.contains('#')));
+        for newest in manifests.chunk_by(|one, next| one.parent() == next.parent()).filter_map(<[_]>::last) {
+            std::fs::remove_file(newest).expect("the store is writable");
+            self.reach("lost manifest");
         }
     }
 

@@ -1,0 +1,174 @@
+//! `store check`: tries what a broker relies on, with the broker's client.
+//!
+//! It writes only below a random directory that no broker or restore lists, and never reads or claims `cluster`. So it
+//! can run beside a broker, and what a kill leaves behind disturbs nothing.
+
+mod probes;
+
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::time::{Instant, timeout};
+
+use self::probes::Probes;
+use crate::{Store, StoreError};
+
+/// For one probe, for all, and for the deletion of their objects. Together they stay below a minute.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(25);
+const TOTAL_TIME_MAX: Duration = Duration::from_secs(48);
+const CLEANUP_TIME_MAX: Duration = Duration::from_secs(8);
+
+/// The outcome of one probe.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Status {
+    /// It works.
+    Ok,
+    /// The broker has a fallback.
+    Warning,
+    /// The broker would fail, or the probe has not ended.
+    Failed,
+    /// It was not tried.
+    Skipped,
+}
+
+/// One line of the report.
+#[derive(Clone, Debug, Serialize)]
+pub struct CheckResult {
+    /// What was tried.
+    pub name: &'static str,
+    /// How it ended.
+    pub status: Status,
+    /// What was seen.
+    pub detail: String,
+    /// For a warning or a failure.
+    pub remedy: Option<&'static str>,
+}
+
+/// The fields are those of `--output json`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    /// The store.
+    pub url: String,
+    /// No probe has failed.
+    pub usable: bool,
+    /// In the order in which they ran.
+    pub checks: Vec<CheckResult>,
+    /// What they have measured.
+    #[serde(flatten)]
+    pub speed: Speed,
+}
+
+/// Of one request at a time.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Speed {
+    /// The median of a few small reads.
+    pub latency_ms: Option<f64>,
+    /// Of the largest PUT.
+    pub upload_mb_per_second: Option<f64>,
+    /// Of a read of 8 MiB.
+    pub download_mb_per_second: Option<f64>,
+}
+
+/// Why a probe has not passed.
+enum Defect {
+    /// A request has failed, which a broker would notice.
+    Error(StoreError),
+    /// The store has reported success, and done something else. No fallback helps with that.
+    Wrong(String),
+}
+
+struct Run<F> {
+    deadline: Instant,
+    results: Vec<CheckResult>,
+    /// Why the remaining probes are skipped.
+    obstacle: Option<&'static str>,
+    show: F,
+}
+
+/// Calls `show` with each result as soon as it is known. `random` should differ between runs.
+pub async fn run(store: &Store, random: u64, show: impl FnMut(&CheckResult)) -> Report {
+    use Status::{Failed, Warning};
+
+    // Like `check=create-if-absent`, it cannot be the directory of a topic in an archive.
+    let probes = Probes::new(store.at(&store.url().join(&format!("check={random:016x}"))));
+    let mut run = Run { deadline: Instant::now() + TOTAL_TIME_MAX, results: Vec::new(), obstacle: None, show };
+
+    let remedy = "check the URL, the endpoint and the credentials, which must also allow listing the bucket";
+    if !run.probe("access", Failed, remedy, Box::pin(probes.access())).await {
+        run.obstacle = Some("the store cannot be read");
+    }
+    let remedy = "allow writing and deleting objects below the URL, and use a bucket without a retention lock";
+    if !run.probe("delete", Failed, remedy, Box::pin(probes.delete())).await {
+        run.obstacle.get_or_insert("its objects could not be deleted afterwards");
+    }
+
+    let remedy = "allow replacing objects, and put no cache between the brokers and the store";
+    run.probe("overwrite", Failed, remedy, Box::pin(probes.overwrite())).await;
+    let remedy =
+        "use a server whose conditional writes are atomic, or two clusters could overwrite each other's backups";
+    run.probe("conditional-create", Failed, remedy, Box::pin(probes.conditional_create())).await;
+    let remedy = "let the server, and any proxy in front of it, honour the Range header";
+    run.probe("ranges", Failed, remedy, Box::pin(probes.ranges())).await;
+    let remedy = "allow listing the bucket, and use a server whose listings are complete at once, also across pages";
+    run.probe("listing", Failed, remedy, Box::pin(probes.listing())).await;
+    let remedy = "let the server, and any proxy in front of it, accept bodies of 32 MiB; check the link's speed";
+    run.probe("large-put", Failed, remedy, Box::pin(probes.large_put())).await;
+    let remedy = "allow multipart uploads with parts of 8 MiB, which tiered segments need";
+    run.probe("multipart", Failed, remedy, Box::pin(probes.multipart())).await;
+    let remedy = "allow aborting multipart uploads, or let a lifecycle rule remove the incomplete ones";
+    run.probe("abort", Warning, remedy, Box::pin(probes.abort())).await;
+    let remedy = "let the server either copy objects or refuse to; brokers then upload them again after an election";
+    run.probe("copy", Warning, remedy, Box::pin(probes.copy())).await;
+    let remedy = "none is needed with https: brokers upload without the header, and verify what they read";
+    run.probe("checksums", Warning, remedy, Box::pin(probes.checksums())).await;
+
+    run.deadline = Instant::now() + CLEANUP_TIME_MAX;
+    run.obstacle = (!probes.has_written()).then_some("nothing was written");
+    let remedy = "delete the directory check=... below the URL; no broker uses it";
+    run.probe("cleanup", Failed, remedy, Box::pin(probes.clean_up())).await;
+
+    let usable = run.results.iter().all(|result| result.status != Failed);
+    Report { url: store.url().to_string(), usable, checks: run.results, speed: probes.speed() }
+}
+
+impl<F: FnMut(&CheckResult)> Run<F> {
+    /// Returns whether it has passed. A failed request has the status `of_error`.
+    async fn probe(
+        &mut self,
+        name: &'static str,
+        of_error: Status,
+        remedy: &'static str,
+        probe: impl Future<Output = Result<String, Defect>>,
+    ) -> bool {
+        let limit = self.deadline.saturating_duration_since(Instant::now()).min(PROBE_TIME_MAX);
+        let mut remedy = Some(remedy);
+        let (status, detail) = match self.obstacle {
+            Some(obstacle) => (Status::Skipped, obstacle.to_owned()),
+            None => match timeout(limit, probe).await {
+                Ok(Ok(detail)) => (Status::Ok, detail),
+                Ok(Err(Defect::Error(StoreError::Unavailable { reason, .. }))) => (of_error, reason),
+                Ok(Err(Defect::Error(error))) => (of_error, error.to_string()),
+                Ok(Err(Defect::Wrong(detail))) => (Status::Failed, detail),
+                Err(_) => {
+                    remedy = Some("the store, or the link to it, is too slow: run the check where the brokers run");
+                    (of_error, format!("it did not end within {} s", limit.as_secs()))
+                }
+            },
+        };
+
+        if matches!(status, Status::Ok | Status::Skipped) {
+            remedy = None;
+        }
+        let result = CheckResult { name, status, detail, remedy };
+        (self.show)(&result);
+        self.results.push(result);
+        status == Status::Ok
+    }
+}
+
+impl From<StoreError> for Defect {
+    fn from(error: StoreError) -> Defect {
+        Defect::Error(error)
+    }
+}

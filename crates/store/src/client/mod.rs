@@ -1,0 +1,229 @@
+//! The library's clients, configured against their unsafe defaults. What differs between providers is decided here.
+//!
+//! An S3 bucket with Object Lock refuses writes without a checksum header, and some servers refuse that header. Their
+//! error codes vary, so a write that is rejected as a bad request is tried the other way, and the way that works is
+//! remembered.
+
+mod azure;
+mod google;
+mod s3;
+
+use std::error::Error;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
+use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
+use object_store::client::{HttpClient, HttpConnector, HttpRequest, HttpRequestBody, ReqwestConnector};
+use object_store::gcp::GcpCredentialProvider;
+use object_store::local::LocalFileSystem;
+use object_store::multipart::MultipartStore;
+use object_store::path::Path;
+use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig};
+use reqwest::header::AUTHORIZATION;
+use reqwest::{Method, StatusCode};
+
+use crate::config::{Provider, StoreConfig, StoreUrl};
+use crate::error::STATUS_PREFIX;
+
+/// Below the 20 seconds after which S3 closes an idle connection.
+const IDLE_CONNECTION_MAX: Duration = Duration::from_secs(15);
+
+#[derive(Clone)]
+pub(crate) enum Client {
+    Directory(Arc<LocalFileSystem>),
+    Bucket(Arc<Bucket>),
+}
+
+/// The library's client of any provider.
+pub(crate) trait Objects: ObjectStore + MultipartStore {}
+
+impl<T: ObjectStore + MultipartStore> Objects for T {}
+
+pub(crate) struct Bucket {
+    api: Api,
+    pub(crate) puts_have_checksum: AtomicBool,
+    /// Separate, because some servers accept the header in a PUT only.
+    pub(crate) parts_have_checksum: AtomicBool,
+    http: HttpClient,
+}
+
+struct Api {
+    plain: Arc<dyn Objects>,
+    /// If the library can send checksums to this provider.
+    checksummed: Option<Arc<dyn Objects>>,
+    /// The bucket's, for the requests that do not go through the library.
+    url: String,
+    signer: Signer,
+}
+
+enum Signer {
+    S3 { credentials: AwsCredentialProvider, region: String },
+    Azure { credentials: AzureCredentialProvider, account: String },
+    Google(GcpCredentialProvider),
+}
+
+/// What the builders of all providers are given.
+struct Connection {
+    options: ClientOptions,
+    retry: RetryConfig,
+    /// For the bucket only: a provider of credentials has connection options of its own.
+    shared: SharedConnector,
+}
+
+/// Lets clients share their connections and CA certificates.
+#[derive(Debug)]
+struct SharedConnector(HttpClient);
+
+impl Client {
+    /// Reads the CA certificates, or resolves the directory.
+    pub(crate) fn new(config: &StoreConfig) -> object_store::Result<Client> {
+        Ok(match &config.url {
+            // The cleanup removes a directory with its last object.
+            StoreUrl::Directory(path) => Client::Directory(Arc::new(
+                LocalFileSystem::new_with_prefix(path)?.with_fsync(true).with_automatic_cleanup(true),
+            )),
+            StoreUrl::Bucket { provider, bucket, .. } => {
+                Client::Bucket(Arc::new(Bucket::new(config, *provider, bucket)?))
+            }
+        })
+    }
+
+    /// For requests without a checksum.
+    pub(crate) fn objects(&self) -> &dyn ObjectStore {
+        match self {
+            Client::Directory(files) => &**files,
+            Client::Bucket(bucket) => &*bucket.api.plain,
+        }
+    }
+
+    /// Azure may complete a copy after its response, and the library does not report that.
+    pub(crate) fn can_copy(&self) -> bool {
+        self.azure().is_none()
+    }
+
+    /// Whether a range can be counted from the end of an object.
+    pub(crate) fn has_suffix_ranges(&self) -> bool {
+        self.azure().is_none()
+    }
+
+    pub(crate) async fn delete(&self, path: &Path) -> object_store::Result<()> {
+        let Some(bucket) = self.azure() else { return self.objects().delete(path).await };
+
+        // The library would send a batch, whose response does not tell a missing container from a missing blob.
+        let segments: Vec<String> = path.as_ref().split('/').map(encode).collect();
+        bucket.send(Method::DELETE, &format!("/{}", segments.join("/"))).await.map(drop)
+    }
+
+    fn azure(&self) -> Option<&Bucket> {
+        match self {
+            Client::Bucket(bucket) if bucket.provider() == Provider::Azure => Some(bucket),
+            _ => None,
+        }
+    }
+}
+
+impl Bucket {
+    fn new(config: &StoreConfig, provider: Provider, name: &str) -> object_store::Result<Bucket> {
+        // An error means that it is installed already.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let is_plain = config.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
+        let options = ClientOptions::new()
+            .with_allow_http(is_plain)
+            .with_no_system_certificates(is_plain && !config.credentials.is_platform())
+            .with_timeout_disabled()
+            .with_pool_idle_timeout(IDLE_CONNECTION_MAX);
+        let http = ReqwestConnector::default().connect(&options)?;
+
+        let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        let connection = Connection { options, retry, shared: SharedConnector(http.clone()) };
+        let api = match provider {
+            Provider::S3 => s3::connect(config, name, connection)?,
+            Provider::Azure => azure::connect(config, name, connection)?,
+            Provider::Google => google::connect(config, name, connection)?,
+        };
+        Ok(Bucket { api, puts_have_checksum: AtomicBool::new(true), parts_have_checksum: AtomicBool::new(true), http })
+    }
+
+    pub(crate) fn provider(&self) -> Provider {
+        match self.api.signer {
+            Signer::S3 { .. } => Provider::S3,
+            Signer::Azure { .. } => Provider::Azure,
+            Signer::Google(_) => Provider::Google,
+        }
+    }
+
+    pub(crate) fn can_send_checksums(&self) -> bool {
+        self.api.checksummed.is_some()
+    }
+
+    pub(crate) fn objects(&self, has_checksum: bool) -> Arc<dyn Objects> {
+        match &self.api.checksummed {
+            Some(checksummed) if has_checksum => Arc::clone(checksummed),
+            _ => Arc::clone(&self.api.plain),
+        }
+    }
+
+    /// Sends a request without a body. `target` follows the bucket's URL, and is encoded.
+    pub(crate) async fn send(&self, method: Method, target: &str) -> object_store::Result<String> {
+        let mut request = HttpRequest::new(HttpRequestBody::empty());
+        *request.method_mut() = method;
+        *request.uri_mut() = format!("{}{target}", self.api.url).parse().map_err(failure)?;
+        self.api.signer.sign(&mut request).await?;
+
+        let (head, body) = self.http.execute(request).await.map_err(failure)?.into_parts();
+        let body = String::from_utf8_lossy(&body.bytes().await.map_err(failure)?).into_owned();
+        if head.status.is_success() {
+            return Ok(body);
+        }
+
+        // In the form of the library's errors, so that both are classified alike.
+        let text = format!("{STATUS_PREFIX}{}: {body}", head.status);
+        Err(match head.status {
+            StatusCode::NOT_FOUND => object_store::Error::NotFound { path: target.to_owned(), source: text.into() },
+            _ => failure(text),
+        })
+    }
+}
+
+impl Signer {
+    async fn sign(&self, request: &mut HttpRequest) -> object_store::Result<()> {
+        match self {
+            Signer::S3 { credentials, region } => {
+                AwsAuthorizer::new(&*credentials.get_credential().await?, "s3", region).try_authorize(request, None)
+            }
+            Signer::Azure { credentials, account } => {
+                AzureAuthorizer::new(&*credentials.get_credential().await?, account).try_authorize(request)
+            }
+            Signer::Google(credentials) => {
+                let token = format!("Bearer {}", credentials.get_credential().await?.bearer);
+                request.headers_mut().insert(AUTHORIZATION, token.parse().map_err(failure)?);
+                Ok(())
+            }
+        }
+    }
+}
+
+impl HttpConnector for SharedConnector {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(self.0.clone())
+    }
+}
+
+/// Percent-encodes all but the unreserved characters, as Signature Version 4 requires.
+pub(crate) fn encode(text: &str) -> String {
+    let is_unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    text.bytes()
+        .map(|byte| if is_unreserved(byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
+        .collect()
+}
+
+pub(crate) fn failure(source: impl Into<Box<dyn Error + Send + Sync>>) -> object_store::Error {
+    object_store::Error::Generic { store: "bucket", source: source.into() }
+}
+
+/// Without any, the library would contact a metadata service.
+fn no_credentials() -> object_store::Error {
+    failure("there are no credentials")
+}

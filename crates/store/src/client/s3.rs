@@ -1,0 +1,68 @@
+//! Amazon S3, and the servers that are compatible with it.
+
+use std::sync::Arc;
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+
+use super::{Api, Connection, Signer, no_credentials};
+use crate::{Credentials, StoreConfig};
+
+/// The variables that `hanzo.store.credentials=platform` reads. `AmazonS3Builder::from_env` would also take the endpoint,
+/// and options such as disabling conditional writes.
+const PLATFORM_VARIABLES: [(&str, AmazonS3ConfigKey); 6] = [
+    ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
+    ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
+    ("AWS_ROLE_SESSION_NAME", AmazonS3ConfigKey::RoleSessionName),
+    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", AmazonS3ConfigKey::ContainerCredentialsRelativeUri),
+    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", AmazonS3ConfigKey::ContainerCredentialsFullUri),
+    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", AmazonS3ConfigKey::ContainerAuthorizationTokenFile),
+];
+
+pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection) -> object_store::Result<Api> {
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(&config.region)
+        .with_client_options(connection.options)
+        .with_retry(connection.retry)
+        .with_disable_bulk_delete(true);
+    if let Some(endpoint) = &config.endpoint {
+        builder = builder.with_endpoint(endpoint);
+    }
+    if let Some(encryption) = &config.encryption {
+        builder = builder.with_config("aws_server_side_encryption".parse()?, &encryption.algorithm);
+        if let Some(id) = &encryption.kms_key_id {
+            builder = builder.with_config("aws_sse_kms_key_id".parse()?, id);
+        }
+    }
+
+    let credentials = Arc::clone(with_credentials(builder.clone(), config)?.build()?.credentials());
+    let builder = builder.with_credentials(Arc::clone(&credentials)).with_http_connector(connection.shared);
+    let server = config.endpoint.clone().unwrap_or_else(|| format!("https://s3.{}.amazonaws.com", config.region));
+    Ok(Api {
+        plain: Arc::new(builder.clone().build()?),
+        // The signature needs the same hash.
+        checksummed: Some(Arc::new(builder.with_checksum_algorithm(Checksum::SHA256).build()?)),
+        url: format!("{server}/{bucket}"),
+        signer: Signer::S3 { credentials, region: config.region.clone() },
+    })
+}
+
+fn with_credentials(mut builder: AmazonS3Builder, config: &StoreConfig) -> object_store::Result<AmazonS3Builder> {
+    match &config.credentials {
+        Credentials::Keys { access_key_id, secret_access_key, session_token } => {
+            builder = builder.with_access_key_id(access_key_id).with_secret_access_key(secret_access_key);
+            if let Some(token) = session_token {
+                builder = builder.with_token(token);
+            }
+        }
+        Credentials::Platform => {
+            for (name, key) in PLATFORM_VARIABLES {
+                if let Ok(value) = std::env::var(name) {
+                    builder = builder.with_config(key, value);
+                }
+            }
+        }
+        _ => return Err(no_credentials()),
+    }
+    Ok(builder)
+}
