@@ -87,11 +87,41 @@ def test_replicas_that_could_not_form_one_cluster_are_refused(settings, missing)
     ("objectStore.tieredStorage=true", "set objectStore.url"),
     ("objectStore.continuousBackup=true", "set objectStore.url"),
     ("objectStore.url=s3://bucket", "needs credentials"),
+    ("objectStore.url=az://container,objectStore.existingSecret=keys", "objectStore.azureAccount"),
     ("rest.enabled=true,listeners.client.protocol=SASL_PLAINTEXT,sasl.client.users={a},sasl.existingSecret=a", "needs SASL_SSL"),
 ])  # fmt: skip
 def test_incomplete_capture_rest_and_store_values_are_refused(settings, missing):
     made = helm(settings)
     assert made.returncode == 1 and missing in made.stderr, made.stderr
+
+
+@pytest.mark.parametrize(
+    ("store", "key"),
+    [("url=az://c,objectStore.azureAccount=logs", "AZURE_STORAGE_ACCOUNT_KEY"), ("url=gs://b", "GOOGLE_SERVICE_ACCOUNT_KEY")],
+)
+def test_each_cloud_gets_its_own_credentials(store, key):
+    values = f"objectStore.{store},objectStore.continuousBackup=true,objectStore.restoreIfEmpty=true"
+    pod = only(objects(f"{values},objectStore.existingSecret=keys"), "StatefulSet")["spec"]["template"]
+    for container in pod["spec"]["containers"] + pod["spec"]["initContainers"]:
+        secrets = [one["valueFrom"]["secretKeyRef"] for one in container["env"] if "secretKeyRef" in one.get("valueFrom", {})]
+        assert secrets == [{"name": "keys", "key": key}]
+    assert "azure.workload.identity/use" not in pod["metadata"]["labels"]
+
+    made = objects(f"{values},objectStore.serviceAccountName=stream")
+    is_azure = store.startswith("url=az")
+    assert environment(made).get("AZURE_STORAGE_ACCOUNT_NAME") == ("logs" if is_azure else None)
+    assert ("azure.workload.identity/use" in only(made, "StatefulSet")["spec"]["template"]["metadata"]["labels"]) == is_azure
+
+
+def test_uploads_raise_only_the_default_request_for_memory():
+    def requests(*values: str) -> dict:
+        return only(objects(*values), "StatefulSet")["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]
+
+    backup = "objectStore.url=s3://b,objectStore.existingSecret=keys,objectStore.continuousBackup=true"
+    assert requests(backup) == {"memory": "512Mi", "cpu": "100m"}
+    assert requests()["memory"] == "256Mi"
+    assert requests(backup, "resources.limits.memory=400Mi")["memory"] == "256Mi"
+    assert requests(backup, "resources.requests.memory=1Gi")["memory"] == "1Gi"
 
 
 def test_the_cloud_role_is_used_only_without_a_secret():

@@ -156,10 +156,12 @@ mirror:
 
 # For the archive, tiered storage and backups (docs/object-storage.md).
 objectStore:
-  url: ""                   # s3://bucket/prefix
-  endpoint: ""              # an S3 server other than AWS
-  region: ""                # us-east-1
-  # Its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Or set serviceAccountName, to use that account's cloud role.
+  url: ""                   # s3://bucket/prefix, az://container/prefix or gs://bucket/prefix
+  endpoint: ""              # a server other than the cloud's own
+  region: ""                # of S3: us-east-1
+  azureAccount: ""          # the storage account of an az:// URL
+  # Its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AZURE_STORAGE_ACCOUNT_KEY, or GOOGLE_SERVICE_ACCOUNT_KEY (the JSON).
+  # Or set serviceAccountName, to use that account's cloud identity.
   existingSecret: ""
   serviceAccountName: ""
   archiveUrl: ""            # URL/archive
@@ -177,6 +179,7 @@ persistence:
   storageClass: ""          # the global one, else the cluster's default; "-" for volumes without a class
   existingClaim: ""         # a volume of Bitnami's or this image is taken over as it is
 
+# With a continuous backup or tiered storage, these defaults request 512Mi (docs/production.md).
 resources:
   requests: {memory: 256Mi, cpu: 100m}
   limits: {memory: 2Gi}

@@ -74,3 +74,13 @@
 {{- toYaml . | nindent 0 }}
 {{- end }}
 {{- end }}
+
+{{/* Uploads need more than the default request. Any other request or limit of memory is the user's, and stays. */}}
+{{- define "hanzo-stream.resources" -}}
+{{- $resources := .Values.resources }}
+{{- $isDefault := and (eq (toString (($resources).requests).memory) "256Mi") (eq (toString (($resources).limits).memory) "2Gi") }}
+{{- if and $isDefault (or .Values.objectStore.continuousBackup .Values.objectStore.tieredStorage) }}
+{{- $resources = merge (dict "requests" (dict "memory" "512Mi")) $resources }}
+{{- end }}
+{{- toYaml $resources }}
+{{- end }}

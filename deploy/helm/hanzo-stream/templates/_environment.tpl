@@ -146,6 +146,11 @@
 {{- end }}
 {{- end }}
 
+{{/* Of the bucket that the credentials are for. With a directory as the store, that is the archive's. */}}
+{{- define "hanzo-stream.store.scheme" -}}
+{{- ternary .archiveUrl .url (hasPrefix "file://" (toString .url)) | toString | splitList "://" | first }}
+{{- end }}
+
 {{- define "hanzo-stream.env.store" -}}
 - {name: KAFKA_CFG_HANZO_STORE_URL, value: {{ quote .url }}}
 {{- with .endpoint }}
@@ -154,8 +159,13 @@
 {{- with .region }}
 - {name: KAFKA_CFG_HANZO_STORE_REGION, value: {{ quote . }}}
 {{- end }}
+{{- with .azureAccount }}
+- {name: AZURE_STORAGE_ACCOUNT_NAME, value: {{ quote . }}}
+{{- end }}
+{{- $keys := dict "az" (list "AZURE_STORAGE_ACCOUNT_KEY") "gs" (list "GOOGLE_SERVICE_ACCOUNT_KEY") }}
+{{- $keys = get $keys (include "hanzo-stream.store.scheme" .) | default (list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY") }}
 {{- with $secret := .existingSecret }}
-{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+{{- range $keys }}
 - name: {{ . }}
   valueFrom:
     secretKeyRef: {name: {{ $secret }}, key: {{ . }}}

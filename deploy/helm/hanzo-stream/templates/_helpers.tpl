@@ -106,8 +106,8 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- if include "hanzo-stream.replicated" . }}
 {{- fail "objectStore.restoreIfEmpty is for one broker: in a cluster, an empty pod copies from the others; unset it" }}
 {{- end }}
-{{- if not (hasPrefix "s3://" (toString .Values.objectStore.url)) }}
-{{- fail "objectStore.restoreIfEmpty needs an s3:// objectStore.url: a file:// volume that is not mounted would look like a new cluster" }}
+{{- if not (regexMatch "^(s3|az|gs)://" (toString .Values.objectStore.url)) }}
+{{- fail "objectStore.restoreIfEmpty needs an s3:// objectStore.url, or az:// or gs://: a file:// volume that is not mounted would look like a new cluster" }}
 {{- end }}
 {{- if not (or .Values.objectStore.continuousBackup .Values.objectStore.tieredStorage) }}
 {{- fail "objectStore.restoreIfEmpty needs backups: set objectStore.continuousBackup=true" }}
@@ -147,6 +147,9 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- end }}
 {{- if and .url (not (or .existingSecret .serviceAccountName ($.Values.serviceAccount).name)) }}
 {{- fail "objectStore.url needs credentials: set objectStore.existingSecret or objectStore.serviceAccountName" }}
+{{- end }}
+{{- if ne (eq (include "hanzo-stream.store.scheme" .) "az") (not (empty .azureAccount)) }}
+{{- fail "an az:// objectStore.url and objectStore.azureAccount, the storage account's name, need each other" }}
 {{- end }}
 {{- end }}
 {{- if and .Values.rack.topologyKey .Values.rack.names }}

@@ -26,6 +26,7 @@ single: [image.registry, image.repository, image.tag, image.digest, image.pullPo
   global.defaultStorageClass, clusterDomain, priorityClassName, serviceAccount.name, pdb.maxUnavailable, sasl.existingSecret,
   sasl.interbroker.user, sasl.interbroker.passwordKey, sasl.controller.user, sasl.controller.passwordKey, tls.existingSecret,
   schemaRegistry.serviceName, capture.topic, mirror.existingSecret, objectStore.url, objectStore.endpoint, objectStore.region,
+  objectStore.azureAccount,
   objectStore.existingSecret, objectStore.serviceAccountName, objectStore.archiveUrl, persistence.size, persistence.storageClass,
   persistence.existingClaim, networkPolicy.metricsNamespace, networkPolicy.ingressNamespace, metrics.serviceMonitor.existingSecret]
 {{- end }}

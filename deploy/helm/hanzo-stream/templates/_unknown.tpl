@@ -27,7 +27,8 @@ tls.: [existingSecret]
 schemaRegistry.: [serviceName]
 capture.: [enabled, tokens, topic, trustedProxies]
 rest.: [enabled]
-objectStore.: [url, endpoint, region, existingSecret, serviceAccountName, archiveUrl, continuousBackup, restoreIfEmpty, tieredStorage,
+objectStore.: [url, endpoint, region, azureAccount,
+  existingSecret, serviceAccountName, archiveUrl, continuousBackup, restoreIfEmpty, tieredStorage,
   backupIntervalMs]
 mirror.: [existingSecret]
 diagnosticMode.: [enabled]

@@ -21,7 +21,12 @@ spec:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (include "hanzo-stream.labels" . | fromYaml) (.Values.podLabels | default dict) | include "hanzo-stream.strings" | nindent 8 }}
+      {{- /* AKS gives its token only to pods with this label. */}}
+      {{- $identity := dict }}
+      {{- if and .Values.objectStore.azureAccount (not .Values.objectStore.existingSecret) }}
+      {{- $identity = dict "azure.workload.identity/use" "true" }}
+      {{- end }}
+      labels: {{- merge (include "hanzo-stream.labels" . | fromYaml) (.Values.podLabels | default dict) $identity | include "hanzo-stream.strings" | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- include "hanzo-stream.strings" . | nindent 8 }}
       {{- end }}
@@ -55,7 +60,7 @@ spec:
             {{- include "hanzo-stream.configArguments" . | trim | nindent 12 }}
           env:
             {{- include "hanzo-stream.env" . | trim | nindent 12 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
+          resources: {{- include "hanzo-stream.resources" . | nindent 12 }}
           securityContext: {{- include "hanzo-stream.containerSecurityContext" . | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
@@ -93,7 +98,7 @@ spec:
             {{- end }}
           env:
             {{- include "hanzo-stream.env" . | trim | nindent 12 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
+          resources: {{- include "hanzo-stream.resources" . | nindent 12 }}
           {{- if not .Values.diagnosticMode.enabled }}
           startupProbe:
             httpGet: {path: /healthz, port: http{{ if $https }}, scheme: HTTPS{{ end }}}
