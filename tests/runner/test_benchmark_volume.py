@@ -15,7 +15,7 @@ FIGURES = ["p50_ms", "p99_ms", "mb_per_second", "background_mb_per_second", "iop
 VALUES = {"hanzo": [40, 30, 36], "kafka": [80, 75, 60], "kafka-sync": [4, 5, 3]}
 POD_BEGIN = "<!-- written by benches/compare --volume --pod -->\n"
 POD_FIGURES = {"mb_per_second": 48, "p50_ms": 9, "p99_ms": 20, "cpu_percent": 70, "peak_mib": 90, "consumer_lag": 3, "idle_percent": 10}
-POD_UPLOADS = {"stored_mb": 100, "backup_mb": 200, "backup_lag_seconds": 2, "checkpoints": 3, "store_errors": 0}
+POD_UPLOADS = {"stored_mb": 100, "backup_mb": 200, "backup_lag_seconds": 2, "checkpoint_age_seconds": 3, "store_errors": 0}
 
 
 class Checkout:
@@ -28,7 +28,7 @@ class Checkout:
         self.page.parent.mkdir()
         self.page.write_text(PAGE)
         self.results.mkdir()
-        for load in ("paced", "replay", "backfill", "four", "flat", "crash"):
+        for load in ("paced", "replay", "backfill", "four", "flat", "batched", "crash"):
             self.save(load)
 
     def save(self, load: str, binary: str = "one", rounds_behind: int = 0) -> None:
@@ -40,7 +40,7 @@ class Checkout:
 
     def save_pod(self, load: str, contestant: str, binary: str = "pod", **changed: float) -> None:
         name = f"pod-{load}-{contestant}"
-        figures = POD_FIGURES | {"abandoned": 0} | (POD_UPLOADS if contestant in ("backup", "shipped") else {}) | changed
+        figures = POD_FIGURES | {"abandoned": 0} | (POD_UPLOADS if contestant in ("backup", "shipped", "light") else {}) | changed
         result = {"name": name, "date": "2026-01-03", "conditions": "one round", "binary_sha256": binary, "rounds": {contestant: [figures]}}
         (self.results / f"{name}.json").write_text(json.dumps(result))
 
@@ -87,7 +87,7 @@ def test_results_of_two_binaries_are_not_mixed(checkout):
 @pytest.fixture
 def with_pod(checkout):
     for load in ("5", "25", "50", "flat"):
-        for contestant in ("hanzo", "kafka", "shipped"):
+        for contestant in ("hanzo", "kafka", "shipped", "light"):
             checkout.save_pod(load, contestant)
     return checkout
 

@@ -71,10 +71,10 @@ class Contestant:
             time.sleep(0.02)
 
     @contextmanager
-    def producers(self, topics: list[str], partitions: int, rate: int) -> Iterator[Generator]:
+    def producers(self, topics: list[str], partitions: int, rate: int, *settings: str) -> Iterator[Generator]:
         """One of the standard's producers for each entry of `topics`, connected. They share the rate, and 0 is flat out."""
         clients = (f"produce,{topic},{partitions},{rate // len(topics)}" for topic in topics)
-        arguments = ["--abandon", "socket.nagle.disable=true", "log_level=2", *clients]
+        arguments = ["--abandon", "socket.nagle.disable=true", "log_level=2", *settings, *clients]
         with closing(Generator.rdkafka(self.brokers.bootstrap, *arguments, is_old=True)) as generator:
             generator.await_ready()
             yield generator

@@ -45,9 +45,9 @@ def warm_up(contestant: Contestant, seconds: float) -> None:
             producer.run(seconds / steps, events_max(seconds / steps))
 
 
-def produce(contestant: Contestant, seconds: float, rate: int, producers: int = 1) -> Figures:
+def produce(contestant: Contestant, seconds: float, rate: int, producers: int = 1, settings: tuple[str, ...] = ()) -> Figures:
     with contestant.temporary_topics(PARTITIONS) as topics:
-        return measure(contestant, topics * producers, rate, seconds)
+        return measure(contestant, topics * producers, rate, seconds, settings=settings)
 
 
 def beside_replays(contestant: Contestant, seconds: float) -> Figures:
@@ -97,9 +97,16 @@ def crash(contestant: Contestant, seconds: float) -> Figures:
     return traffic | {"serving_seconds": elapsed, "iops": traffic["operations"] / elapsed}
 
 
-def measure(contestant: Contestant, topics: list[str], rate: int, seconds: float, background: Background | None = None) -> Figures:
+def measure(
+    contestant: Contestant,
+    topics: list[str],
+    rate: int,
+    seconds: float,
+    background: Background | None = None,
+    settings: tuple[str, ...] = (),
+) -> Figures:
     figures: Figures = {}
-    with contestant.producers(topics, PARTITIONS, rate) as producers:
+    with contestant.producers(topics, PARTITIONS, rate, *settings) as producers:
         touch_memory(min(events_max(seconds) * EVENT_BYTES, 640 << 20))
         compiled = contestant.brokers.compiler_seconds()
         with contestant.volume.measured() as traffic:
@@ -131,5 +138,8 @@ LOADS = {
     "backfill": Load("5,000 events/s beside a backfill", beside_backfill, BESIDE),
     "four": Load("50 MB/s from four producers", partial(produce, rate=HIGH_RATE, producers=4), (*LATENCY, "mb_per_second")),
     "flat": Load("One producer, flat out", partial(produce, rate=0), ("mb_per_second", "iops")),
+    "batched": Load(
+        "One producer, flat out, `batch.size` 128 KiB", partial(produce, rate=0, settings=("batch.size=131072",)), ("mb_per_second", "iops")
+    ),
     "crash": Load("Restart after `kill -9`, cold cache", crash, ("serving_seconds", "read_mb", "written_mb"), has_warm_up=False),
 }

@@ -5,7 +5,8 @@
     benches/compare --volume --pod --contestants backup --loads 50 --seconds 15 --binary BINARY --baseline OLDER_BINARY
 
 The contestants hanzo and kafka have default settings. backup adds the continuous backup, and shipped also TLS, logins, ACLs, validation
-and tiering. Writes Markdown to standard output, and each round's figures to standard error.
+and tiering. light is shipped with a store that verifies nothing, in MinIO's place, which leaves more of the machine to the broker.
+Writes Markdown to standard output, and each round's figures to standard error.
 """
 
 import argparse
@@ -64,7 +65,7 @@ def parse_options() -> argparse.Namespace:
         options.contestants += [name, name + BASELINE] if options.baseline and name != "kafka" else [name]
     # Every part of a published run states the same conditions.
     options.has_kafka = options.write or "kafka" in chosen
-    options.has_bucket = "backup" in chosen or "shipped" in chosen
+    options.has_bucket = bool({"backup", "shipped", "light"} & set(chosen))
     return options
 
 

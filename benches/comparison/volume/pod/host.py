@@ -70,14 +70,15 @@ class Host:
     def _hanzo(self, name: str) -> Iterator[Pod]:
         is_baseline = name.endswith(BASELINE)
         has_backup = name.removesuffix(BASELINE) != "hanzo"
-        is_shipped = name.removesuffix(BASELINE) == "shipped"
+        is_light = name.removesuffix(BASELINE) == "light"
+        is_shipped = is_light or name.removesuffix(BASELINE) == "shipped"
         with closing(self):
             setup = Setup()
             settings = ["group.initial.rebalance.delay.ms=0"]
             if has_backup:
                 setup = replace(setup, has_metrics=True, launcher=uploads.LAUNCHER)
-                settings += self.cleanup.enter_context(uploads.new_bucket())
-                settings += uploads.BACKUP_SETTINGS
+                settings += self.cleanup.enter_context(uploads.new_bucket(is_light))
+                settings += uploads.backup_settings(self.options.seconds)
             if is_shipped:
                 setup = replace(setup, has_tls=True, users=(security.USER,), has_registry=True)
                 settings += ["hanzo.http.metrics.auth=open"]

@@ -74,6 +74,8 @@ class Pod:
         brokers = self.contestant.brokers
         process = Path(f"/proc/{brokers.processes[0].pid}")
         with self.clients(rate) as clients:
+            if self.has_backup:
+                uploads.await_phase(seconds)
             clients.run(seconds * UNMEASURED_SHARE, self.events_max(seconds * UNMEASURED_SHARE))
             if self.has_backup:
                 uploads.await_backup(brokers)
@@ -92,6 +94,7 @@ class Pod:
         elapsed = used.pop("elapsed")
         figures["stored_mb"] = used.pop("stored_mb")
         figures["mb_per_second"] = figures["bytes"] / 1e6 / figures["seconds"]
+        figures["cpu_ms_per_mb"] = 1000 * used["cpu"] / (figures["bytes"] / 1e6)
         figures["iops"] = traffic["operations"] / elapsed
         figures["peak_mib"] = int(re.findall(r"VmHWM:\s+(\d+)", (process / "status").read_text())[0]) / 1024
         return figures | {f"{name}_percent": 100 * spent / elapsed for name, spent in used.items()}

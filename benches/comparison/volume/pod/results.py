@@ -13,9 +13,15 @@ from .host import BASELINE
 from .load import LOADS
 
 BEGIN = "<!-- written by benches/compare --volume --pod -->\n"
-CONTESTANTS = {"hanzo": "hanzo-stream", "kafka": "Kafka", "backup": "hanzo-stream, backup", "shipped": "hanzo-stream, everything on"}
+CONTESTANTS = {
+    "hanzo": "hanzo-stream",
+    "kafka": "Kafka",
+    "backup": "hanzo-stream, backup",
+    "shipped": "hanzo-stream, everything on",
+    "light": "hanzo-stream, everything on, light store",
+}
 TITLES = {name + suffix: title + note for name, title in CONTESTANTS.items() for suffix, note in (("", ""), (BASELINE, " (baseline)"))}
-PUBLISHED = ["hanzo", "kafka", "shipped"]
+PUBLISHED = ["hanzo", "kafka", "shipped", "light"]
 BROKER_HEADINGS = {
     "mb_per_second": "MB/s taken",
     "p50_ms": "p50 ms",
@@ -29,7 +35,7 @@ UPLOAD_HEADINGS = {
     "stored_mb": "MB stored",
     "backup_mb": "Backup, MB uploaded",
     "backup_lag_seconds": "Highest lag, s",
-    "checkpoints": "Checkpoints completed, of 3",
+    "checkpoint_age_seconds": "Oldest checkpoint, s",
     "tiered_mb": "Tiering, MB uploaded",
     "tier_lag_seconds": "Highest lag, s",
     "store_errors": "Store errors",
