@@ -7,7 +7,7 @@ import shlex
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from lib import history
+from lib import old_topic
 from lib.backups import CONTINUOUS, lose_volume, run, wait_for_tail
 from lib.broker import wait_for
 from lib.health import status
@@ -15,21 +15,21 @@ from lib.metrics import samples
 from lib.production import ProductionCluster, deployed
 
 pytestmark = pytest.mark.timeout(300)
-SETTINGS = history.SETTINGS | CONTINUOUS | {"hanzo.backup.interval.ms": "1000000000000"}
-WITHOUT_BACKUPS = history.SETTINGS
+SETTINGS = old_topic.SETTINGS | CONTINUOUS | {"hanzo.backup.interval.ms": "1000000000000"}
+WITHOUT_BACKUPS = old_topic.SETTINGS
 # Each is one batch, and has a commit of its own.
-SEGMENT = history.BATCH_RECORDS
+SEGMENT = old_topic.BATCH_RECORDS
 
 
 def tier(node, segments: int) -> None:
     for _ in range(segments):
-        history.append(node, "events", range(SEGMENT))
-        history.move_to_store(node, "events")
+        old_topic.append(node, "events", range(SEGMENT))
+        old_topic.move_to_store(node, "events")
 
 
 def with_segments(node, count: int):
     node.expect_complaint("object store|accepted the loss")
-    history.create(node, "events", 1, 0)
+    old_topic.create(node, "events", 1, 0)
     tier(node, count)
     return node
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lib import archive, history, store_check
+from lib import archive, old_topic, store_check
 from lib.backups import CONTINUOUS, lose_volume, run, wait_for_tail
 from lib.broker import REPOSITORY, wait_for
 from lib.health import status
@@ -16,7 +16,7 @@ from lib.other_stores import AZURE_ACCOUNT, AZURE_KEY, PLATFORM_TOKEN, Azurite, 
 from lib.rehearsal import beside, fill, read
 
 pytestmark = pytest.mark.timeout(300)
-SETTINGS = history.SETTINGS | CONTINUOUS | {"hanzo.backup.interval.ms": "1000000000000"}
+SETTINGS = old_topic.SETTINGS | CONTINUOUS | {"hanzo.backup.interval.ms": "1000000000000"}
 AZURE = {"AZURE_STORAGE_ACCOUNT_NAME": AZURE_ACCOUNT, "AZURE_STORAGE_ACCOUNT_KEY": AZURE_KEY}
 
 
@@ -42,8 +42,8 @@ def test_store_check_passes(cloud):
 
 def test_tiering_the_archive_the_backup_and_a_restore(start_node, cloud):
     node = start_node(SETTINGS | cloud.settings(), **cloud.variables)
-    end = history.create(node, "events", 1, 10)
-    history.move_to_store(node, "events")
+    end = old_topic.create(node, "events", 1, 10)
+    old_topic.move_to_store(node, "events")
     node.create_topic("audit", config={"hanzo.archive": "jsonl", "hanzo.archive.interval.ms": "1000"})
     archive.send(node, "audit", [b"login"])
     assert archive.values(archive.wait_for_archived(cloud, "audit", 1)) == ["login"]

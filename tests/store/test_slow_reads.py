@@ -7,12 +7,12 @@ from urllib.parse import urlencode
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from lib import history, queues
+from lib import old_topic, queues
 from lib.batch import read_batches
 from lib.broker import wait_for
 from lib.console_cluster import api
-from lib.history import BATCH_BYTES, BATCH_RECORDS, MIB, time_of
 from lib.metrics import metric, samples
+from lib.old_topic import BATCH_BYTES, BATCH_RECORDS, MIB, time_of
 from lib.produce import fetch
 from lib.production import OneNode, deployed
 from lib.router import Router
@@ -22,7 +22,7 @@ from lib.share_groups import ShareGroup
 pytestmark = pytest.mark.timeout(300)
 SLOW_DOWN = (503, "SlowDown")
 # The cache has 24 MiB for records. Only a repeated request gets past one without a response.
-SETTINGS = history.SETTINGS | queues.SETTINGS | {"hanzo.memory.bytes": str(128 * MIB), "hanzo.store.request.timeout.ms": "600000"}
+SETTINGS = old_topic.SETTINGS | queues.SETTINGS | {"hanzo.memory.bytes": str(128 * MIB), "hanzo.store.request.timeout.ms": "600000"}
 PARTITIONS = 8
 # A stall would bring a lookup close to its deadline on a busy machine.
 PROFILE = Profile(stalled=0)
@@ -34,8 +34,8 @@ def shared(minio, tmp_path_factory):
     bucket = minio.bucket()
     with deployed(OneNode(tmp_path_factory.mktemp("node"), SETTINGS | bucket.settings())) as node:
         node.start()
-        history.create(node, "events", PARTITIONS, 16)
-        history.move_to_store(node, "events")
+        old_topic.create(node, "events", PARTITIONS, 16)
+        old_topic.move_to_store(node, "events")
         yield node, bucket
 
 
@@ -106,10 +106,10 @@ def test_a_time_range_in_the_console_downloads_little_beyond_it(node, bucket, or
 
 
 def test_old_records_that_were_sent_again_are_found_in_the_store(node):
-    end = history.create(node, "resent", 1, 4)
+    end = old_topic.create(node, "resent", 1, 4)
     for _ in range(4):
-        history.append(node, "resent", range(1024))
-    history.move_to_store(node, "resent")
+        old_topic.append(node, "resent", range(1024))
+    old_topic.move_to_store(node, "resent")
 
     page = pages_until_a_record(node, "resent", until=time_of(1023))[-1]
     assert page["records"][0]["offset"] == end + 4095
@@ -145,8 +145,8 @@ def test_read_ahead_follows_what_queue_workers_take(node, bucket):
 
 def test_the_lag_of_a_group_comes_from_the_chunk_that_it_reads(node, bucket):
     topic = "lagging"
-    history.create(node, topic, 1, 1)
-    history.move_to_store(node, topic)
+    old_topic.create(node, topic, 1, 1)
+    old_topic.move_to_store(node, topic)
     with node.connect() as connection:
         wait_for(lambda: fetch(connection, topic, 0).records, 60, "the records are cached")
     segment = [one.path for one in bucket.downloads if one.size > MIB / 2][-1]
@@ -184,9 +184,9 @@ def test_one_failed_request_fails_no_lookup_and_no_fetch(node, bucket, error):
 
 
 def test_a_verification_repeats_only_the_request_that_failed(node, bucket):
-    history.create(node, "verified", 1, 24)
+    old_topic.create(node, "verified", 1, 24)
     paths = fail_once(bucket, SLOW_DOWN, ".log", skipped=4)
-    history.move_to_store(node, "verified")
+    old_topic.move_to_store(node, "verified")
 
     total, distinct = bucket.segment_bytes()
     assert len(paths) > 5
@@ -220,7 +220,7 @@ def test_the_tools_name_the_store_in_an_outage(node, bucket):
 def test_a_reset_to_a_log_start_that_can_expire_warns(shared, config, destination, warns):
     node = shared[0]
     topic = node.create_topic(f"reset-{next(_numbers)}", config=config)
-    history.append(node, topic, range(BATCH_RECORDS))
+    old_topic.append(node, topic, range(BATCH_RECORDS))
 
     done = node.run("groups", "reset-offsets", "replay", "--topic", topic, destination)
     assert done.returncode == 0, done.stderr

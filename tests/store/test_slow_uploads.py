@@ -5,11 +5,11 @@ import json
 
 import pytest
 
-from lib import archive, history, released
+from lib import archive, old_topic, released
 from lib.backups import CONTINUOUS, lose_volume, manifests, objects_of, run, wait_for_tail
 from lib.broker import REPOSITORY, wait_for
-from lib.history import BATCH_BYTES, BATCH_RECORDS, MIB
 from lib.metrics import metric
+from lib.old_topic import BATCH_BYTES, BATCH_RECORDS, MIB
 from lib.production import OneNode, deployed
 from lib.rehearsal import read
 from lib.s3_gateway import Profile
@@ -59,7 +59,7 @@ def prepare(node):
 
 
 def append_events(node, mebibytes: float) -> None:
-    history.append(node, "events", range(int(mebibytes * MIB) // BATCH_BYTES * BATCH_RECORDS))
+    old_topic.append(node, "events", range(int(mebibytes * MIB) // BATCH_BYTES * BATCH_RECORDS))
 
 
 def round_with_a_hole(node, bucket, mebibytes: int) -> tuple[Uploads, int]:
