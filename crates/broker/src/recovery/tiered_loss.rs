@@ -14,7 +14,7 @@ use stream_remote::tier::{Gap, Manifest};
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::read::Source;
 use stream_store::tier::Manifests;
-use stream_store::{Store, StoreError};
+use stream_store::{Store, StoreError, Task};
 use stream_types::{LeaderEpoch, ManifestId, Offset, TopicPartition};
 
 use crate::broker::Broker;
@@ -25,7 +25,7 @@ use crate::storage::partitions::Partition;
 pub(crate) fn segment_remedy(TopicPartition { topic, partition }: &TopicPartition, offsets: Range<Offset>) -> String {
     let Range { start, end } = offsets;
     format!(
-        "put the object back, or else move only the groups that are stuck at offsets {start} to {}, with the preview \
+        "put the object back, or else move only the groups that are stuck at offsets {start} to {}; this previews it: \
          'hanzo-stream groups reset-offsets GROUP --topic {topic}:{partition} --to-offset {end}'",
         end.plus(-1)
     )
@@ -49,6 +49,14 @@ pub(super) async fn accept(broker: &Broker, partition: &Partition, dry_run: bool
     };
     if let Err(error) = checked {
         report.notes.push(format!("the tiered records were not checked: {error}"));
+    }
+
+    if broker.config.backup_interval.is_some() && !(report.holes.is_empty() && report.unreadable.is_empty()) {
+        let topic = &partition.id.topic;
+        report.notes.push(format!(
+            "if a backup from before these records were tiered is still kept, 'hanzo-stream topics restore {topic} \
+             --as NAME --at TIME' copies them"
+        ));
     }
 }
 
@@ -110,6 +118,8 @@ impl TieredLoss<'_> {
 
         // The controller refuses it if the leader or the committed manifest has changed meanwhile.
         self.broker.store.commit_manifest(*key, manifest.range()).await.map_err(other)?;
+        // The reader that met the lost manifest may never retry.
+        self.store.succeeded(Task::Read, &self.source.name);
         tracing::warn!(partition = %self.partition.id,
             "the operator has accepted the loss of a tiered manifest; its segments below offset {kept_end} are kept");
         Ok(())

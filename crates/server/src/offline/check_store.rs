@@ -18,6 +18,8 @@ pub fn check_store(config: &ServerConfig, is_json: bool) -> Result<bool, Offline
             "hanzo.store.url is not set: give the broker's file with --config, or use --set hanzo.store.url=URL";
         return Err(OfflineError::Refused(refusal.to_owned()));
     };
+    let endpoint = settings.url.provider().and(settings.endpoint.as_ref());
+    let place = endpoint.map(|endpoint| format!(" at {endpoint}")).unwrap_or_default();
     let store = Store::open(settings);
 
     if is_json {
@@ -26,7 +28,7 @@ pub fn check_store(config: &ServerConfig, is_json: bool) -> Result<bool, Offline
         return Ok(report.usable);
     }
 
-    print_line(&format!("checking {}", store.url()));
+    print_line(&format!("checking {}{place}", store.url()));
     let report = store.block_on(check::run(&store, clock::random_u64(), print_result));
     if let Some(archive) = config.archive_url.as_ref().filter(|archive| archive.below(store.url()).is_none()) {
         print_line(&format!(
