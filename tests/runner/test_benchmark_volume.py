@@ -80,7 +80,7 @@ def test_a_missing_load_is_named_for_a_repeat(checkout):
 def test_results_of_two_binaries_are_not_mixed(checkout):
     checkout.save("crash", binary="another")
     done = checkout.write()
-    assert done.returncode == 1 and "flat and crash" in done.stderr
+    assert done.returncode == 1 and "batched and crash" in done.stderr
     assert checkout.page.read_text() == PAGE
 
 

@@ -147,8 +147,9 @@ def test_a_hung_request_delays_neither_clients_nor_a_restart(start_node, bucket)
         node.start()
         wait_for(lambda before=before: len(bucket.requests) > before, 60, "a request hangs")
         assert_serves(node)
-    bucket.start()
+    bucket.stop()
     wait_for(lambda: check_errors(node) > 0, 60, "the request fails")
+    bucket.start()
     wait_for_problems(node, [])
 
 
@@ -168,7 +169,7 @@ REFUSED = {
     "no access key": (S3, {"AWS_ACCESS_KEY_ID": ""}, "AWS_ACCESS_KEY_ID is not set"),
     "no secret key": (S3, {"AWS_SECRET_ACCESS_KEY": ""}, "AWS_SECRET_ACCESS_KEY is not set"),
     "line feed in a key": (S3, {"AWS_SESSION_TOKEN": f"a\n{SECRET_KEY}"}, "not printable ASCII"),
-    "scheme": (["hanzo.store.url=gs://bucket"], {}, "give s3://BUCKET/PREFIX or file:///DIRECTORY"),
+    "scheme": (["hanzo.store.url=ftp://bucket"], {}, "gs://BUCKET/PREFIX or file:///DIRECTORY"),
     "relative path": (["hanzo.store.url=file://store"], {}, "give an absolute path"),
     "keys in the URL": ([f"hanzo.store.url=s3://key:{SECRET_KEY}@bucket"], {}, "it takes no password"),
     "endpoint": ([S3[0], "hanzo.store.endpoint=127.0.0.1:1"], {}, "give https://HOST"),

@@ -361,7 +361,7 @@ def test_the_status_says_what_a_hung_store_keeps_it_from_checking(node, node_buc
     try:
         node_bucket.hang()
         [unchecked] = json.loads(node.command("cluster", "status", "--output", "json", "--timeout", "60s"))["not_seen"]
-        assert unchecked == f"whether groups are about to lose records of partition {topic}-0: KAFKA_STORAGE_ERROR"
+        assert unchecked == f"whether groups are about to lose records of partition {topic}-0: KAFKA_STORAGE_ERROR of the object store"
     finally:
         node_bucket.start()
     wait_for(lambda: not status(node)["not_seen"], SECONDS, "the status is complete")

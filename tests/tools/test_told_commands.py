@@ -23,6 +23,7 @@ DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream backup": "needs an object store: the suite store",
+    "hanzo-stream store": "needs an object store: store/test_store_check.py",
     "hanzo-stream topics restore": "needs an object store: the suite store",
     "remote.storage.enable=true": "needs an object store: store/test_disk_full_remedies.py",
     "hanzo-stream capture": "runs until it is stopped: the suite capture",

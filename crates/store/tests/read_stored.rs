@@ -233,7 +233,8 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 #[tokio::test]
 async fn batches_come_from_the_tier_and_then_from_the_backup() {
     let fixture = Fixture::new("intact").await;
-    let all = ["tier 0..100", "tier 100..200", "backup 200..230", "backup 230..250", "absent 250..300"];
+    // The backup's two pieces are small, so one read returns both.
+    let all = ["tier 0..100", "tier 100..200", "backup 200..250", "absent 250..300"];
     assert_eq!(fixture.read(KEY, 0..300).await.expect("answers"), all);
     assert_eq!(fixture.read(KEY, 55..61).await.expect("answers"), ["tier 50..70"]);
     assert_eq!(fixture.read(KEY, 210..220).await.expect("answers"), ["backup 210..220"]);
@@ -253,10 +254,7 @@ async fn only_the_damaged_batches_are_absent() {
     fs::remove_file(log).expect("removes");
     assert_eq!(fixture.read(KEY, 0..200).await.expect("answers"), ["absent 0..100", "tier 100..200"]);
     change(&fixture.object("backup/data/0/1", "-1"), |bytes| bytes[100] ^= 1);
-    assert_eq!(
-        fixture.read(KEY, 200..250).await.expect("answers"),
-        ["absent 200..210", "backup 210..230", "backup 230..250"]
-    );
+    assert_eq!(fixture.read(KEY, 200..250).await.expect("answers"), ["absent 200..210", "backup 210..250"]);
 }
 
 #[tokio::test]

@@ -201,7 +201,7 @@ fn only_a_checkpoint_that_nothing_waits_for_is_spread_out() {
             let until_checkpoint = || Duration::from_millis(20_000 - stream_client::wall_millis() as u64 % 20_000);
             sleep(until_checkpoint() + Duration::from_secs(1)).await;
             for _ in 0..20 {
-                cluster.produce("orders", 0, &"x".repeat(1_000_000)).await;
+                cluster.produce("orders", 0, &"x".repeat(500_000)).await;
             }
 
             let manifests = || {

@@ -199,8 +199,9 @@ fn the_restore_of_a_lost_disk_goes_on_after_a_crash() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
         let (cluster, mut values) = (two_brokers(&scratch).await, Values::new());
-        for number in 0..6 {
-            let value = number.to_string().repeat(300_000);
+        // More than one read of the backup returns, so that a second segment is staged.
+        for number in 0..20 {
+            let value = format!("{number:02}").repeat(150_000);
             values.insert(cluster.produce("orders", 1, &value).await, value);
             cluster.wait_for_tail(&[2]).await;
         }
@@ -216,7 +217,7 @@ fn the_restore_of_a_lost_disk_goes_on_after_a_crash() {
         second_segment.reached().await;
         cluster.lose_power(2).await;
         drop(second_segment);
-        assert!((1..6).contains(&cluster.stored(2, "orders-1").len()));
+        assert!((1..20).contains(&cluster.stored(2, "orders-1").len()));
         cluster.start(&[2]).await;
         assert!(cluster.read("orders", 1).await == values, "records are missing");
         cluster.wait_until_healthy().await;
