@@ -297,15 +297,14 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
     let reader = Reader { settings: &settings };
     let network = network::resolve(&settings, machine)?;
     let (sasl, net) = (sasl_settings(&settings, &network, &declared)?, network_settings(reader, &network.listeners)?);
-    let mut tls = listener_tls(&settings, &network)?;
+    let tls = listener_tls(&settings, &network)?;
     let (http_listener, http_tls) = http::resolve(&settings, &network.listeners, &tls, &sasl)?.unzip();
     let image_http = http_listener.as_ref().filter(|_| machine.is_image);
     let (registry_listener, registry_tls) = registry::resolve(reader, &network.listeners, image_http)?.unzip();
     let (capture, capture_tls) = capture::resolve(reader, &network.listeners)?.filter(|_| network.roles.broker).unzip();
     let (rest_listener, rest_tls) = rest::resolve(reader, &network.listeners)?.unzip();
-    tls.extend([http_tls, registry_tls, capture_tls, rest_tls].into_iter().flatten().flatten());
     Ok(ServerConfig {
-        tls,
+        tls: with_http_tls(tls, [http_tls, registry_tls, capture_tls, rest_tls].map(Option::flatten)),
         cluster: cluster_settings(&settings, &network, &declared)?,
         node_id: network.node_id,
         roles: network.roles,
@@ -368,6 +367,10 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
 fn listener_tls(settings: &Settings, network: &network::Network) -> Result<Vec<TlsSettings>, ConfigError> {
     let listeners: Vec<_> = network.listeners.iter().chain(&network.controller_listeners).collect();
     ssl::resolve(settings, &listeners, network.controllers.as_ref())
+}
+
+fn with_http_tls(kafka: Vec<TlsSettings>, http: impl IntoIterator<Item = Option<TlsSettings>>) -> Vec<TlsSettings> {
+    kafka.into_iter().chain(http.into_iter().flatten()).collect()
 }
 
 fn cluster_settings(
