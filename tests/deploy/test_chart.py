@@ -118,7 +118,7 @@ def test_uploads_raise_only_the_default_request_for_memory():
         return only(objects(*values), "StatefulSet")["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]
 
     backup = "objectStore.url=s3://b,objectStore.existingSecret=keys,objectStore.continuousBackup=true"
-    assert requests(backup) == {"memory": "512Mi", "cpu": "100m"}
+    assert requests(backup) == {"memory": "640Mi", "cpu": "100m"}
     assert requests()["memory"] == "256Mi"
     assert requests(backup, "resources.limits.memory=400Mi")["memory"] == "256Mi"
     assert requests(backup, "resources.requests.memory=1Gi")["memory"] == "1Gi"

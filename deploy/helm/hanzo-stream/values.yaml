@@ -179,7 +179,7 @@ persistence:
   storageClass: ""          # the global one, else the cluster's default; "-" for volumes without a class
   existingClaim: ""         # a volume of Bitnami's or this image is taken over as it is
 
-# With a continuous backup or tiered storage, these defaults request 512Mi (docs/production.md).
+# With a continuous backup or tiered storage, these defaults request 640Mi (docs/production.md).
 resources:
   requests: {memory: 256Mi, cpu: 100m}
   limits: {memory: 2Gi}

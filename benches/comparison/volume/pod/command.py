@@ -5,7 +5,7 @@
     benches/compare --volume --pod --contestants backup --loads 50 --seconds 15 --binary BINARY --baseline OLDER_BINARY
 
 The contestants hanzo and kafka have default settings. backup adds the continuous backup, and shipped also TLS, logins, ACLs, validation
-and tiering. light is shipped with a store that verifies nothing, in MinIO's place, which leaves more of the machine to the broker.
+and tiering. light and light-backup are shipped and backup with a store that verifies nothing, which costs less CPU than MinIO.
 Writes Markdown to standard output, and each round's figures to standard error.
 """
 
@@ -49,7 +49,7 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--pod", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--loads", type=partial(volume.names, LOADS), default=list(LOADS), help=f"in MB/s, of {','.join(LOADS)}")
-    parser.add_argument("--contestants", type=partial(volume.names, CONTESTANTS), help=f"of {','.join(CONTESTANTS)} (all but backup)")
+    parser.add_argument("--contestants", type=partial(volume.names, CONTESTANTS), help=f"of {','.join(CONTESTANTS)} (the published)")
     parser.add_argument("--rounds", type=int, default=3, help="of each load (3)")
     parser.add_argument("--seconds", type=float, default=60, help="of each round (60)")
     parser.add_argument("--warm-seconds", type=float, default=80, help="of Kafka's warm-up (80)")
@@ -65,7 +65,7 @@ def parse_options() -> argparse.Namespace:
         options.contestants += [name, name + BASELINE] if options.baseline and name != "kafka" else [name]
     # Every part of a published run states the same conditions.
     options.has_kafka = options.write or "kafka" in chosen
-    options.has_bucket = bool({"backup", "shipped", "light"} & set(chosen))
+    options.has_bucket = bool(set(chosen) - {"hanzo", "kafka"})
     return options
 
 

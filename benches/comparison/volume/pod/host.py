@@ -69,9 +69,10 @@ class Host:
     @contextmanager
     def _hanzo(self, name: str) -> Iterator[Pod]:
         is_baseline = name.endswith(BASELINE)
-        has_backup = name.removesuffix(BASELINE) != "hanzo"
-        is_light = name.removesuffix(BASELINE) == "light"
-        is_shipped = is_light or name.removesuffix(BASELINE) == "shipped"
+        kind = name.removesuffix(BASELINE)
+        has_backup = kind != "hanzo"
+        is_light = kind in ("light", "light-backup")
+        is_shipped = kind in ("light", "shipped")
         with closing(self):
             setup = Setup()
             settings = ["group.initial.rebalance.delay.ms=0"]

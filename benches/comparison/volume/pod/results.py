@@ -17,6 +17,7 @@ CONTESTANTS = {
     "hanzo": "hanzo-stream",
     "kafka": "Kafka",
     "backup": "hanzo-stream, backup",
+    "light-backup": "hanzo-stream, backup, light store",
     "shipped": "hanzo-stream, everything on",
     "light": "hanzo-stream, everything on, light store",
 }

@@ -80,7 +80,7 @@
 {{- $resources := .Values.resources }}
 {{- $isDefault := and (eq (toString (($resources).requests).memory) "256Mi") (eq (toString (($resources).limits).memory) "2Gi") }}
 {{- if and $isDefault (or .Values.objectStore.continuousBackup .Values.objectStore.tieredStorage) }}
-{{- $resources = merge (dict "requests" (dict "memory" "512Mi")) $resources }}
+{{- $resources = merge (dict "requests" (dict "memory" "640Mi")) $resources }}
 {{- end }}
 {{- toYaml $resources }}
 {{- end }}
