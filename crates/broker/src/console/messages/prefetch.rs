@@ -4,6 +4,7 @@
 //! only fill the leaders' caches.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
 use stream_http::console::Order;
 
@@ -43,15 +44,17 @@ pub(super) fn run(lanes: &mut [Lane], source: &mut Source<'_>) {
         let wanted = if too_late > 0 { too_late + PAGE_OFFSETS } else { lane.step.saturating_mul(STEPS) };
         lane.prefetched = lane.next_offsets(wanted.clamp(1, fitting));
 
-        let mut left = lane.prefetched.clone();
+        // In the scan's direction. At rising offsets a leader reads ahead, and evicts what is behind.
+        let Range { start, end } = lane.prefetched;
+        let middle = if lane.order == Order::NewestFirst { start.max(end - fitting / 2) } else { start };
         let mut bytes = 0;
-        // After a failure the scan tries once more, and reports it.
-        while !left.is_empty()
-            && bytes < BYTES_MAX
-            && let Ok(read) = reader.read(lane.partition, left.clone()).await
-        {
-            left.start = read.next_offset;
-            bytes += read.batches.iter().map(|read| read.batch.header().size()).sum::<usize>();
+        for mut left in [middle..end, start..middle] {
+            while !left.is_empty() && bytes < BYTES_MAX {
+                // After a failure the scan tries once more, and reports it.
+                let Ok(read) = reader.read(lane.partition, left.clone()).await else { return };
+                left.start = read.next_offset;
+                bytes += read.batches.iter().map(|read| read.batch.header().size()).sum::<usize>();
+            }
         }
     });
 }
