@@ -133,6 +133,17 @@ impl Twin for (World, &mut Trace) {
     fn needed(&self) -> Result<BTreeSet<String>, Violation> {
         Ok(self.0.oracle.needed(self.0.store.objects()))
     }
+
+    /// A backup's retention begins at the cut of the next one. A slow round may have taken that cut long before the
+    /// disks were copied, and published it only afterwards.
+    fn has_expired(&self, key: &str) -> bool {
+        let Some(Key::Manifest(writer, id)) = Key::parse(key) else { return false };
+        let retained_from = WallMillis(self.0.now as i64 - self.0.limits.retention_ms);
+        self.0.store.objects().keys().any(|other| {
+            matches!(Key::parse(other), Some(Key::Manifest(next_writer, next))
+                if next_writer == writer && next > id && next.time() <= retained_from)
+        })
+    }
 }
 
 impl World {

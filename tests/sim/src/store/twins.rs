@@ -16,7 +16,7 @@ use crate::violation::{Checked, Violation, promise};
 /// What the seeds have to reach.
 pub const OUTCOMES: &[&str] = &["twins/stale-copy-refused", "twins/original-writes", "twins/copy-writes"];
 
-/// The retention of backups (milliseconds). Objects expire while the twins run, but none that was needed when the disks were copied.
+/// The retention of backups (milliseconds). The twins run for less than that after their disks were copied.
 pub(crate) const RETENTION: u64 = 30_000;
 const TOGETHER: u64 = 28_000;
 
@@ -38,6 +38,11 @@ pub(crate) trait Twin {
 
     /// The objects that it needs.
     fn needed(&self) -> Result<BTreeSet<String>, Violation>;
+
+    /// Whether the retention of an object that was needed when the disks were copied has ended since.
+    fn has_expired(&self, _key: &str) -> bool {
+        false
+    }
 }
 
 /// `twins` are two new worlds of `seed`: the original and the copy.
@@ -94,9 +99,10 @@ fn step_beside<T: Twin>(twin: &mut T, other: &mut T) -> Checked {
     }
     let changed = before.iter().filter(|(key, bytes)| after.get(*key) != Some(bytes));
     let changed: BTreeSet<String> = changed.map(|(key, _)| key.clone()).collect();
-    let harmed = &other.needed()? & &changed;
+    let mut harmed = &other.needed()? & &changed;
+    harmed.retain(|key| !twin.has_expired(key));
     promise!(harmed.is_empty(), "a twin has deleted or overwritten {harmed:?}, which the other needs");
-    other.store().0.objects.clone_from(after);
+    other.store().0.objects.clone_from(&twin.store().0.objects);
     Ok(())
 }
 
