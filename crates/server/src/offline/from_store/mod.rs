@@ -11,6 +11,7 @@ mod downloads;
 mod if_empty;
 mod later;
 mod logs;
+mod partial;
 mod plan;
 mod report;
 mod segments;

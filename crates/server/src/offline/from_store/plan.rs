@@ -20,6 +20,7 @@ use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis};
 
 use super::RestoreOptions;
 use super::downloads::Downloads;
+use super::partial::Activity;
 use super::space::SpaceCheck;
 use crate::offline::error::OfflineError;
 
@@ -38,6 +39,8 @@ pub(super) struct Plan {
     pub(super) backups: Vec<(NodeId, WallMillis)>,
     /// The backups are not one consistent cut.
     pub(super) may_split_transactions: bool,
+    /// The transactional producers, if so.
+    pub(super) activity: Activity,
     /// They have the records of every topic.
     pub(super) is_continuous: bool,
     /// It has what has been read of their tails.
@@ -85,6 +88,8 @@ struct Verifier<'a> {
     skips_damaged: bool,
     /// The blobs that an earlier attempt has read, by object and position.
     verified: BTreeSet<(Key, u64)>,
+    /// The transactions in those blobs.
+    activity: Activity,
 }
 
 impl Plan {
@@ -129,7 +134,8 @@ impl Plan {
             backups.forget_abandoned(owner.generation);
         }
         let tiered = Manifests::new(store.clone());
-        let mut verifier = Verifier { store, space, tiered, skips_damaged, verified: BTreeSet::new() };
+        let mut verifier =
+            Verifier { store, space, tiered, skips_damaged, verified: BTreeSet::new(), activity: Activity::default() };
         let mut plan = loop {
             let lost = backups.rejected().find(|(.., previous)| previous.is_none());
             let has_others = backups.found().next().is_some();
@@ -199,6 +205,7 @@ impl Verifier<'_> {
             partitions: Vec::new(),
             backups: Vec::new(),
             may_split_transactions: false,
+            activity: Activity::default(),
             is_continuous: selection.metadata.tail.is_some(),
             reader: backups.reader(),
             skips_damaged: self.skips_damaged,
@@ -230,8 +237,13 @@ impl Verifier<'_> {
         }
         self.add_remote(&mut plan).await.map_err(|error| Failure(metadata, error))?;
         self.space.warn(&plan);
-        self.verify_pieces(&mut plan).await?;
+
         let used: Vec<&Found> = backups.found().filter(|found| writers.contains(&found.manifest.writer)).collect();
+        plan.may_split_transactions = used.len() > 1
+            || used.iter().any(|found| !found.manifest.is_consistent)
+            || plan.partitions.iter().any(|partition| partition.as_of.is_some());
+        self.verify_pieces(&mut plan).await?;
+
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
         for Found { manifest, time, tail_damage, .. } in &used {
             plan.losses.extend(tail_damage.iter().map(ToString::to_string));
@@ -241,9 +253,6 @@ impl Verifier<'_> {
                 false => format!("{damage}; the backup of broker {node} ends before it, at {time}"),
             }));
         }
-        plan.may_split_transactions = used.len() > 1
-            || used.iter().any(|found| !found.manifest.is_consistent)
-            || plan.partitions.iter().any(|partition| partition.as_of.is_some());
         Ok(Some(plan))
     }
 
@@ -286,10 +295,12 @@ impl Verifier<'_> {
 
     async fn verify_pieces(&mut self, plan: &mut Plan) -> Result<(), Failure> {
         let place = |writer: Writer, piece: &Piece| (piece.blob.key(writer), piece.blob.range().start);
+        let needs_activity = plan.may_split_transactions && plan.image.topic(TRANSACTIONS_TOPIC).is_some();
         let mut unread = Vec::new();
         for partition in &plan.partitions {
             let is_unread = |(_, writer, piece): &(PartitionId, Writer, Piece)| {
-                !self.verified.contains(&place(*writer, piece)) && !plan.reader.is_verified(piece.blob.key(*writer))
+                let is_verified_tail = plan.reader.is_verified(piece.blob.key(*writer));
+                !self.verified.contains(&place(*writer, piece)) && (needs_activity || !is_verified_tail)
             };
             unread.extend(partition.downloads().filter(is_unread).map(|download| (&partition.name, download)));
         }
@@ -298,6 +309,9 @@ impl Verifier<'_> {
         for (name, (id, writer, piece)) in unread {
             let stored = downloads.take().await.and_then(|it| if self.skips_damaged { Ok(it) } else { it.complete() });
             let stored = stored.map_err(|error| Failure(writer, error))?;
+            if needs_activity {
+                self.activity.add(name, &stored.bytes, piece.end);
+            }
 
             let last_epoch = last_epochs.entry(id).or_insert(LeaderEpoch::NONE);
             let wrong_epoch = stored.wrong_epoch.or_else(|| Some(raise_epochs(&stored.bytes, *last_epoch)?.1));
@@ -324,6 +338,7 @@ impl Verifier<'_> {
                 plan.warnings.push(format!("{error}; other objects have the same records of {name}, so none is lost"));
             }
         }
+        plan.activity = self.activity.clone();
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use stream_metadata::config_def::StaticConfig;
 use stream_remote::backup::Contents;
 use stream_types::WallMillis;
 
+use super::partial;
 use super::plan::{PartitionPlan, Plan};
 use crate::offline::stopped_node::{list, print_fact, print_line, short_list};
 
@@ -45,7 +46,9 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
         print_fact("lost, not archived", &short_list(&gaps));
     }
     facts.iter().for_each(|(name, value)| print_fact(name, value));
-    for warning in plan.warnings.iter().chain(&plan.shortfall).cloned().chain(warnings(plan)) {
+    for warning in
+        plan.warnings.iter().chain(&plan.shortfall).cloned().chain(warnings(plan)).chain(partial::warning(config, plan))
+    {
         print_line(&format!("warning: {warning}"));
     }
 }
@@ -86,9 +89,6 @@ fn warnings(plan: &Plan) -> Vec<String> {
             "transactions in segments that were tiered after the backup can be partial; --at leaves those out"
                 .to_owned(),
         );
-    }
-    if plan.may_split_transactions && plan.has_transactions() {
-        warnings.push("a transaction that ended at the time of the backup can be partial (docs/backup.md)".to_owned());
     }
     warnings
 }
