@@ -1,5 +1,6 @@
 //! Administration that the command line and the console share. It works through `stream_client`, parses no arguments and prints nothing.
 
+pub mod checklist;
 pub mod dead_letters;
 pub mod error;
 pub mod figure;

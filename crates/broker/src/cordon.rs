@@ -5,6 +5,7 @@ use std::path::Path;
 use stream_client::Finding;
 use stream_metadata::config_def::CORDONED_KEY;
 use stream_metadata::{ConfigResource, MetadataImage};
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -35,7 +36,7 @@ pub(crate) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         ),
         None => return Vec::new(),
     };
-    vec![Finding::problem("cordon-without-effect", node.to_string(), message)]
+    vec![Finding::new(ProblemKind::CordonWithoutEffect, node.to_string(), message)]
 }
 
 fn is_same(name: &str, dir: &Path) -> bool {

@@ -179,16 +179,22 @@ struct Stored {
     partitions: BTreeMap<i32, (u64, i64, i64)>,
     /// The first and the last line of what was refused.
     refused: Option<(u64, u64)>,
+    /// Records that were sent, and neither acknowledged nor rejected.
+    unconfirmed: u64,
 }
 
 impl Stored {
     fn add(&mut self, delivery: &Delivery) {
+        let count = u64::from(delivery.records.unsigned_abs());
         let Ok(first) = delivery.result else {
+            if delivery.may_be_stored {
+                self.unconfirmed += count;
+            }
             let (first, last) = self.refused.unwrap_or(delivery.numbers);
             self.refused = Some((first.min(delivery.numbers.0), last.max(delivery.numbers.1)));
             return;
         };
-        let count = u64::from(delivery.records.unsigned_abs());
+
         self.records += count;
         self.bytes += delivery.bytes as u64;
         let partition = self.partitions.entry(delivery.partition).or_insert((0, i64::MAX, -1));
@@ -207,7 +213,14 @@ impl Stored {
             (first, last) => format!("the others are in lines {first} to {last}"),
         };
         let more = if has_more { format!("; nothing after line {lines} was sent") } else { String::new() };
-        Some(format!("{} of {} records were stored; {others}{more}", self.records, input.records))
+        let (stored, total) = (self.records, input.records);
+        Some(match self.unconfirmed {
+            0 => format!("{stored} of {total} records were stored; {others}{more}"),
+            count => format!(
+                "{stored} of {total} records were acknowledged; {others}{more}; {count} may be stored too, so read \
+                 the topic before you send them again"
+            ),
+        })
     }
 
     fn as_json(&self, topic: &str) -> Value {
@@ -222,6 +235,7 @@ impl Stored {
         json!({
             "topic": topic,
             "records": self.records,
+            "unconfirmed_records": self.unconfirmed,
             "bytes": self.bytes,
             "partitions": self.partitions.iter().map(partition).collect::<Vec<_>>(),
         })
@@ -270,6 +284,8 @@ pub(crate) async fn run(arguments: ProduceArguments) -> Result<(), CliError> {
         && let Some(refusal) = stored.refusal(&input, sent.is_err())
     {
         eprintln!("hanzo-stream: {refusal}");
+    } else if stored.unconfirmed > 0 {
+        eprintln!("hanzo-stream: the record may be stored, so read the topic before you send it again");
     }
     match (sent, flushed) {
         (Err(wrong @ CliError::Usage(_)), Err(refused)) => {
@@ -511,6 +527,7 @@ mod tests {
             result: Ok(first),
             records,
             bytes: 10,
+            may_be_stored: false,
             sent_at: Vec::new(),
             numbers: (1, 1),
         };

@@ -38,8 +38,13 @@ impl ClientProperties {
             },
         };
 
-        let mut security = Security::from_properties(&librdkafka::to_java(properties)?)
-            .map_err(|error| format!("{}: {}", librdkafka::written_as(properties, &error.key), error.problem))?;
+        // Such a key is the likely cause of any other error.
+        let miscased = miscased_keys(properties);
+        let with_cause = |error: String| miscased.iter().fold(error, |error, cause| format!("{error}; {cause}"));
+        let mut security = Security::from_properties(&librdkafka::to_java(properties).map_err(with_cause)?)
+            .map_err(|error| format!("{}: {}", librdkafka::written_as(properties, &error.key), error.problem))
+            .map_err(with_cause)?;
+        security.warnings.extend(miscased);
         if security.tls.is_some() {
             security.warnings.extend(librdkafka::verification_warning(properties));
         }
@@ -62,6 +67,30 @@ impl ClientProperties {
         config.security = self.security;
         config
     }
+}
+
+/// A warning for each key that would have an effect in lower case.
+fn miscased_keys(properties: &BTreeMap<String, String>) -> Vec<String> {
+    const PREFIXES: [&str; 8] = [
+        "bootstrap.",
+        "metadata.broker.",
+        "client.id",
+        "default.api.",
+        "request.timeout.",
+        "security.",
+        "sasl.",
+        "ssl.",
+    ];
+
+    let mut warnings = Vec::new();
+    for key in properties.keys() {
+        let lower = key.to_ascii_lowercase();
+        if lower != *key && PREFIXES.iter().any(|prefix| lower.starts_with(prefix)) {
+            let [key, lower] = [key, &lower].map(|text| text.escape_debug());
+            warnings.push(format!("the key {key} is not understood, because keys are in lower case: write {lower}"));
+        }
+    }
+    warnings
 }
 
 /// `bootstrap.servers`, or librdkafka's other name for it.

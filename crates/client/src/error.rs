@@ -194,6 +194,12 @@ impl ClientError {
         }
     }
 
+    /// Whether a request that failed with this error may have taken effect all the same.
+    pub fn is_in_doubt(&self) -> bool {
+        matches!(self, ClientError::Disconnected { .. } | ClientError::NoAnswer { .. })
+            || matches!(self.code(), Some(ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend))
+    }
+
     /// Whether nobody could be reached, or nobody answered.
     pub fn is_unreachable(&self) -> bool {
         matches!(

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use stream_catalog::CatalogWarning;
 use stream_client::placeholders::PROVIDERS;
 use stream_metadata::config_def::{self, KeyClass};
+use stream_types::ProblemKind;
 
 use super::keys;
 use super::settings::{Settings, Source};
@@ -110,10 +111,10 @@ pub enum Warning {
 
 impl Warning {
     /// The code and subject of its note in `cluster status`, if it has one.
-    pub fn status_code(&self) -> Option<(&'static str, String)> {
+    pub fn status_code(&self) -> Option<(ProblemKind, String)> {
         match self {
-            Warning::Unknown { key, .. } if key.starts_with(OWN_PREFIX) => Some(("unknown-key", key.clone())),
-            Warning::NoVolume(dir) => Some(("data-on-no-volume", dir.display().to_string())),
+            Warning::Unknown { key, .. } if key.starts_with(OWN_PREFIX) => Some((ProblemKind::UnknownKey, key.clone())),
+            Warning::NoVolume(dir) => Some((ProblemKind::DataOnNoVolume, dir.display().to_string())),
             _ => None,
         }
     }

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use stream_types::mirror::MirrorState;
+use stream_types::ProblemKind;
+use stream_types::mirror::{FailureCause, MirrorState};
 
 use crate::peer::Role;
 
 /// Part of the stored reason of every topic that has failed because the logs have diverged.
-pub const TRUNCATED: &str = "the source was truncated";
+pub const TRUNCATED: &str = FailureCause::Truncated.phrase();
 
 /// Part of the stored reason of every topic that has failed because its source has another history now.
-pub const RESTORED: &str = "the source was restored from a backup, or has recovered its metadata";
+pub const RESTORED: &str = FailureCause::Restored.phrase();
 
 /// The obstacle of a topic that its source could stop, and has not.
 pub const NOT_DEMOTED: &str = "the source has not confirmed its demotion: run 'hanzo-stream mirror demote' there, or stop its \
@@ -281,6 +282,16 @@ impl Finding {
     /// `name` is that of its topic or group, if it has one.
     pub fn new(kind: &str, name: &str, message: impl Into<String>) -> Finding {
         Finding { kind: kind.to_owned(), name: name.to_owned(), message: message.into() }
+    }
+
+    /// A problem or a note. The kind of a difference is an item of the review instead.
+    pub fn of(kind: &ProblemKind, name: &str, message: impl Into<String>) -> Finding {
+        Finding::new(kind.name(), name, message)
+    }
+
+    /// Whether it has this kind.
+    pub fn is(&self, kind: &ProblemKind) -> bool {
+        self.kind == kind.name()
     }
 }
 

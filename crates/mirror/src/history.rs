@@ -2,11 +2,10 @@
 
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::SKIPPED_EPOCHS;
-use stream_types::mirror::MirrorState;
+use stream_types::mirror::{FailureCause, MirrorState};
 use stream_types::{LeaderEpoch, Offset};
 
 use crate::BatchSummary;
-use crate::api::RESTORED;
 
 /// The newest offsets are compared one by one, and then ever fewer.
 const SINGLE_STEPS: i64 = 16;
@@ -23,7 +22,9 @@ pub fn was_restored(known: LeaderEpoch, found: LeaderEpoch, promoted: Option<Lea
 
 /// Whether a mirror has stopped for that. The source's ACLs and quotas may then be older than the copies.
 pub fn has_restored_source(image: &MetadataImage) -> bool {
-    image.mirrors().any(|(_, mirror)| mirror.state == MirrorState::Failed && mirror.reason.contains(RESTORED))
+    image
+        .mirrors()
+        .any(|(_, mirror)| mirror.state == MirrorState::Failed && mirror.cause() == Some(FailureCause::Restored))
 }
 
 /// What a comparison of two logs has found.

@@ -13,6 +13,7 @@ pub mod review;
 pub mod security;
 pub mod skip;
 pub mod status;
+pub mod tombstones;
 pub mod verify;
 
 mod batch;

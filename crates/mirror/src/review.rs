@@ -13,6 +13,7 @@ use crate::api::{Finding, GroupStatus};
 use crate::peer::{Backups, Peer};
 use crate::security::{covers, describe};
 use crate::skip::{self, Skips};
+use crate::tombstones;
 
 /// A message names so many topics, users or ACLs, and counts the rest.
 const NAMED_MAX: usize = 5;
@@ -94,7 +95,7 @@ impl<'a> Review<'a> {
         });
     }
 
-    /// Replicas, tiering, the archive and schemas.
+    /// Replicas, tiering, the archive, schemas and tombstones.
     pub fn topics(&mut self, topics: &[TopicFacts]) {
         let image = self.image;
         let fewer = topics.iter().filter(|it| it.own_replicas < it.source_replicas);
@@ -116,6 +117,14 @@ impl<'a> Review<'a> {
         let framed =
             topics.iter().filter_map(|it| Some(format!("{} (id {})", it.name, it.unknown_schema_ids.first()?)));
         self.add(skip::SCHEMAS, framed, |all| format!("{UNKNOWN_SCHEMAS}: {all}; {}", schemas_advice()));
+
+        let short: Vec<_> =
+            topics.iter().filter_map(|it| Some((&it.name, tombstones::short_retention_ms(image, it)?))).collect();
+        if let Some((first, retention_ms)) = short.first() {
+            self.add(skip::TOMBSTONES, short.iter().map(|(name, _)| String::clone(name)), |all| {
+                format!("the source removes tombstones early in {all}: {}", tombstones::advice(first, *retention_ms))
+            });
+        }
     }
 
     /// `acls` are all that this cluster has, or will have. With `is_closed`, it denies what no ACL allows.

@@ -21,10 +21,11 @@ pub const TRANSACTIONS: &str = "transactions";
 pub const QUEUES: &str = "queues";
 pub const GROUPS_CLAIM: &str = "groups-claim";
 pub const BACKUP: &str = "backup";
+pub const TOMBSTONES: &str = "tombstones";
 /// Followed by a group's id.
 const GROUP: &str = "group:";
 
-const ALL: [&str; 15] = [
+const ALL: [&str; 16] = [
     ACLS,
     WRITE_DENIALS,
     QUOTAS,
@@ -40,6 +41,7 @@ const ALL: [&str; 15] = [
     QUEUES,
     GROUPS_CLAIM,
     BACKUP,
+    TOMBSTONES,
 ];
 
 /// The items that are left out.

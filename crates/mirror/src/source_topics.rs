@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_metadata::image::MirrorTopic;
+use stream_types::mirror::FailureCause;
 use stream_types::{Monotonic, Uuid};
 
 /// A Kafka broker that has just started knows no topic for a moment.
 const MISSING_WAIT: Duration = Duration::from_secs(5);
 
-pub(crate) const RECREATED: &str = "the topic was deleted in the source, and created again";
+const RECREATED: &str = FailureCause::Recreated.phrase();
 
 /// Since when the source denies knowing each topic.
 #[derive(Debug, Default)]

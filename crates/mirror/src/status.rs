@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use stream_metadata::config_def::{StaticConfig, effective_topic_config};
-use stream_metadata::controller::mirror::NEEDS_NEW_COPY;
 use stream_metadata::image::MirrorTopic;
 use stream_metadata::{MetadataImage, TopicImage};
-use stream_types::mirror::MirrorState;
-use stream_types::{Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::mirror::{FailureCause, MirrorState};
+use stream_types::{Offset, PartitionIndex, ProblemKind, Uuid, WallMillis};
 
-use crate::api::{Finding, GroupStatus, NOT_DEMOTED, PartitionStatus, RESTORED, Status, TRUNCATED, TopicStatus};
+use crate::api::{Finding, GroupStatus, NOT_DEMOTED, PartitionStatus, Status, TopicStatus};
 use crate::peer::Role;
-use crate::source_topics::RECREATED;
-use crate::{ClusterProgress, Survey};
+use crate::{ClusterProgress, Survey, tombstones};
 
 /// An error of a partition is a problem from this lag on. An election in the source takes less.
 pub(crate) const STALLED_MILLIS: i64 = 10_000;
@@ -151,23 +149,24 @@ impl Round {
             status.differences.clone_from(&self.differences);
             status.problems.extend(self.groups.iter().filter_map(split_group));
             status.notes.extend(self.local_error.iter().map(|error| {
-                Finding::new("mirror-waiting", "", format!("the copying of group offsets waits: {error}"))
+                Finding::of(&ProblemKind::MirrorWaiting, "", format!("the copying of group offsets waits: {error}"))
             }));
-            status
-                .problems
-                .extend(self.source_error.iter().map(|error| Finding::new("mirror-source", "", error.clone())));
-            status
-                .problems
-                .extend(self.errors.iter().map(|(name, error)| Finding::new("mirror-incomplete", name, error.clone())));
-            status.notes.extend(
-                (!self.skipped.is_empty())
-                    .then(|| Finding::new("mirror-skipped", "", format!("not copied: {}", self.skipped.join("; ")))),
+            status.problems.extend(
+                self.source_error.iter().map(|error| Finding::of(&ProblemKind::MirrorSource, "", error.clone())),
             );
+            status.problems.extend(
+                self.errors
+                    .iter()
+                    .map(|(name, error)| Finding::of(&ProblemKind::MirrorIncomplete, name, error.clone())),
+            );
+            status.notes.extend((!self.skipped.is_empty()).then(|| {
+                Finding::of(&ProblemKind::MirrorSkipped, "", format!("not copied: {}", self.skipped.join("; ")))
+            }));
         }
         let source_error = self.source_error.as_ref().filter(|_| !image.is_mirroring());
         if let Some(error) = source_error.or(self.watch_error.as_ref()) {
-            status.notes.push(Finding::new(
-                "mirror-waiting",
+            status.notes.push(Finding::of(
+                &ProblemKind::MirrorWaiting,
                 "",
                 format!("late records in the source would go unnoticed: {error}"),
             ));
@@ -175,8 +174,8 @@ impl Round {
         if status.all && !self.writable_topics.is_empty() {
             let (first, rest) = self.writable_topics.split_at(self.writable_topics.len().min(10));
             let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-            status.notes.push(Finding::new(
-                "mirror-writable-topics",
+            status.notes.push(Finding::of(
+                &ProblemKind::MirrorWritableTopics,
                 "",
                 format!("not mirrors, and writable here: {}{more}", first.join(", ")),
             ));
@@ -190,8 +189,12 @@ impl Round {
         for (topic, mirror) in mirrors {
             let described = self.topic(image, topic, mirror);
             status.problems.extend(self.problem(topic, mirror, is_source_restored));
-            let second_copy = self.progress.second_copy(image, topic);
-            status.problems.extend(second_copy.map(|message| Finding::new("mirror-incomplete", &topic.name, message)));
+            if let Some(mut message) = self.progress.second_copy(image, topic) {
+                if let Some(retention_ms) = tombstones::retention_ms(image, config, &topic.name) {
+                    message = format!("{message}; {}", tombstones::advice(&topic.name, retention_ms));
+                }
+                status.problems.push(Finding::of(&ProblemKind::MirrorIncomplete, &topic.name, message));
+            }
             let retention =
                 described.lag_ms.and_then(|lag| retention_ms(image, config, &topic.name).filter(|ms| lag > ms / 2));
             status.notes.extend(retention.map(|ms| near_retention(&described, ms)));
@@ -211,7 +214,7 @@ impl Round {
             "the source has lost {all}, so this cluster keeps the only copy until the source deletes later records; read them here, \
              or switch to this cluster"
         );
-        Some(Finding::new("mirror-last-copy", &topic.name, message))
+        Some(Finding::of(&ProblemKind::MirrorLastCopy, &topic.name, message))
     }
 
     fn topic(&self, image: &MetadataImage, topic: &TopicImage, mirror: &MirrorTopic) -> TopicStatus {
@@ -290,21 +293,21 @@ impl Round {
                 let unshared = self.unshared.get(&topic.id).map_or(UNCOUNTED.to_owned(), |Unshared { here, there }| {
                     format!("; by their offsets, {here} records are only here, and {there} only in the source")
                 });
-                let advice = failure_advice(name, &mirror.reason, is_source_restored);
+                let advice = failure_advice(name, mirror.cause(), is_source_restored);
                 let message = format!("the mirror of {name} has failed, and keeps its records: {}{unshared}; {advice}", mirror.reason);
-                Some(Finding::new("mirror-failed", name, message))
+                Some(Finding::of(&ProblemKind::MirrorFailed, name, message))
             }
             MirrorState::Promoted => self.late_records.get(&topic.id).map(|count| {
                 let message = format!("{name} is promoted, but the source has records that are not here (it has grown by {count} since): stop its producers there, unless you have failed over to it again");
-                Finding::new("mirror-late-records", name, message)
+                Finding::of(&ProblemKind::MirrorLateRecords, name, message)
             }),
             state if state.is_copying() && self.source_error.is_none() && !self.errors.contains_key(name) => {
                 let reports = topic.partitions.keys().filter_map(|index| self.progress.get(topic, *index));
                 if let Some((index, missing)) = reports.clone().find_map(|it| Some((it.partition, it.missing?))) {
-                    return Some(Finding::new("mirror-incomplete", name, format!("{name}-{index} {}", missing_records(name, missing))));
+                    return Some(Finding::of(&ProblemKind::MirrorIncomplete, name, format!("{name}-{index} {}", missing_records(name, missing))));
                 }
                 let (index, error) = reports.filter(|it| it.lag_ms >= STALLED_MILLIS).find_map(|it| Some((it.partition, it.error.as_ref()?)))?;
-                Some(Finding::new("mirror-stalled", name, format!("{name}-{index} is not being copied: {error}")))
+                Some(Finding::of(&ProblemKind::MirrorStalled, name, format!("{name}-{index} is not being copied: {error}")))
             }
             _ => None,
         }
@@ -316,7 +319,7 @@ fn near_retention(topic: &TopicStatus, retention_ms: i64) -> Finding {
     let message = format!(
         "the mirror of {name} is {lag} s behind, and the source deletes records after {retention} s: raise retention.ms there"
     );
-    Finding::new("mirror-near-retention", name, message)
+    Finding::of(&ProblemKind::MirrorNearRetention, name, message)
 }
 
 fn missed(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
@@ -327,7 +330,7 @@ fn missed(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
         "the source deleted {count} records of {name} before they were copied, such as offsets {start} to {} of partition {index}",
         end.plus(-1)
     );
-    Some(Finding::new("mirror-missed-records", name, message))
+    Some(Finding::of(&ProblemKind::MirrorMissedRecords, name, message))
 }
 
 /// What is wrong with a partition of the topic `name` that lacks these offsets.
@@ -345,32 +348,28 @@ pub fn copy_again_advice(name: &str) -> String {
 }
 
 /// No step that it names deletes a record.
-fn failure_advice(name: &str, reason: &str, is_source_restored: bool) -> String {
-    if reason.contains(RESTORED) {
-        format!(
-            "if the clients stay in the source, 'mirror start --all' resumes the topics of which it has lost nothing, and {}. To go on \
-             here instead, stop its producers, run 'mirror promote --all --force', and have it rejoin, which sets aside what only it has",
+fn failure_advice(name: &str, cause: Option<FailureCause>, is_source_restored: bool) -> String {
+    match cause {
+        Some(FailureCause::Restored) => format!(
+            "if the clients stay in the source, 'mirror start --all' resumes the topics of which it has lost \
+             nothing, and {}. To go on here instead, stop its producers, run 'mirror promote --all --force', and \
+             have it rejoin, which sets aside what only it has",
             copy_again_advice(name)
-        )
-    } else if reason.contains(TRUNCATED) {
-        format!(
-            "a restore of this cluster can cause that too. {}; 'mirror promote {name} --force' makes it writable without what only \
-             the source has",
+        ),
+        Some(FailureCause::Truncated) => format!(
+            "a restore of this cluster can cause that too. {}; 'mirror promote {name} --force' makes it writable \
+             without what only the source has",
             copy_again_advice(name)
-        )
-    } else if is_source_restored {
-        format!(
+        ),
+        _ if is_source_restored => format!(
             "the source was restored, so this may be the only copy: 'mirror promote {name} --force' makes it writable"
-        )
-    } else if reason == RECREATED {
-        format!("'mirror start {name}' sets them aside, and copies the new topic")
-    } else if reason.contains(NEEDS_NEW_COPY) {
-        new_copy_advice(name)
-    } else {
-        format!(
-            "'mirror start {name}' retries, and 'mirror promote {name} --force' makes it writable without what only the source has; \
-             deleting it destroys what is only here"
-        )
+        ),
+        Some(FailureCause::Recreated) => format!("'mirror start {name}' sets them aside, and copies the new topic"),
+        Some(FailureCause::NeedsNewCopy) => new_copy_advice(name),
+        None => format!(
+            "'mirror start {name}' retries, and 'mirror promote {name} --force' makes it writable without what only \
+             the source has; deleting it destroys what is only here"
+        ),
     }
 }
 
@@ -382,7 +381,7 @@ fn split_group(group: &GroupStatus) -> Option<Finding> {
             "group '{id}' was used here, so its offsets are not copied, but it goes on in the source: stop it there, or stop it here \
              and run 'hanzo-stream mirror resume {id}'"
         );
-        Finding::new("mirror-group-split", id, message)
+        Finding::of(&ProblemKind::MirrorGroupSplit, id, message)
     })
 }
 

@@ -8,6 +8,9 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use stream_codec::batch::RecordHeader;
 
+/// A difference shows so much of a key.
+const KEY_BYTES_MAX: usize = 256;
+
 /// A record as a consumer gets it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
@@ -66,9 +69,26 @@ impl Comparison {
 
     /// The first key whose last values differ. Records that were written meanwhile may still explain it.
     pub fn differing_key(&self) -> Option<String> {
-        let [source, own] = self.last_values.values().filter(|[source, own]| source != own).min()?;
+        self.first_key(|[source, own]| source != own)
+    }
+
+    /// The first key that has a value here, and none in the source.
+    pub fn kept_key(&self) -> Option<String> {
+        self.first_key(|[source, own]| source.is_none() && own.is_some())
+    }
+
+    fn first_key(&self, differs: impl Fn([Option<i64>; 2]) -> bool) -> Option<String> {
+        let differing = self.last_values.iter().filter(|(_, offsets)| differs(**offsets));
+        let (key, [source, own]) = differing.min_by_key(|(_, offsets)| **offsets)?;
+
+        let shown = key[..key.len().min(KEY_BYTES_MAX)].escape_ascii();
+        let rest = if key.len() > KEY_BYTES_MAX { "..." } else { "" };
         let describe = |last: &Option<i64>| last.map_or("absent".to_owned(), |offset| format!("at offset {offset}"));
-        Some(format!("a key's last value is {} in the source, and {} here", describe(source), describe(own)))
+        Some(format!(
+            "a key's last value is {} in the source, and {} here: the key is \"{shown}{rest}\"",
+            describe(source),
+            describe(own)
+        ))
     }
 }
 
@@ -96,8 +116,9 @@ mod tests {
     fn a_key_that_the_source_has_deleted_differs_unless_its_tombstone_is_here() {
         let mut comparison = Comparison::new(true);
         comparison.add(None, Some(&record(0, Some("value")))).unwrap();
-        let difference = "a key's last value is absent in the source, and at offset 0 here";
+        let difference = "a key's last value is absent in the source, and at offset 0 here: the key is \"key\"";
         assert_eq!(comparison.differing_key().as_deref(), Some(difference));
+        assert_eq!(comparison.kept_key().as_deref(), Some(difference));
 
         comparison.add(None, Some(&record(1, None))).unwrap();
         assert_eq!(comparison.differing_key(), None);

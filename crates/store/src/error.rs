@@ -6,6 +6,8 @@ use std::error::Error;
 use std::fmt::Display;
 use std::time::Duration;
 
+use stream_types::ProblemKind;
+
 /// The longest text that is taken from a library's error (characters).
 const REASON_CHARACTERS_MAX: usize = 200;
 pub(crate) const STATUS_PREFIX: &str = "status code: ";
@@ -183,19 +185,21 @@ impl StoreError {
     }
 
     /// The kind of its finding in `cluster status`.
-    pub fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> ProblemKind {
         match self {
-            StoreError::NotFound { .. } | StoreError::Damaged { .. } | StoreError::Lost { .. } => "store-object",
-            StoreError::Other(_) | StoreError::NoController => "store-task",
-            StoreError::Denied { .. } => "store-denied",
+            StoreError::NotFound { .. } | StoreError::Damaged { .. } | StoreError::Lost { .. } => {
+                ProblemKind::StoreObject
+            }
+            StoreError::Other(_) | StoreError::NoController => ProblemKind::StoreTask,
+            StoreError::Denied { .. } => ProblemKind::StoreDenied,
             StoreError::NoBucket { .. } | StoreError::NoDirectory { .. } | StoreError::OwnerMissing { .. } => {
-                "store-missing"
+                ProblemKind::StoreMissing
             }
-            StoreError::Timeout { .. } | StoreError::Unavailable { .. } => "store-unavailable",
+            StoreError::Timeout { .. } | StoreError::Unavailable { .. } => ProblemKind::StoreUnavailable,
             StoreError::OtherCluster { .. } | StoreError::Superseded { .. } | StoreError::NotWriter { .. } => {
-                "store-owner"
+                ProblemKind::StoreOwner
             }
-            StoreError::NoCreateIfAbsent { .. } => "store-unsupported",
+            StoreError::NoCreateIfAbsent { .. } => ProblemKind::StoreUnsupported,
         }
     }
 

@@ -12,6 +12,7 @@ use object_store::PutMode;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use stream_remote::claim::publishes;
+use stream_types::ProblemKind;
 use tokio::time::Instant;
 
 use crate::claim::Cluster;
@@ -73,6 +74,12 @@ impl Store {
         Box::pin(self.check(false)).await
     }
 
+    /// The time since the last check began, if it succeeded: evidence that the store worked then.
+    pub fn last_success_age(&self) -> Option<Duration> {
+        let last = self.shared.ownership.last.lock();
+        last.as_ref().filter(|last| last.result.is_ok()).map(|last| last.began.elapsed())
+    }
+
     /// As [`Store::check_owner`], but usually without a request.
     pub(crate) async fn check_owner_recently(&self) -> Result<(), StoreError> {
         let is_recent = |last: &Check| last.result.is_ok() && last.began.elapsed() < CHECK_RECENT;
@@ -96,7 +103,8 @@ impl Store {
     /// Whether the last check has found that another cluster, or another copy of this one, has the store.
     pub fn has_other_owner(&self) -> bool {
         let last = self.shared.ownership.last.lock();
-        last.as_ref().is_some_and(|last| last.result.as_ref().is_err_and(|error| error.kind() == "store-owner"))
+        last.as_ref()
+            .is_some_and(|last| last.result.as_ref().is_err_and(|error| error.kind() == ProblemKind::StoreOwner))
     }
 
     /// The time since this process last renewed the claim.

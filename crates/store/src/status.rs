@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_types::WallMillis;
+use stream_types::{ProblemKind, WallMillis};
 use tokio::time::Instant;
 
 use crate::error::StoreError;
@@ -61,7 +61,7 @@ impl Task {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreProblem {
     /// See [`StoreError::kind`].
-    pub kind: &'static str,
+    pub kind: ProblemKind,
     /// The store's URL, or the task and its subject.
     pub name: String,
     /// One line.
@@ -71,7 +71,7 @@ pub struct StoreProblem {
 }
 
 /// The kind and the name of a problem.
-type Cause = (&'static str, String);
+type Cause = (ProblemKind, String);
 
 #[derive(Debug, Default)]
 pub(crate) struct Status(Mutex<State>);
@@ -90,6 +90,8 @@ struct Failure {
     message: String,
     error: StoreError,
     at: Instant,
+    /// When the subject began to fail.
+    since: Instant,
     /// False after a single transient error, which S3 returns routinely, or a single claim that a new controller does not show yet.
     is_confirmed: bool,
 }
@@ -139,6 +141,16 @@ impl Store {
         self.shared.status.0.lock().errors[task as usize]
     }
 
+    /// How long this process has been unable to use the store at all, if it is.
+    pub fn inaccessible_for(&self) -> Option<Duration> {
+        let mut state = self.shared.status.0.lock();
+        state.expire(Instant::now());
+
+        let of_url = |failure: &&Failure| failure.cause.1 == self.url().to_string();
+        let failures = state.failures.values().filter(|it| it.is_confirmed && it.cause.0.is_store_access());
+        failures.filter(of_url).map(|failure| failure.since.elapsed()).max()
+    }
+
     /// The causes of current failures.
     pub fn problems(&self) -> Vec<StoreProblem> {
         self.shared.status.0.lock().problems(Instant::now())
@@ -162,8 +174,15 @@ impl State {
         }
         let is_confirmed =
             is_repeated || !matches!(error, StoreError::Unavailable { .. } | StoreError::NotWriter { .. });
-        let failure =
-            Failure { cause: cause.clone(), message: message.clone(), error: error.clone(), at: now, is_confirmed };
+        let since = self.failures.get(&key).map_or(now, |earlier| earlier.since);
+        let failure = Failure {
+            cause: cause.clone(),
+            message: message.clone(),
+            error: error.clone(),
+            at: now,
+            since,
+            is_confirmed,
+        };
         if let Some(before) = self.failures.insert(key, failure) {
             self.resolve(&before.cause);
         }
@@ -224,7 +243,7 @@ impl State {
         let confirmed = self.failures.values().filter(|failure| failure.is_confirmed);
         let causes: BTreeMap<&Cause, &Failure> = confirmed.map(|failure| (&failure.cause, failure)).collect();
         let problem = |(cause, failure): (&Cause, &Failure)| StoreProblem {
-            kind: cause.0,
+            kind: cause.0.clone(),
             name: cause.1.clone(),
             message: failure.message.clone(),
             error: failure.error.clone(),
@@ -249,7 +268,7 @@ mod tests {
         assert_eq!(warned, [false, false, true, false, false]);
         assert_eq!((state.problems(now).len(), state.errors[Task::Tier as usize]), (1, 5));
         assert_eq!(state.succeed(Task::Tier, "t-0"), None);
-        assert_eq!(state.succeed(Task::Tier, "t-1"), Some(("store-unavailable", "s3://b".to_owned())));
+        assert_eq!(state.succeed(Task::Tier, "t-1"), Some((ProblemKind::StoreUnavailable, "s3://b".to_owned())));
         assert_eq!(state.problems(now), []);
     }
 

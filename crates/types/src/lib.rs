@@ -8,6 +8,7 @@ mod error_code;
 mod id;
 mod in_flight;
 mod iso_duration;
+mod problem_kind;
 mod store_claim;
 mod tiered;
 mod time;
@@ -30,6 +31,7 @@ pub use id::{
 };
 pub use in_flight::InFlight;
 pub use iso_duration::parse_iso_duration;
+pub use problem_kind::{ProblemKind, Severity};
 pub use store_claim::StoreClaim;
 pub use tiered::{ManifestId, TieredRange};
 pub use time::{Monotonic, Now, WallMillis};

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{LeaderEpoch, Offset, TopicPartition, Uuid, WallMillis};
 
+/// Copying the existing records of a compacted partition may take this long, however short `delete.retention.ms` is.
+pub const COPY_WINDOW_MILLIS_MIN: i64 = 10_000;
+
 /// The state of a topic that is, or was, part of a mirror. The numbers are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MirrorState {
@@ -58,6 +61,39 @@ impl MirrorState {
     /// Whether leaders report their log ends for a promotion.
     pub fn is_stopping(self) -> bool {
         matches!(self, MirrorState::Stopping | MirrorState::Forcing)
+    }
+}
+
+/// Why a mirror topic has failed, as far as decisions depend on it.
+///
+/// The metadata stores only a sentence, and earlier releases search it for these phrases. They must never change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FailureCause {
+    /// The source has another history now.
+    Restored,
+    /// The logs have diverged.
+    Truncated,
+    /// The source has another topic of that name.
+    Recreated,
+    /// A partition could only be copied again, and must keep its records.
+    NeedsNewCopy,
+}
+
+impl FailureCause {
+    /// The cause in a stored reason, if it has one.
+    pub fn parse(reason: &str) -> Option<FailureCause> {
+        use FailureCause::*;
+        [Restored, Truncated, Recreated, NeedsNewCopy].into_iter().find(|cause| reason.contains(cause.phrase()))
+    }
+
+    /// What the reason of every such failure contains.
+    pub const fn phrase(self) -> &'static str {
+        match self {
+            FailureCause::Restored => "the source was restored from a backup, or has recovered its metadata",
+            FailureCause::Truncated => "the source was truncated",
+            FailureCause::Recreated => "the topic was deleted in the source, and created again",
+            FailureCause::NeedsNewCopy => "it has to be copied again",
+        }
     }
 }
 
@@ -149,4 +185,29 @@ pub struct OffsetChange {
     pub expected: Option<Offset>,
     /// `None` deletes the offset.
     pub new: Option<GroupOffset>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FailureCause::{self, *};
+
+    #[test]
+    fn the_reasons_that_releases_have_stored_keep_their_causes() {
+        let released = [
+            ("the source was restored from a backup, or has recovered its metadata", Some(Restored)),
+            ("partition 2: the source was restored from a backup, or has recovered its metadata", Some(Restored)),
+            (
+                "partition 0: the source was truncated to offset 4, and this cluster has records up to 9",
+                Some(Truncated),
+            ),
+            ("the topic was deleted in the source, and created again", Some(Recreated)),
+            ("partition 1: it has to be copied again, but tiered storage, the archive or", Some(NeedsNewCopy)),
+            ("the topic was deleted in the source", None),
+            ("partition 0: it got records here before it became a mirror", None),
+            ("", None),
+        ];
+        for (reason, cause) in released {
+            assert_eq!(FailureCause::parse(reason), cause, "{reason}");
+        }
+    }
 }

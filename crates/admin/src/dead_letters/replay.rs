@@ -198,12 +198,18 @@ async fn send(
 ) -> Result<(), AdminError> {
     let bar = selection.bar(total);
     let mut reader = Reader::new(notes.client, selection, notes.range, indicatif::ProgressBar::hidden()).await?;
-    let failed = |sent: u64| format!("replaying dead letters, after {sent} of {total}");
+    let failed = |Sender { sent, unconfirmed, .. }: &Sender<'_>| match unconfirmed {
+        0 => format!("replaying dead letters, after {sent} of {total}"),
+        _ => format!(
+            "replaying dead letters, after {sent} of {total} ({unconfirmed} more may be stored, and the next replay \
+             sends them again)"
+        ),
+    };
     let (mut noted, mut duplicates) = (0, notes.due.earlier.clone());
     while let Some(letters) = reader.next().await? {
         for letter in letters.iter().filter(|letter| duplicates.insert(letter) && notes.due.has(letter)) {
             let added = sender.add(letter).await;
-            added.tried(|| failed(sender.sent))?;
+            added.tried(|| failed(sender))?;
         }
         bar.set_position(sender.sent);
         if sender.has_given_up() {
@@ -217,7 +223,7 @@ async fn send(
     }
     if !sender.has_given_up() {
         let flushed = sender.flush().await;
-        flushed.tried(|| failed(sender.sent))?;
+        flushed.tried(|| failed(sender))?;
     }
     bar.finish_and_clear();
     Ok(())

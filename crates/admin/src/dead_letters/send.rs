@@ -29,6 +29,8 @@ pub(super) struct Sender<'a> {
     chunk: Vec<Item>,
     chunk_bytes: usize,
     pub(super) sent: u64,
+    /// Records that were sent, and neither acknowledged nor rejected.
+    pub(super) unconfirmed: u64,
     /// Partition and offset of the rejected dead letters.
     pub(super) refused: Vec<(i32, i64)>,
     /// Which letter was refused first, and why.
@@ -50,6 +52,7 @@ struct Item {
 #[derive(Debug)]
 struct Attempt {
     stored: u64,
+    unconfirmed: u64,
     /// Those that were not stored, and the first reason.
     failed: Option<(Vec<Item>, ClientError)>,
 }
@@ -67,6 +70,7 @@ impl<'a> Sender<'a> {
             chunk: Vec::new(),
             chunk_bytes: 0,
             sent: 0,
+            unconfirmed: 0,
             refused: Vec::new(),
             first_refusal: None,
             done: BTreeMap::new(),
@@ -106,6 +110,7 @@ impl<'a> Sender<'a> {
             }
             let attempt = attempt(self.client, part).await?;
             self.sent += attempt.stored;
+            self.unconfirmed += attempt.unconfirmed;
             let Some((mut failed, error)) = attempt.failed else { continue };
             if !is_about_records(&error) {
                 return Err(error);
@@ -159,11 +164,14 @@ async fn attempt(client: &Client, items: Vec<Item>) -> Result<Attempt, ClientErr
     }
     let flushed = producer.flush().await;
     let Err(error) = flushed.and(result) else {
-        return Ok(Attempt { stored: items.len() as u64, failed: None });
+        return Ok(Attempt { stored: items.len() as u64, unconfirmed: 0, failed: None });
     };
     let count = items.len();
-    let failed = not_stored(items, &deliveries.lock());
-    Ok(Attempt { stored: (count - failed.len()) as u64, failed: Some((failed, error)) })
+    let deliveries = deliveries.lock();
+    let failed = not_stored(items, &deliveries);
+    let in_doubt = deliveries.iter().filter(|delivery| delivery.may_be_stored);
+    let unconfirmed = in_doubt.map(|delivery| u64::from(delivery.records.unsigned_abs())).sum();
+    Ok(Attempt { stored: (count - failed.len()) as u64, unconfirmed, failed: Some((failed, error)) })
 }
 
 /// The records that no successful delivery held.
@@ -202,6 +210,7 @@ mod tests {
             result: if is_stored { Ok(0) } else { Err(ClientError::refused("x", ErrorCode::InvalidRecord)) },
             records,
             bytes: 0,
+            may_be_stored: false,
             sent_at: Vec::new(),
             numbers: (1, 1),
         };

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_client::{Finding, Topic};
+use stream_types::ProblemKind;
 
-use super::problem::kind::{BROKER_DOWN, FAILED_LOG_DIRECTORY, HUNG_LOG_DIRECTORY, OFFLINE_PARTITION};
+use super::nodes::Unresponsive;
 use super::problem::{Explains, Problem};
 use crate::moving::Moving;
 use crate::text::{list, partitions};
@@ -57,18 +58,22 @@ impl PartitionFacts {
 enum State {
     Offline,
     UnderMinIsr,
+    /// The leader or a member of the ISR does not respond, and has not been replaced.
+    Stalled,
     UnderReplicated,
     /// A replica is in the ISR, and cannot be elected.
     OfflineReplica,
 }
 
 impl State {
-    const ALL: [State; 4] = [State::Offline, State::UnderMinIsr, State::UnderReplicated, State::OfflineReplica];
+    const ALL: [State; 5] =
+        [State::Offline, State::UnderMinIsr, State::Stalled, State::UnderReplicated, State::OfflineReplica];
 
     fn label(self) -> &'static str {
         match self {
             State::Offline => "offline",
             State::UnderMinIsr => "under min ISR, refusing acks=all",
+            State::Stalled => "failing acks=all",
             State::UnderReplicated => "under-replicated",
             State::OfflineReplica => "with an offline replica",
         }
@@ -97,9 +102,9 @@ pub(super) fn add_findings(problems: &mut Vec<Problem>, findings: Vec<(i32, Find
     let mut reported = Reported::default();
     let mut links = Vec::new();
     for (broker, finding) in findings {
-        if finding.kind == Finding::UNDER_MIN_ISR {
+        if finding.kind == ProblemKind::UnderMinIsr {
             reported.under_min_isr.extend(finding.partitions);
-        } else if finding.kind == Finding::INTER_BROKER_CONNECTION {
+        } else if finding.kind == ProblemKind::InterBrokerConnection {
             let is_down = |problem: &&mut Problem| {
                 matches!(problem.explains, Explains::Broker(_)) && problem.name == finding.name
             };
@@ -107,12 +112,16 @@ pub(super) fn add_findings(problems: &mut Vec<Problem>, findings: Vec<(i32, Find
                 Some(down) => down.partitions.extend(finding.partitions),
                 None => links.push((broker, finding)),
             }
-        } else if finding.kind == HUNG_LOG_DIRECTORY
-            && let Some(fenced) =
-                problems.iter_mut().find(|one| one.kind == BROKER_DOWN && one.explains == Explains::Broker(broker))
+        } else if finding.kind == ProblemKind::HungLogDirectory
+            && let Some(fenced) = problems
+                .iter_mut()
+                .find(|one| one.kind == ProblemKind::BrokerDown && one.explains == Explains::Broker(broker))
         {
-            (fenced.kind, fenced.name, fenced.message) = (finding.kind, finding.name, finding.message);
-        } else if finding.kind == FAILED_LOG_DIRECTORY
+            // The broker has had itself fenced for it.
+            let partitions = std::mem::take(&mut fenced.partitions);
+            let hung = Problem::new(finding.kind, finding.name, finding.message);
+            *fenced = Problem { partitions, explains: fenced.explains, ..hung };
+        } else if finding.kind == ProblemKind::FailedLogDirectory
             && let Some(failed) = problems
                 .iter_mut()
                 .find(|one| one.explains == Explains::OfflineReplicas(broker) && one.name == finding.name)
@@ -139,7 +148,7 @@ fn merge(problems: &mut Vec<Problem>, finding: Finding) {
         Some(known) => known.partitions.extend(finding.partitions),
         None => problems.push(Problem {
             partitions: finding.partitions.into_iter().collect(),
-            ..Problem::new(&finding.kind, finding.name, finding.message)
+            ..Problem::new(finding.kind, finding.name, finding.message)
         }),
     }
 }
@@ -149,8 +158,9 @@ pub(super) fn add_partitions(
     problems: &mut Vec<Problem>,
     partitions: &[PartitionFacts],
     under_min_isr: &BTreeSet<String>,
+    unresponsive: &Unresponsive,
 ) {
-    let symptoms = symptoms(partitions, under_min_isr);
+    let symptoms = symptoms(partitions, under_min_isr, unresponsive);
     let mut unexplained: BTreeMap<(State, Vec<i32>), Vec<&Symptom<'_>>> = BTreeMap::new();
     for symptom in &symptoms {
         let is_named = problems.iter().any(|problem| problem.partitions.contains(&symptom.name));
@@ -177,18 +187,40 @@ pub(super) fn add_partitions(
     for problem in problems.iter_mut().filter(|problem| !problem.partitions.is_empty()) {
         problem.effects =
             State::ALL.iter().filter_map(|state| effect(*state, &symptoms, &problem.partitions)).collect();
-        let mut stopped = symptoms.iter().filter(|symptom| symptom.state <= State::UnderMinIsr);
-        problem.is_outage = stopped.any(|symptom| problem.partitions.contains(&symptom.name));
+        let mut stopped = symptoms.iter().filter(|symptom| symptom.state <= State::Stalled);
+        problem.is_outage |= stopped.any(|symptom| problem.partitions.contains(&symptom.name));
+    }
+
+    // The metadata hides this outage, so the problem that is ranked first has to state it.
+    let failing = symptoms.iter().filter(|symptom| symptom.state <= State::Stalled).count();
+    if failing > 0
+        && !unresponsive.to_clients.is_empty()
+        && let Some(first) = problems.iter_mut().find(|problem| problem.is_outage)
+    {
+        let all = crate::text::partitions(partitions.len());
+        first.message = format!("writes with acks=all fail on {failing} of {all}; {}", first.message);
     }
 }
 
-fn symptoms<'a>(partitions: &'a [PartitionFacts], under_min_isr: &BTreeSet<String>) -> Vec<Symptom<'a>> {
+fn symptoms<'a>(
+    partitions: &'a [PartitionFacts],
+    under_min_isr: &BTreeSet<String>,
+    unresponsive: &Unresponsive,
+) -> Vec<Symptom<'a>> {
     let symptom = |partition: &'a PartitionFacts| {
         let mut missing = partition.replicas.clone();
         missing.sort_unstable();
         let is_under_min_isr = under_min_isr.contains(&partition.name);
+        let is_stalling = |id: &i32| {
+            let is_leader = partition.leader == Some(*id);
+            (is_leader && unresponsive.to_clients.contains(id)) || unresponsive.to_brokers.contains(id)
+        };
+
         let state = if partition.leader.is_none() {
             State::Offline
+        } else if !is_under_min_isr && partition.isr.iter().any(is_stalling) {
+            missing.retain(|id| is_stalling(id) || !(partition.isr.contains(id) || partition.adding.contains(id)));
+            State::Stalled
         } else if is_under_min_isr || partition.is_under_replicated {
             missing.retain(|id| !partition.isr.contains(id) && !partition.adding.contains(id));
             if is_under_min_isr { State::UnderMinIsr } else { State::UnderReplicated }
@@ -212,19 +244,21 @@ fn problem(state: State, brokers: &[i32], group: &[&Symptom<'_>]) -> Option<Prob
         count => format!("{count} partitions are"),
     };
     let (kind, message) = match state {
-        State::Offline => (OFFLINE_PARTITION, format!("{subject} offline: no replica (on brokers {brokers}) can lead")),
+        State::Offline => {
+            (ProblemKind::OfflinePartition, format!("{subject} offline: no replica (on brokers {brokers}) can lead"))
+        }
         State::UnderMinIsr => (
-            Finding::UNDER_MIN_ISR,
+            ProblemKind::UnderMinIsr,
             format!("{subject} under min ISR until more replicas have caught up: wait, or lower min.insync.replicas"),
         ),
-        State::UnderReplicated => (
-            "under-replicated-partition",
+        State::Stalled | State::UnderReplicated => (
+            ProblemKind::UnderReplicatedPartition,
             format!(
                 "{subject} under-replicated: broker {brokers} is not in sync; if it does not catch up, read its log"
             ),
         ),
         State::OfflineReplica => (
-            "offline-replica",
+            ProblemKind::OfflineReplica,
             format!(
                 "{subject} assigned to a log directory that broker {brokers} does not have, so that broker cannot lead"
             ),
@@ -251,7 +285,7 @@ mod tests {
     use super::*;
 
     fn names(problems: &[Problem]) -> Vec<(&str, &str)> {
-        problems.iter().map(|problem| (problem.kind.as_str(), problem.name.as_str())).collect()
+        problems.iter().map(|problem| (problem.kind.name(), problem.name.as_str())).collect()
     }
 
     /// Topic `t` on brokers 1, 2 and 3, from the leader and the ISR of each partition.
@@ -269,7 +303,10 @@ mod tests {
     }
 
     fn down(id: i32) -> Problem {
-        Problem { explains: Explains::Broker(id), ..Problem::new("broker-down", id.to_string(), String::new()) }
+        Problem {
+            explains: Explains::Broker(id),
+            ..Problem::new(ProblemKind::BrokerDown, id.to_string(), String::new())
+        }
     }
 
     #[test]
@@ -279,13 +316,23 @@ mod tests {
         let added = Reassignment { topic, partition: 3, replicas, adding: vec![2], removing: vec![] };
         let moving = Moving::from([(("t".to_owned(), 3), added)]);
         let mut problems = Vec::new();
-        add_partitions(&mut problems, &PartitionFacts::of(&topics, &moving), &BTreeSet::new());
+        add_partitions(
+            &mut problems,
+            &PartitionFacts::of(&topics, &moving),
+            &BTreeSet::new(),
+            &Unresponsive::default(),
+        );
         assert_eq!(names(&problems), [("offline-partition", "t-2"), ("under-replicated-partition", "t-1")]);
         assert_eq!(problems[1].effects, ["2 partitions under-replicated: t-1, t-4"]);
 
         topics[0].partitions[0].offline = vec![2];
         let mut problems = vec![down(3)];
-        add_partitions(&mut problems, &PartitionFacts::of(&topics, &moving), &BTreeSet::from(["t-3".to_owned()]));
+        add_partitions(
+            &mut problems,
+            &PartitionFacts::of(&topics, &moving),
+            &BTreeSet::from(["t-3".to_owned()]),
+            &Unresponsive::default(),
+        );
         assert_eq!(names(&problems), [("broker-down", "3"), ("under-min-isr", "t-3"), ("offline-replica", "t-0")]);
     }
 
@@ -297,15 +344,27 @@ mod tests {
             &mut problems,
             &PartitionFacts::of(&topics, &Moving::new()),
             &BTreeSet::from(["t-1".to_owned()]),
+            &Unresponsive::default(),
         );
         assert_eq!(names(&problems), [("broker-down", "3"), ("under-replicated-partition", "t-1")]);
         assert_eq!(problems[0].effects.len(), 3);
     }
 
     #[test]
+    fn an_unreachable_follower_stops_writes_only_if_brokers_miss_it_too() {
+        let partitions = PartitionFacts::of(&topic(&[(3, &[1, 2, 3]), (1, &[1, 2, 3]), (1, &[1, 2])]), &Moving::new());
+        for (to_brokers, failing) in [(vec![], 1), (vec![3], 2)] {
+            let mut problems = vec![down(3)];
+            let unresponsive = Unresponsive { to_clients: vec![3], to_brokers };
+            add_partitions(&mut problems, &partitions, &BTreeSet::new(), &unresponsive);
+            assert_eq!(problems[0].message, format!("writes with acks=all fail on {failing} of 3 partitions; "));
+        }
+    }
+
+    #[test]
     fn failed_connections_are_attributed_to_the_broker_that_they_share() {
         let check = |mut problems: Vec<Problem>, links: &[(i32, i32)], expected: (&str, &str)| {
-            let finding = |to: i32| Finding::problem(Finding::INTER_BROKER_CONNECTION, to.to_string(), "");
+            let finding = |to: i32| Finding::new(ProblemKind::InterBrokerConnection, to.to_string(), "");
             add_findings(&mut problems, links.iter().map(|(from, to)| (*from, finding(*to))).collect());
             assert_eq!(names(&problems), [expected]);
         };

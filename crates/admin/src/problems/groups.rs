@@ -3,9 +3,10 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::{HashMap, HashSet};
 
+use stream_types::ProblemKind;
 use stream_types::lag::{LagTrend, TotalLag};
 
-use super::problem::{Problem, kind};
+use super::problem::Problem;
 use super::rank::at;
 use super::symptoms::{LaggingGroup, Symptoms};
 use crate::figure::{count, duration};
@@ -20,7 +21,7 @@ pub(super) fn lost_records(symptoms: &Symptoms) -> impl Iterator<Item = Problem>
     lost.sort_by_key(|group| Reverse(group.lost));
     lost.into_iter().map(|LaggingGroup { group, lost, .. }| {
         let message = format!("group {group} has lost {} records: they were deleted before it read them", count(*lost));
-        Problem::warning(kind::GROUP_LOST_RECORDS, group, message)
+        Problem::new(ProblemKind::GroupLostRecords, group, message)
     })
 }
 
@@ -54,7 +55,7 @@ pub(super) fn falling_behind(symptoms: &Symptoms, about_to_lose: &[Problem]) -> 
         let message = format!("group {name} is falling behind by {rate} records a minute: its lag is {lag}{oldest}");
         Problem {
             effects: Vec::from_iter(deletion(symptoms, group)),
-            ..Problem::warning(kind::GROUP_FALLING_BEHIND, name, message)
+            ..Problem::new(ProblemKind::GroupFallingBehind, name, message)
         }
     });
     problems.collect()
@@ -63,7 +64,7 @@ pub(super) fn falling_behind(symptoms: &Symptoms, about_to_lose: &[Problem]) -> 
 pub(super) fn frequent_rebalances(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
     symptoms.frequent_rebalances.iter().map(|(group, times)| {
         let message = format!("group {group} rebalances frequently: {times} times in the last 5 minutes");
-        Problem::warning(kind::GROUP_REBALANCING, group, message)
+        Problem::new(ProblemKind::GroupRebalancing, group, message)
     })
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use stream_types::ProblemKind;
 
-use super::problem::{Problem, kind};
+use super::problem::Problem;
 
 /// The tokens that one broker has accepted since it started.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -38,7 +39,7 @@ fn note(claim: Option<&str>, brokers: &[String]) -> Problem {
     let noun = if brokers.len() == 1 { "broker" } else { "brokers" };
     let message =
         format!("on {noun} {}, ACLs for Group: principals allow and deny nothing: {cause}", brokers.join(", "));
-    Problem::warning(kind::MISSING_GROUPS_CLAIM, claim.unwrap_or_default(), message)
+    Problem::new(ProblemKind::MissingGroupsClaim, claim.unwrap_or_default(), message)
 }
 
 #[cfg(test)]

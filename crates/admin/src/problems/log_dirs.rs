@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stream_client::{Client, ClientError, ConfigResource, LogDir};
+use stream_types::ProblemKind;
 
-use super::problem::{Explains, Problem, kind};
+use super::problem::{Explains, Problem};
 use crate::error::short_reason;
 use crate::text::bytes;
 
@@ -91,7 +92,7 @@ impl LogDirFacts {
         if let Some(reason) = &self.failure {
             let message =
                 format!("log directory {path} of broker {broker} failed or is missing: {reason}; see the broker's log");
-            let problem = Problem::new(kind::FAILED_LOG_DIRECTORY, path.clone(), message);
+            let problem = Problem::new(ProblemKind::FailedLogDirectory, path.clone(), message);
             return Some(Problem { explains: Explains::OfflineReplicas(*broker), ..problem });
         }
 
@@ -110,7 +111,7 @@ impl LogDirFacts {
 
         Some(Problem {
             partitions: self.partitions.clone(),
-            ..Problem::new(kind::FULL_LOG_DIRECTORY, path.clone(), message)
+            ..Problem::new(ProblemKind::FullLogDirectory, path.clone(), message)
         })
     }
 }
@@ -120,7 +121,7 @@ mod tests {
     use super::*;
 
     fn names(problems: &[Problem]) -> Vec<(&str, &str)> {
-        problems.iter().map(|problem| (problem.kind.as_str(), problem.name.as_str())).collect()
+        problems.iter().map(|problem| (problem.kind.name(), problem.name.as_str())).collect()
     }
 
     #[test]

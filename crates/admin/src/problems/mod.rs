@@ -10,6 +10,8 @@ mod log_dirs;
 mod nodes;
 mod problem;
 mod rank;
+mod replication;
+mod store;
 mod symptoms;
 mod unread;
 
@@ -21,8 +23,8 @@ pub use causes::PartitionFacts;
 pub use groups_claim::TokensSeen;
 pub use log_dirs::{LogDirFacts, LogDirs, Sizes, add_sizes, describe_log_dirs};
 pub use nodes::{has_majority, responds, why_leaderless};
-pub use problem::{Problem, kind};
-pub use rank::{NAMED_MAX, notes, rank};
+pub use problem::Problem;
+pub use rank::{CERTIFICATE_MILLIS, FILLING_SECONDS, NAMED_MAX, notes, rank};
 pub use symptoms::{
     Certificate, Disk, FillingCause, InvalidTopic, LaggingGroup, Note, RefusalKind, Rejection, Symptoms,
 };
@@ -58,16 +60,27 @@ pub struct Diagnosis {
     pub notes: Vec<Problem>,
     /// The number of partitions under min ISR.
     pub under_min_isr: usize,
+    /// The number of partitions that are known to have no leader.
+    pub offline: usize,
 }
 
 impl ClusterFacts {
     /// Finds the causes.
-    pub fn diagnose(self) -> Diagnosis {
-        let mut causes = nodes::problems(&self);
+    pub fn diagnose(mut self) -> Diagnosis {
+        let mut causes = nodes::take_stale_views(&mut self);
+        causes.extend(nodes::problems(&self));
+        store::advise_failover(&mut self.findings, self.brokers, causes.is_empty());
         causes.extend(self.log_dirs.iter().filter_map(LogDirFacts::problem));
-        let reported = causes::add_findings(&mut causes, self.findings);
-        causes::add_partitions(&mut causes, &self.partitions, &reported.under_min_isr);
+
+        let unresponsive = nodes::unresponsive(&self);
+        let single_replicas = replication::single_replicas(&self);
+        let mut reported = causes::add_findings(&mut causes, self.findings);
+        reported.notes.extend(single_replicas);
+
+        causes::add_partitions(&mut causes, &self.partitions, &reported.under_min_isr, &unresponsive);
         causes.extend(self.at_risk.problems());
-        Diagnosis { causes, notes: reported.notes, under_min_isr: reported.under_min_isr.len() }
+
+        let offline = self.partitions.iter().filter(|partition| partition.leader.is_none()).count();
+        Diagnosis { causes, notes: reported.notes, under_min_isr: reported.under_min_isr.len(), offline }
     }
 }

@@ -1,20 +1,62 @@
 //! Brokers that are down, and a metadata quorum that lacks a leader or a voter.
 
 use stream_client::{ClientError, Quorum, QuorumReplica};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, ProblemKind};
 
 use super::ClusterFacts;
-use super::problem::{Explains, Problem, kind};
+use super::problem::{Explains, Problem};
 use crate::text::{list, partitions};
 
 /// How long a voter may not fetch from the leader of the quorum. It normally does so many times a second.
 const SILENCE_MAX_MS: i64 = 10_000;
 
+/// Brokers that do not respond, and that the metadata still counts on.
+#[derive(Debug, Default)]
+pub(super) struct Unresponsive {
+    /// They fail as leaders.
+    pub(super) to_clients: Vec<i32>,
+    /// They also fail as followers.
+    pub(super) to_brokers: Vec<i32>,
+}
+
+pub(super) fn unresponsive(cluster: &ClusterFacts) -> Unresponsive {
+    // A follower that only this client cannot reach delays no record.
+    let has_no_quorum = leaderless(&cluster.quorum).is_some();
+    let links = || cluster.findings.iter().filter(|(_, finding)| finding.kind == ProblemKind::InterBrokerConnection);
+    let is_confirmed = |id: &i32| has_no_quorum || links().any(|(_, finding)| finding.name == id.to_string());
+
+    let to_clients: Vec<i32> = cluster.unreachable.keys().copied().collect();
+    Unresponsive { to_brokers: to_clients.iter().copied().filter(is_confirmed).collect(), to_clients }
+}
+
+/// Returns a problem for each cut-off broker that the facts may come from, and removes what it cannot know.
+pub(super) fn take_stale_views(cluster: &mut ClusterFacts) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    cluster.findings.retain_mut(|(broker, finding)| {
+        if finding.kind != ProblemKind::StaleMetadata {
+            return true;
+        }
+
+        // Metadata in which it is fenced is newer than its own. And if others are unreachable, they are the cause.
+        if cluster.fenced.contains(broker) || !cluster.unreachable.is_empty() {
+            finding.is_problem = false;
+            return true;
+        }
+
+        // It names no leader for its own partitions, although they probably have a new one.
+        cluster.partitions.retain(|partition| partition.leader.is_some() || !partition.offline.contains(broker));
+        let problem = Problem::new(ProblemKind::StaleMetadata, &finding.name, finding.message.clone());
+        problems.push(Problem { is_outage: true, ..problem });
+        false
+    });
+    problems
+}
+
 pub(super) fn problems(cluster: &ClusterFacts) -> Vec<Problem> {
     let (unreachable, quorum) = (&cluster.unreachable, &cluster.quorum);
     let down = |id: &i32| {
         let message = format!("broker {id} is down or unreachable: the controller has fenced it");
-        Problem { explains: Explains::Broker(*id), ..Problem::new(kind::BROKER_DOWN, id.to_string(), message) }
+        Problem { explains: Explains::Broker(*id), ..Problem::new(ProblemKind::BrokerDown, id.to_string(), message) }
     };
     // First, because nobody else repairs anything then.
     let mut problems: Vec<Problem> = leaderless(quorum).into_iter().collect();
@@ -23,11 +65,14 @@ pub(super) fn problems(cluster: &ClusterFacts) -> Vec<Problem> {
         let led = cluster.partitions.iter().filter(|partition| partition.leader == Some(*id)).count();
         let leads = if led == 0 { String::new() } else { format!(", which leads {},", partitions(led)) };
         let message = format!("broker {id}{leads} is unreachable: {reason}");
-        Problem { explains: Explains::Broker(*id), ..Problem::new(kind::BROKER_UNREACHABLE, id.to_string(), message) }
+        Problem {
+            explains: Explains::Broker(*id),
+            ..Problem::new(ProblemKind::BrokerNotReached, id.to_string(), message)
+        }
     }));
     if cluster.brokers == 0 {
         let message = "no broker is available".to_owned();
-        problems.push(Problem::new("no-broker", String::new(), message));
+        problems.push(Problem::new(ProblemKind::NoBroker, String::new(), message));
     }
     let Ok(quorum) = quorum else { return problems };
     let newest = quorum.voters.iter().map(|voter| voter.last_fetch_timestamp).max().unwrap_or(-1);
@@ -39,10 +84,10 @@ pub(super) fn problems(cluster: &ClusterFacts) -> Vec<Problem> {
             let message = format!(
                 "node {id} has a new or restored disk and no vote in the metadata quorum yet: stop no other voter"
             );
-            problems.push(Problem::new("voter-without-vote", id.to_string(), message));
+            problems.push(Problem::new(ProblemKind::VoterWithoutVote, id.to_string(), message));
         } else if newest - voter.last_fetch_timestamp > SILENCE_MAX_MS {
             let message = format!("node {id} of the metadata quorum does not respond");
-            problems.push(Problem::new("silent-voter", id.to_string(), message));
+            problems.push(Problem::new(ProblemKind::SilentVoter, id.to_string(), message));
         }
     }
     // Both disks of a node are voters while one replaces the other.
@@ -57,7 +102,7 @@ fn leaderless(quorum: &Result<Quorum, ClientError>) -> Option<Problem> {
         _ => return None,
     };
     let message = format!("topics, users and configurations cannot be changed, because {reason}");
-    Some(Problem::new("no-quorum-leader", String::new(), message))
+    Some(Problem::new(ProblemKind::NoQuorumLeader, String::new(), message))
 }
 
 /// Whether a voter of a quorum without a leader responds.
@@ -98,7 +143,7 @@ mod tests {
     use super::*;
 
     fn names(problems: &[Problem]) -> Vec<(&str, &str)> {
-        problems.iter().map(|problem| (problem.kind.as_str(), problem.name.as_str())).collect()
+        problems.iter().map(|problem| (problem.kind.name(), problem.name.as_str())).collect()
     }
 
     #[test]

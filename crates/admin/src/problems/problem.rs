@@ -1,45 +1,16 @@
-//! One problem, and the kinds that code branches on.
+//! One problem.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use stream_types::{ProblemKind, Severity};
 
 use super::PartitionFacts;
 
-/// Values of [`Problem::kind`]. Brokers report further ones.
-pub mod kind {
-    pub const OFFLINE_PARTITION: &str = "offline-partition";
-    pub const BROKER_DOWN: &str = "broker-down";
-    pub const BROKER_UNREACHABLE: &str = "broker-not-reached";
-    pub const FULL_LOG_DIRECTORY: &str = "full-log-directory";
-    pub const FAILED_LOG_DIRECTORY: &str = "failed-log-directory";
-    /// A broker that reports this has had itself fenced for it.
-    pub const HUNG_LOG_DIRECTORY: &str = "hung-log-directory";
-    pub const FILLING_LOG_DIRECTORY: &str = "filling-log-directory";
-    pub const NEARLY_FULL_LOG_DIRECTORY: &str = "nearly-full-log-directory";
-    pub const RETENTION_EXCEEDS_DISK: &str = "retention-exceeds-disk";
-    pub const SEGMENTS_DO_NOT_ROLL: &str = "segments-do-not-roll";
-    pub const RECORDS_REFUSED: &str = "records-refused";
-    /// A note, but `cluster status --wait` waits until it is gone.
-    pub const JOINING_NODE: &str = "joining-node";
-    pub const GROUP_LOST_RECORDS: &str = "group-lost-records";
-    pub const GROUP_ABOUT_TO_LOSE_RECORDS: &str = "group-about-to-lose-records";
-    pub const GROUP_FALLING_BEHIND: &str = "group-falling-behind";
-    pub const GROUP_REBALANCING: &str = "group-rebalancing";
-    pub const INVALID_RECORDS: &str = "invalid-records";
-    pub const EXPIRED_CERTIFICATE: &str = "expired-certificate";
-    pub const EXPIRING_CERTIFICATE: &str = "expiring-certificate";
-    pub const CONNECTION_REJECTED: &str = "connection-rejected";
-    pub const AUTHENTICATION_FAILED: &str = "authentication-failed";
-    pub const MISSING_GROUPS_CLAIM: &str = "missing-groups-claim";
-    pub const AUTHORIZATION_DENIED: &str = "authorization-denied";
-}
-
 /// Something that needs an operator.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Problem {
-    /// For scripts, such as `broker-down`.
-    pub kind: String,
+    pub kind: ProblemKind,
     /// The broker, first partition, directory, group, topic or address.
     pub name: String,
     /// One line, in lower case.
@@ -77,17 +48,29 @@ impl Explains {
 }
 
 impl Problem {
-    /// One that makes the cluster unhealthy.
-    pub fn new(kind: &str, name: String, message: String) -> Problem {
-        Problem { kind: kind.to_owned(), name, message, ..Problem::default() }
-    }
-
-    pub(super) fn warning(kind: &str, name: &str, message: String) -> Problem {
-        Problem { is_warning: true, ..Problem::new(kind, name.to_owned(), message) }
+    /// With the severity of its kind.
+    pub fn new(kind: ProblemKind, name: impl Into<String>, message: String) -> Problem {
+        Problem {
+            is_outage: kind.severity() == Severity::Outage,
+            is_warning: kind.severity() == Severity::Warning,
+            kind,
+            name: name.into(),
+            message,
+            partitions: BTreeSet::new(),
+            effects: Vec::new(),
+            explains: Explains::Nothing,
+        }
     }
 
     /// As `cluster status` prints it.
     pub fn as_json(&self) -> Value {
-        json!({"kind": self.kind, "name": self.name, "message": self.message, "partitions": self.partitions})
+        json!({
+            "kind": self.kind.name(),
+            "name": self.name,
+            "message": self.message,
+            "partitions": self.partitions,
+            "next_step": self.kind.next_step(),
+            "manual": self.kind.manual(),
+        })
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::problem::{Problem, kind};
+use stream_types::ProblemKind;
+
+use super::problem::Problem;
 use super::symptoms::{Certificate, InvalidTopic, RefusalKind, Symptoms};
 use super::{groups, groups_claim};
 use crate::figure::{count, duration, minute, size};
@@ -12,33 +14,22 @@ pub const NAMED_MAX: usize = 5;
 /// A disk is nearly full with less than one part in this many free.
 const NEARLY_FULL: u64 = 10;
 /// A disk is reported if it will be full within this time (seconds).
-const FILLING_SECONDS: f64 = 86_400.0;
+pub const FILLING_SECONDS: f64 = 86_400.0;
 /// A certificate is reported if it expires within this time (milliseconds).
-const CERTIFICATE_MILLIS: i64 = 30 * 86_400_000;
+pub const CERTIFICATE_MILLIS: i64 = 30 * 86_400_000;
 /// Invalid records of one topic in five minutes that make a warning. Fewer are a note.
 const INVALID_RECENT_MIN: usize = 10;
-/// These are outages whatever the state of partitions. Until a broker is fenced, it remains the leader of its partitions.
-const OUTAGES: [&str; 7] = [
-    "no-quorum-leader",
-    "no-broker",
-    "stuck-coordinator",
-    kind::BROKER_UNREACHABLE,
-    kind::FULL_LOG_DIRECTORY,
-    kind::FAILED_LOG_DIRECTORY,
-    kind::HUNG_LOG_DIRECTORY,
-];
 
 /// Causes and warnings in one order: outages, then data loss, then the rest.
 pub fn rank(mut causes: Vec<Problem>, symptoms: &Symptoms) -> Vec<Problem> {
-    causes.iter_mut().for_each(|cause| cause.is_outage |= OUTAGES.contains(&cause.kind.as_str()));
     // A damaged log is the cause of an outage of its partition. Its name is `BROKER:PARTITION`.
     let stopped: BTreeSet<String> =
         causes.iter().filter(|cause| cause.is_outage).flat_map(|cause| cause.partitions.clone()).collect();
-    for damaged in causes.iter_mut().filter(|cause| cause.kind == "damaged-log") {
+    for damaged in causes.iter_mut().filter(|cause| cause.kind == ProblemKind::DamagedLog) {
         damaged.is_outage |= damaged.name.split_once(':').is_some_and(|(_, partition)| stopped.contains(partition));
     }
     let about_to_lose: Vec<Problem> =
-        causes.extract_if(.., |cause| cause.kind == kind::GROUP_ABOUT_TO_LOSE_RECORDS).collect();
+        causes.extract_if(.., |cause| cause.kind == ProblemKind::GroupAboutToLoseRecords).collect();
     let falling_behind = groups::falling_behind(symptoms, &about_to_lose);
     let (mut problems, degraded): (Vec<_>, Vec<_>) = causes.into_iter().partition(|cause| cause.is_outage);
     problems.extend(certificates(symptoms, true));
@@ -61,7 +52,8 @@ pub fn notes(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
 
     let mut seen = BTreeSet::new();
     let distinct = symptoms.notes.iter().filter(move |note| seen.insert((&note.kind, &note.topic, &note.cause)));
-    let of_topics = distinct.map(|note| Problem::warning(&note.kind, &note.topic, note.message.clone()));
+    let of_topics =
+        distinct.map(|note| Problem::new(ProblemKind::from_name(&note.kind), &note.topic, note.message.clone()));
 
     of_topics.chain(groups_claim::notes(&symptoms.tokens)).chain(rare)
 }
@@ -84,14 +76,14 @@ fn disks(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
         if let Some(advice) = cause.and_then(|cause| cause.advice.as_ref()) {
             message = format!("{message}: {advice}");
         }
-        Problem::warning(kind::FILLING_LOG_DIRECTORY, path, message)
+        Problem::new(ProblemKind::FillingLogDirectory, path, message)
     });
     let nearly_full =
         symptoms.disks.iter().filter(|disk| disk.free_bytes < disk.total_bytes / NEARLY_FULL).map(|disk| {
             let (free, total) = (size(disk.free_bytes), size(disk.total_bytes));
             let message =
                 format!("log directory {} of broker {} is nearly full: {free} of {total} free", disk.path, disk.broker);
-            Problem::warning(kind::NEARLY_FULL_LOG_DIRECTORY, &disk.path, message)
+            Problem::new(ProblemKind::NearlyFullLogDirectory, &disk.path, message)
         });
     filling.chain(nearly_full)
 }
@@ -99,7 +91,7 @@ fn disks(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
 fn invalid_warning(InvalidTopic { topic, total, .. }: &InvalidTopic, when: &str) -> Problem {
     let records = if *total == 1 { "record" } else { "records" };
     let message = format!("{} {records} for {topic} failed schema validation{when}", count(*total));
-    Problem::warning(kind::INVALID_RECORDS, topic, message)
+    Problem::new(ProblemKind::InvalidRecords, topic, message)
 }
 
 fn invalid_records(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
@@ -112,9 +104,9 @@ fn invalid_records(symptoms: &Symptoms) -> impl Iterator<Item = Problem> {
 /// The latest rejection of each kind, named after its broker.
 fn rejections(symptoms: &Symptoms) -> Vec<Problem> {
     let describe = |refusal: &RefusalKind| match refusal {
-        RefusalKind::Connection => (kind::CONNECTION_REJECTED, "connection rejected"),
-        RefusalKind::Login => (kind::AUTHENTICATION_FAILED, "authentication failed"),
-        RefusalKind::Right { .. } => (kind::AUTHORIZATION_DENIED, "authorization denied"),
+        RefusalKind::Connection => (ProblemKind::ConnectionRejected, "connection rejected"),
+        RefusalKind::Login => (ProblemKind::AuthenticationFailed, "authentication failed"),
+        RefusalKind::Right { .. } => (ProblemKind::AuthorizationDenied, "authorization denied"),
     };
     let mut problems: Vec<Problem> = Vec::new();
     for rejection in &symptoms.rejections {
@@ -126,7 +118,7 @@ fn rejections(symptoms: &Symptoms) -> Vec<Problem> {
         let others = if others > 0 { format!(" (and {} more)", count(others as u64)) } else { String::new() };
         let (address, broker, reason) = (&rejection.address, rejection.broker.to_string(), &rejection.reason);
         let message = format!("{what} for a client at {address} on broker {broker}: {reason}{others}");
-        problems.push(Problem::warning(kind, &broker, message));
+        problems.push(Problem::new(kind, &broker, message));
     }
     problems
 }
@@ -148,10 +140,10 @@ fn certificates(symptoms: &Symptoms, has_expired: bool) -> Vec<Problem> {
         let subject = format!("the certificate of listener {listener} on broker {broker}{others}");
         problems.push(if has_expired {
             let message = format!("{subject} has expired: clients refuse to connect");
-            Problem { is_outage: true, ..Problem::new(kind::EXPIRED_CERTIFICATE, address.clone(), message) }
+            Problem::new(ProblemKind::ExpiredCertificate, address, message)
         } else {
             let message = format!("{subject} expires at {}", at(symptoms.now, left as f64 / 1e3));
-            Problem::warning(kind::EXPIRING_CERTIFICATE, address, message)
+            Problem::new(ProblemKind::ExpiringCertificate, address, message)
         });
     }
     problems
@@ -169,9 +161,9 @@ mod tests {
             certificates: vec![certificate(1000), certificate(-1000)],
             ..Symptoms::default()
         };
-        let ranked = rank(vec![Problem::new(kind::BROKER_DOWN, "2".into(), String::new())], &symptoms);
+        let ranked = rank(vec![Problem::new(ProblemKind::BrokerDown, "2", String::new())], &symptoms);
         assert_eq!(
-            ranked.iter().map(|problem| (problem.kind.as_str(), problem.is_warning)).collect::<Vec<_>>(),
+            ranked.iter().map(|problem| (problem.kind.name(), problem.is_warning)).collect::<Vec<_>>(),
             [
                 ("expired-certificate", false),
                 ("broker-down", false),

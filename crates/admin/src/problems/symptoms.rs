@@ -1,12 +1,15 @@
 //! What brokers know beyond Kafka's APIs: trends, certificates, invalid records and rejected clients. It travels to `cluster status` as JSON,
 //! so every new field needs a default.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stream_client::{Broker, Client, ClientError};
 use stream_types::ErrorCode;
 
 use super::TokensSeen;
+use crate::checklist::Checklist;
 
 /// The facts from which warnings are made, of the whole cluster and as far as one user may see them.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -34,6 +37,9 @@ pub struct Symptoms {
     pub rejections: Vec<Rejection>,
     /// One for each broker. Empty unless `Group:` ACLs exist and every broker has reported its tokens.
     pub tokens: Vec<TokensSeen>,
+    /// Only for `cluster check`: the verdicts of each registered broker, or why they are missing.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub checklists: BTreeMap<i32, Result<Checklist, String>>,
 }
 
 /// The totals of a group.
@@ -149,8 +155,8 @@ impl Symptoms {
     ///
     /// # Errors
     /// When the broker is unreachable, or its response is malformed.
-    pub async fn request(client: &Client, broker: &Broker) -> Result<Symptoms, ClientError> {
-        match client.symptoms(broker).await {
+    pub async fn request(client: &Client, broker: &Broker, sections: &'static str) -> Result<Symptoms, ClientError> {
+        match client.symptoms(broker, sections).await {
             Ok(content) => serde_json::from_slice(&content)
                 .map_err(|_| ClientError::refused(format!("broker {}", broker.id), ErrorCode::CorruptMessage)),
             Err(error) if error.is_unknown_node_message() => Ok(Symptoms::default()),

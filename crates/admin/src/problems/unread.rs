@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 
 use stream_catalog::retention_groups::HoldSettings;
 use stream_client::{Client, ClientError, ConfigResource, FoundOffsets, OffsetSpec, Topic};
-use stream_types::ErrorCode;
 use stream_types::lag::GroupOffsets;
+use stream_types::{ErrorCode, ProblemKind};
 
 use super::log_dirs::Sizes;
-use super::problem::{Problem, kind};
+use super::problem::Problem;
 use crate::error::short_reason;
 use crate::retention::{ConfigLevel, Retention};
 
@@ -77,7 +77,7 @@ impl AtRisk {
                 "group {group} is about to lose records of topic {topic}: it has not read {count}, and retention will soon delete the oldest; \
              raise retention.ms or retention.bytes of the topic, then let the group catch up"
             );
-            Problem::new(kind::GROUP_ABOUT_TO_LOSE_RECORDS, group, message)
+            Problem::new(ProblemKind::GroupAboutToLoseRecords, group, message)
         };
         self.0.into_iter().map(problem).collect()
     }

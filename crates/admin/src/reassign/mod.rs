@@ -8,7 +8,7 @@ mod undo_log;
 
 use std::collections::BTreeSet;
 
-use stream_client::{Client, ClientError, ConfigResource, NewReplicas, Reassignment, ResourceType, Topic};
+use stream_client::{Client, ClientError, ConfigResource, NewReplicas, Reassignment, ResourceType, Target, Topic};
 use stream_types::ErrorCode;
 
 use crate::error::{AdminError, Tried};
@@ -141,6 +141,12 @@ pub async fn begin(client: &Client, moves: &[Move]) -> Result<(), ClientError> {
 
 /// `min.insync.replicas` is capped by the number of replicas, so adding replicas can raise it before they are in sync.
 pub async fn min_isr_warnings(client: &Client, moves: &[Move]) -> Vec<String> {
+    // From this level on, a new replica counts only once it has been in sync.
+    let offered = client.offered_versions(Target::Any).await;
+    if offered.is_ok_and(|offered| offered.hanzo_version() >= Some(5)) {
+        return Vec::new();
+    }
+
     let mut warnings = Vec::new();
     for topic in moves.chunk_by(|one, other| one.topic == other.topic) {
         let Some(growing) = topic.iter().find(|one| one.to.iter().any(|id| !one.from.contains(id))) else { continue };

@@ -136,6 +136,11 @@ impl Broker {
         self.current_epoch.load(Ordering::Relaxed)
     }
 
+    /// Whether this broker is cut off from the controller, and the other nodes may have gone on without it.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.is_isolated.load(Ordering::Relaxed)
+    }
+
     /// Whether this broker is to lead the partition and cannot: its log is not open, or the cluster may have gone on without it.
     /// Clients see it without a leader, and this replica offline.
     pub(crate) fn cannot_lead(&self, topic_id: Uuid, index: PartitionIndex) -> bool {
@@ -144,7 +149,7 @@ impl Broker {
             let partition = image.topics().by_id(topic_id).and_then(|topic| topic.partition(index));
             partition.is_some_and(|partition| partition.leader == Some(self.node_id()))
         };
-        let is_isolated = self.is_isolated.load(Ordering::Relaxed);
+        let is_isolated = self.is_isolated();
         let is_unable = |partition: Arc<Partition>| {
             let silence = self.config.cluster.session_timeout;
             partition.unopened().is_some()

@@ -110,7 +110,8 @@ impl ConsoleAuthenticator {
 
         let user = is_user.then(|| session.principal.to_string());
         let groups = session.principal.groups().unwrap_or_default().to_vec();
-        let address = client_address(&self.broker.config, self.registry.as_deref(), host, is_user);
+        let address =
+            client_address(&self.broker.config, &self.broker.image(), self.registry.as_deref(), host, is_user);
         let pages = Arc::new(Pages { viewer: Viewer { broker: Arc::clone(&self.broker), session }, address });
         Ok(Visit {
             console: Arc::clone(&pages) as Arc<dyn Console>,

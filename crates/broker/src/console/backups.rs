@@ -43,6 +43,8 @@ pub(super) fn describe(pages: &Pages) -> Backups {
         generation: moment.generation,
         brokers: moment.brokers.iter().map(|node| node.get()).collect(),
     }));
+    // Brokers begin their checkpoints in another order than they cut them.
+    backups.checkpoints.sort_by_key(|checkpoint| std::cmp::Reverse(checkpoint.timestamp));
     let kept = catalog.summaries().iter().filter(|backup| backup.writer.generation <= reports.image.store_generation());
     let mut changes: Vec<_> =
         kept.flat_map(|backup| &backup.changes).filter(|it| pages.sees_topic(&it.topic)).collect();

@@ -20,7 +20,7 @@ pub(super) fn describe(pages: &Pages, node: NodeId) -> Option<(BrokerDetails, Ve
     let own = report.and_then(|report| report.broker.as_ref());
     let log_dirs = cluster::log_dirs(&reports);
     let what = match log_dirs.is_empty() {
-        true => "The log directories, sizes, charts and configuration",
+        true => "The disk figures, sizes, charts and configuration",
         false => "The sizes, charts and configuration",
     };
     let details = BrokerDetails {

@@ -4,12 +4,16 @@ use std::net::IpAddr;
 
 use stream_config::{ClientAuth, Endpoint, Listener, ServerConfig};
 use stream_http::console::ClientAddress;
-use stream_metadata::SecurityProtocol;
+use stream_metadata::{MetadataImage, SecurityProtocol};
+
+/// Three bootstrap servers are enough for any cluster.
+const OTHER_BROKERS_MAX: usize = 2;
 
 /// The listener that the visitor's clients most likely can use. `host` is the name by which the browser came, `registry` the URL
 /// of the schema registry as this machine reaches it.
 pub(super) fn client_address(
     config: &ServerConfig,
+    image: &MetadataImage,
     registry: Option<&str>,
     host: Option<&str>,
     is_user: bool,
@@ -35,11 +39,19 @@ pub(super) fn client_address(
     let tls = config.tls.iter().find(|tls| tls.listener == listener.name);
     ClientAddress {
         bootstrap: listener.endpoint.to_string(),
+        other_brokers: other_brokers(config, image, listener),
         tls: matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl),
         mechanism: sasl.and_then(|sasl| Some(sasl.mechanisms.last()?.mechanism.to_string())),
         client_certificate: tls.is_some_and(|tls| tls.client_auth == ClientAuth::Required),
         registry: registry.map(|url| registry_url(config, url, &listener.endpoint)),
     }
+}
+
+fn other_brokers(config: &ServerConfig, image: &MetadataImage, listener: &Listener) -> Vec<String> {
+    let others = image.brokers().filter(|other| other.id != config.node_id);
+    let endpoints = others.filter_map(|other| other.endpoint(&listener.name));
+    let endpoints = endpoints.map(|endpoint| Endpoint { host: endpoint.host.clone(), port: endpoint.port });
+    endpoints.filter(|other| *other != listener.endpoint).take(OTHER_BROKERS_MAX).map(|it| it.to_string()).collect()
 }
 
 /// A registry that listens on every interface is at the host of the Kafka listener.

@@ -24,11 +24,11 @@ pub(super) type DescribedQuorum = Result<stream_client::Quorum, ClientError>;
 pub(super) fn describe(pages: &Pages) -> Cluster {
     let (reports, described) = gather_with_quorum(pages, &Query { status: true, ..Query::default() });
     let image = &reports.image;
-    let mut missing = reports.missing_brokers("The log directories");
+    let mut missing = reports.missing_brokers("The disk figures");
     let fenced = image.brokers().filter(|known| known.fenced && !reports.reports.contains_key(&known.id));
     missing.extend(fenced.map(|known| Missing {
         broker: Some(known.id.get()),
-        what: format!("The log directories of broker {} are missing: it is fenced.", known.id),
+        what: format!("The disk figures of broker {} are missing: it is fenced.", known.id),
     }));
     Cluster {
         cluster_id: image.cluster_id().to_owned(),

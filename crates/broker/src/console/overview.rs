@@ -3,7 +3,7 @@
 use stream_admin::problems::{AtRisk, ClusterFacts, LogDirFacts, PartitionFacts, Problem};
 use stream_client::Finding;
 use stream_http::console::{DirState, Overview};
-use stream_types::{ErrorCode, NodeId};
+use stream_types::{ErrorCode, NodeId, ProblemKind};
 
 use super::cluster::{self, DescribedQuorum};
 use super::{Pages, groups, topics};
@@ -54,32 +54,38 @@ pub(super) fn overview(pages: &Pages) -> Overview {
 
 /// Every broker has its own notes about capture and backups, which its page shows. The overview has one line for each kind.
 fn summarize(notes: Vec<Problem>) -> Vec<String> {
-    let (mut repeated, others): (Vec<_>, Vec<_>) =
-        notes.into_iter().partition(|note| note.kind.starts_with("capture") || note.kind == "backup");
+    let (mut repeated, others): (Vec<_>, Vec<_>) = notes.into_iter().partition(|note| is_of_each_broker(&note.kind));
     let kind = |note: &Problem| (note.kind.clone(), note.message.ends_with(NO_TOKENS));
     repeated.sort_by_key(kind);
     let lines = repeated.chunk_by(|one, next| kind(one) == kind(next)).map(|notes| {
         let brokers = notes.iter().map(|note| note.name.as_str()).collect::<Vec<_>>().join(", ");
         let first = &notes[0];
-        match first.kind.as_str() {
+        match first.kind {
             _ if notes.len() == 1 => first.message.clone(),
-            "capture" if first.message.ends_with(NO_TOKENS) => format!("capture runs on brokers {brokers}{NO_TOKENS}"),
-            "capture" => format!("capture runs on brokers {brokers}; their pages count the events"),
+            ProblemKind::Capture if first.message.ends_with(NO_TOKENS) => {
+                format!("capture runs on brokers {brokers}{NO_TOKENS}")
+            }
+            ProblemKind::Capture => format!("capture runs on brokers {brokers}; their pages count the events"),
             _ => format!("{}; see the pages of brokers {brokers}", first.message),
         }
     });
     others.into_iter().map(|note| note.message).chain(lines).collect()
 }
 
+fn is_of_each_broker(kind: &ProblemKind) -> bool {
+    use ProblemKind::{Backup, Capture, CaptureRejections, CaptureStatic, CaptureTimestamps, CaptureUnavailable};
+    matches!(kind, Backup | Capture | CaptureRejections | CaptureStatic | CaptureTimestamps | CaptureUnavailable)
+}
+
 /// What `cluster status` would collect, limited to what the user may see.
 fn facts(pages: &Pages, reports: &Reports, quorum: DescribedQuorum, at_risk: AtRisk) -> ClusterFacts {
     let (partitions, under_min_isr) = visible_partitions(pages, reports);
-    let mut findings = vec![(-1, Finding::problem(Finding::UNDER_MIN_ISR, "", "").with_partitions(under_min_isr))];
+    let mut findings = vec![(-1, Finding::new(ProblemKind::UnderMinIsr, "", "").with_partitions(under_min_isr))];
     for (node, report) in reports.reports.iter().chain(&reports.fenced) {
         let found = Finding::decode_all(report.findings.as_bytes()).unwrap_or_default().into_iter();
         let is_fenced = reports.fenced.contains_key(node);
         let found =
-            found.filter(|finding| finding.kind != Finding::UNDER_MIN_ISR && (finding.is_problem || !is_fenced));
+            found.filter(|finding| finding.kind != ProblemKind::UnderMinIsr && (finding.is_problem || !is_fenced));
         findings.extend(found.map(|finding| (node.get(), finding)));
     }
     let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);

@@ -16,7 +16,7 @@ use stream_config::ConnectionLimits;
 use stream_log::LogError;
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_metadata::config_def::{self, ConfigKey};
-use stream_metadata::features::has_version_4;
+use stream_metadata::features::HANZO_VERSION;
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicChanges, TopicImage};
 use stream_partition::Assignment;
 use stream_types::{PartitionIndex, planted};
@@ -103,7 +103,7 @@ impl Publisher {
         }
 
         // An assignment also depends on this feature level, even if its topic is unchanged.
-        if has_version_4(&before) != has_version_4(image) {
+        if before.features().get(HANZO_VERSION) != image.features().get(HANZO_VERSION) {
             for topic in image.topics().iter() {
                 self.update_assignments(image, topic);
             }
@@ -307,7 +307,7 @@ pub(super) fn assignment(
         replicas: partition.replicas.clone(),
         isr: partition.isr.clone(),
         adding: partition.adding_replicas.clone(),
-        unproven: topic.unproven_replicas(partition, &partition.replicas),
+        unproven: topic.unproven_replicas(image, partition, &partition.replicas),
         eligible: partition.eligible_or_last_known(),
         election: partition.recovery.election,
         mirror: image.mirror_role(topic.id, index),

@@ -14,6 +14,7 @@ use stream_remote::backup::{Comparison, Contents};
 use stream_replica::Phase;
 use stream_store::backup::Backups;
 use stream_store::{Task, backoff};
+use stream_types::ProblemKind;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -107,7 +108,7 @@ async fn compare_all(
         match broker.store.read_backups().await {
             Ok(backups) => break backups,
             // The check of the claim reports the error. This one does not pass in a moment.
-            Err(error) if error.kind() == "store-owner" => answer = None,
+            Err(error) if error.kind() == ProblemKind::StoreOwner => answer = None,
             // No other task may meet this error, and no backup begins while it lasts.
             Err(error) => store.failed(Task::Backup, COMPARISON, &error),
         }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use stream_client::{Finding, http};
 use stream_config::ServerConfig;
 use stream_security::sasl::KeySet;
-use stream_types::NodeId;
+use stream_types::{NodeId, ProblemKind};
 use tokio::sync::Notify;
 
 use crate::stopping::Stopping;
@@ -25,7 +25,7 @@ const ASKED_INTERVAL: Duration = Duration::from_secs(10);
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Shortest time between two readings, whatever is configured.
 const REFRESH_MIN: Duration = Duration::from_secs(1);
-const KIND: &str = "identity-provider-keys";
+const KIND: ProblemKind = ProblemKind::IdentityProviderKeys;
 /// Largest set of keys (bytes).
 const SET_BYTES_MAX: usize = 1024 * 1024;
 
@@ -96,11 +96,10 @@ impl BearerKeys {
             let (url, failure) = (&source.url, source.failure.lock().clone()?);
             let cannot = format!("broker {node} cannot read the identity provider's keys from {url}");
             Some(match source.keys.load().is_empty() {
-                true => {
-                    Finding::problem(KIND, node.to_string(), format!("{cannot}, and refuses every token: {failure}"))
-                }
+                true => Finding::new(KIND, node.to_string(), format!("{cannot}, and refuses every token: {failure}")),
                 false => {
-                    Finding::note(KIND, node.to_string(), format!("{cannot}, and keeps those that it has: {failure}"))
+                    Finding::new(KIND, node.to_string(), format!("{cannot}, and keeps those that it has: {failure}"))
+                        .problem_if(false)
                 }
             })
         };

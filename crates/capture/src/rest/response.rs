@@ -71,7 +71,10 @@ impl Refusal {
     /// 503 if no record was committed, and a retry may commit one.
     pub(super) fn of_uncommitted(outcomes: &[Outcome]) -> Option<Refusal> {
         let error = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).find(|error| !is_permanent(error))?;
-        outcomes.iter().all(Result::is_err).then(|| Refusal::new(503, format!("no record was acknowledged: {error}")))
+        outcomes
+            .iter()
+            .all(Result::is_err)
+            .then(|| Refusal::new(503, format!("no record was acknowledged: {}", describe(error))))
     }
 
     pub(super) fn response(&self) -> Response<Bytes> {
@@ -99,13 +102,21 @@ pub(super) fn offsets(outcomes: &[Outcome]) -> Response<Bytes> {
         }
         Err(error) => {
             let error_code = Some(if is_permanent(error) { NOT_RETRIABLE } else { RETRIABLE });
-            RecordResult { error_code, error: Some(error.to_string()), ..RecordResult::default() }
+            RecordResult { error_code, error: Some(describe(error)), ..RecordResult::default() }
         }
     };
     respond(
         StatusCode::OK,
         &Offsets { offsets: outcomes.iter().map(result).collect(), key_schema_id: (), value_schema_id: () },
     )
+}
+
+/// The last error of a record that was retried says nothing about its earlier attempts.
+fn describe(error: &WriteError) -> String {
+    if is_permanent(error) || matches!(error, WriteError::Overloaded | WriteError::Throttled) {
+        return error.to_string();
+    }
+    format!("{error}; it may be stored all the same")
 }
 
 /// Any other error may pass, because the next request gets a new producer.

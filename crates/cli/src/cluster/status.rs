@@ -9,6 +9,7 @@ use stream_admin::problems::{
     self, AtRisk, ClusterFacts, LogDirFacts, PartitionFacts, Problem, Sizes, Symptoms, describe_log_dirs, find_at_risk,
 };
 use stream_client::{Broker, Client, ClientError, DescribedCluster, Finding, Topic, wall_millis};
+use stream_types::ProblemKind;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -63,6 +64,7 @@ struct Status {
     /// Warnings and findings that do not change the exit status.
     notes: Vec<Problem>,
     under_min_isr: usize,
+    offline: usize,
     /// What a lost volume would cost. `None` for Apache Kafka.
     backup: Option<String>,
     /// What could not be looked at, and why.
@@ -162,7 +164,7 @@ async fn look(client: &Client) -> Result<Status, CliError> {
     let _ = timeout(patience, super::transactions::add_ids(client, findings)).await;
     let symptoms = symptoms.unwrap_or_else(|reason| {
         let message = format!("forecasts and warnings are missing: {reason}");
-        diagnosis.notes.push(Problem::new("missing-warnings", String::new(), message));
+        diagnosis.notes.push(Problem::new(ProblemKind::MissingWarnings, String::new(), message));
         Symptoms::default()
     });
     let ranked = problems::rank(diagnosis.causes, &symptoms).into_iter();
@@ -176,6 +178,7 @@ async fn look(client: &Client) -> Result<Status, CliError> {
         problems,
         notes,
         under_min_isr: diagnosis.under_min_isr,
+        offline: diagnosis.offline,
         backup,
         unseen: not_seen,
     })
@@ -203,7 +206,7 @@ async fn symptoms(
 ) -> Result<Symptoms, String> {
     let broker = cluster.brokers.iter().find(|broker| Some(broker.id) == brokers.hanzo && brokers.unreached.is_empty());
     let Some(broker) = broker else { return Ok(Symptoms::default()) };
-    match timeout(patience, Symptoms::request(client, broker)).await {
+    match timeout(patience, Symptoms::request(client, broker, "")).await {
         Ok(symptoms) => symptoms.map_err(|error| short_reason(&error)),
         Err(_) => Err(format!("broker {} did not collect them in time", broker.id)),
     }
@@ -297,7 +300,7 @@ async fn problems_of_fenced(client: &Client, cluster: &DescribedCluster, wait: D
     for (id, response) in requests.join_all().await {
         let findings = response.ok().and_then(Result::ok).unwrap_or_default().into_iter();
         // It leads nothing, whatever its metadata says.
-        let current = findings.filter(|finding| finding.is_problem && finding.kind != Finding::UNDER_MIN_ISR);
+        let current = findings.filter(|finding| finding.is_problem && finding.kind != ProblemKind::UnderMinIsr);
         problems.extend(current.map(|finding| (id, finding)));
     }
     problems.sort_by_key(|(id, _)| *id);
@@ -324,7 +327,7 @@ impl Status {
     /// Also fails while nodes of a new cluster are still joining.
     fn check_formed(&self) -> Result<(), CliError> {
         self.check()?;
-        let Some(note) = self.notes.iter().find(|note| note.kind == problems::kind::JOINING_NODE) else {
+        let Some(note) = self.notes.iter().find(|note| note.kind == ProblemKind::JoiningNode) else {
             return Ok(());
         };
         Err(CliError::Local { tried: "checking the cluster".into(), reason: note.message.clone(), closed_pipe: false })
@@ -356,7 +359,10 @@ impl Status {
             lines.push(format!("fenced      {}", list(&self.cluster.fenced)));
         }
         lines.extend(listed("problem", &self.problems, SHOWN_MAX));
-        let notes: Vec<Problem> = self.notes.iter().filter(|note| note.kind != "backup").cloned().collect();
+        if let Some(Problem { kind, .. }) = self.problems.first() {
+            lines.push(format!("first step  {} See {}", kind.next_step(), kind.manual()));
+        }
+        let notes: Vec<Problem> = self.notes.iter().filter(|note| note.kind != ProblemKind::Backup).cloned().collect();
         lines.extend(listed("note", &notes, problems::NAMED_MAX));
         lines.extend(self.unseen.iter().map(|unseen| format!("unchecked   {unseen}")));
         lines.iter().map(|line| escaped(line) + "\n").collect()
@@ -371,7 +377,7 @@ impl Status {
             "topics": self.topics.len(),
             "partitions": self.partition_count(),
             "under_replicated_partitions": partitions().filter(|(topic, one)| is_under_replicated(topic, one, &self.moving)).count(),
-            "offline_partitions": partitions().filter(|(_, one)| one.leader < 0).count(),
+            "offline_partitions": self.offline,
             "under_min_isr_partitions": self.under_min_isr,
             "fenced_brokers": self.cluster.fenced,
             "backup": self.backup,
@@ -385,15 +391,17 @@ impl Status {
 
 /// The first `shown_max` of each kind, and a line that counts the others.
 fn listed(label: &str, problems: &[Problem], shown_max: usize) -> Vec<String> {
-    let (mut lines, mut seen) = (Vec::new(), BTreeMap::<&str, usize>::new());
+    let mut lines = Vec::new();
+    let mut seen = BTreeMap::<&ProblemKind, usize>::new();
     for problem in problems {
-        let number = *seen.entry(&problem.kind).and_modify(|number| *number += 1).or_insert(1);
+        let kind = &problem.kind;
+        let number = *seen.entry(kind).and_modify(|number| *number += 1).or_insert(1);
         if number <= shown_max {
             lines.push(format!("{label:12}{}", problem.message));
             lines.extend(problem.effects.iter().map(|effect| format!("            {effect}")));
         } else if number == shown_max + 1 {
-            let more = problems.iter().filter(|other| other.kind == problem.kind).count() - shown_max;
-            lines.push(format!("            and {more} more ({}); --output json has all", problem.kind));
+            let more = problems.iter().filter(|other| other.kind == *kind).count() - shown_max;
+            lines.push(format!("            and {more} more ({kind}); --output json has all"));
         }
     }
     lines

@@ -53,5 +53,13 @@ pub(crate) async fn run(arguments: ListArguments) -> Result<(), CliError> {
     if range.is_none() {
         return print(&format!("{}\n", none_yet(selection)));
     }
+    if skipped_records > 0 && counts.total() == 0 && !selection.is_filtered() {
+        let topic = selection.topic();
+        let records = if skipped_records == 1 { "record" } else { "records" };
+        return print(&format!(
+            "topic '{topic}' has {skipped_records} {records} in another format, as consumers write their own dead \
+             letters; to read them: hanzo-stream consume {topic} --from-beginning\n"
+        ));
+    }
     as_rows(&counts).print_or(&none_such(selection))
 }

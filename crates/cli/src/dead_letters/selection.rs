@@ -71,7 +71,7 @@ pub(super) fn none_such(selection: &Selection) -> String {
             "topic '{}' has no matching dead letters; 'hanzo-stream dead-letters list' shows all",
             selection.topic()
         ),
-        false => format!("topic '{}' has no dead letters", selection.topic()),
+        false => format!("topic '{}' has no dead letters in the broker's format", selection.topic()),
     }
 }
 

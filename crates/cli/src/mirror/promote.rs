@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use serde_json::json;
 use stream_mirror::api::{Change, ChangeRequest, NOT_DEMOTED, Status, TopicStatus};
+use stream_types::ProblemKind;
 use stream_types::mirror::MirrorState;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -155,7 +156,7 @@ fn outcome(
         (obstacles, false) if obstacles.is_empty() => {
             Err(session.refused("not complete in time, and cancelled: use a longer --timeout"))
         }
-        (obstacles, false) if status.problems.iter().any(|problem| problem.kind == "mirror-source") => {
+        (obstacles, false) if status.problems.iter().any(|problem| problem.is(&ProblemKind::MirrorSource)) => {
             Err(session.refused(format!("refused: {obstacles}; if the source is lost for good, use --force")))
         }
         (obstacles, false) => Err(session.refused(format!("refused: {obstacles}"))),
@@ -177,7 +178,7 @@ fn warn_of_uncounted_topics(arguments: &PromoteArguments, status: &Status) {
 
 /// What `--force` loses besides the newest records.
 fn warn_of_losses(status: &Status) {
-    for problem in status.problems.iter().filter(|problem| problem.kind == "mirror-incomplete") {
+    for problem in status.problems.iter().filter(|problem| problem.is(&ProblemKind::MirrorIncomplete)) {
         eprintln!("hanzo-stream: warning: {}", escaped(&problem.message));
     }
     for topic in status.topics.iter().filter(|topic| topic.reason.is_some()) {

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 use stream_mirror::api::{Change, ChangeRequest, Status};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, ProblemKind};
 
 use super::session::{POLL_INTERVAL, Session};
 use crate::connection::ConnectionArguments;
@@ -33,7 +33,7 @@ pub(super) async fn run(arguments: &ResumeArguments) -> Result<(), CliError> {
     // Nothing is deleted unless the caller may finish, and the source can replace it.
     session.change(&ChangeRequest { is_dry_run: true, ..request.clone() }).await?;
     let mut status = session.status(true).await?;
-    if let Some(problem) = status.problems.iter().find(|problem| problem.kind == "mirror-source") {
+    if let Some(problem) = status.problems.iter().find(|problem| problem.is(&ProblemKind::MirrorSource)) {
         return Err(session.refused(&problem.message));
     }
     if !is_copied(&status)

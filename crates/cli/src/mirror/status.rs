@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
-use stream_mirror::api::Status;
+use stream_mirror::api::{Finding, Status};
 use stream_mirror::peer::Role;
+use stream_types::ProblemKind;
 
 use super::session::{POLL_INTERVAL, Session};
 use crate::connection::ConnectionArguments;
@@ -62,6 +63,15 @@ impl LagTrend {
 
     fn describe(&self, status: &Status) -> Option<String> {
         let lag = status.lag_records().filter(|lag| *lag > 0)?;
+
+        // A copy that has started over may do so again, so no estimate holds.
+        let is_repeated = |problem: &&Finding| {
+            problem.is(&ProblemKind::MirrorIncomplete) && status.copying().any(|topic| topic.name == problem.name)
+        };
+        if let Some(problem) = status.problems.iter().find(is_repeated) {
+            return Some(format!("{lag} records behind: {}", problem.message));
+        }
+
         let left = self.seconds_left().map(|seconds| format!(", about {} left", format_about(seconds)));
         Some(format!("{lag} records behind{}", left.unwrap_or_default()))
     }
@@ -97,7 +107,7 @@ pub(super) async fn run(arguments: &StatusArguments) -> Result<(), CliError> {
     } else {
         print(&render(&status, &trend))?;
     }
-    match status.problems.iter().find(|problem| problem.kind != "mirror-late-records") {
+    match status.problems.iter().find(|problem| !problem.is(&ProblemKind::MirrorLateRecords)) {
         _ if !arguments.wait => Ok(()),
         Some(problem) => Err(session.refused(&problem.message)),
         None if status.topics.is_empty() && !status.all => Err(session.refused("there are no mirror topics")),

@@ -103,8 +103,13 @@ impl Verifier {
         let (mut comparison, mut from, mut attempts) = (Comparison::new(range.is_compacted), range.start, 0);
         loop {
             let result = self.compare(&range, from, &mut comparison).await;
-            // After a promotion, this cluster's own records replace values.
-            let key = comparison.differing_key().filter(|_| range.copied_end.is_none());
+            let key = match range.copied_end {
+                None => comparison.differing_key(),
+                // After a promotion, this cluster's own records replace values. They bring no deleted key back.
+                Some(end) if end == range.end => comparison.kept_key(),
+                // The source's later records replace values too.
+                Some(_) => None,
+            };
             let are_records_equal = matches!(result, Ok(None));
             if are_records_equal && key.is_none() {
                 return Ok((comparison.compared, self.last_copy(&range).await?));

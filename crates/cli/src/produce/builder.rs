@@ -61,7 +61,11 @@ impl<'a> RecordBuilder<'a> {
     pub(super) fn is_blank(&self, line: &[u8]) -> bool {
         match self.arguments.format {
             RecordFormat::Text if !self.encoder.encodes_values() => {
-                line.is_empty() && self.arguments.key_separator.is_some()
+                // A separator may be white space itself, and a line that has one is a record.
+                line.trim_ascii().is_empty()
+                    && self.arguments.key_separator.as_ref().is_some_and(|separator| {
+                        !line.windows(separator.len()).any(|window| window == separator.as_bytes())
+                    })
             }
             _ => line.trim_ascii().is_empty(),
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, ProblemKind, Severity};
 use stream_wire::node_message::{MessageKind, NodeMessageRequest};
 
 use crate::client::Client;
@@ -15,8 +15,7 @@ use crate::metadata::Broker;
 /// One cause of trouble, or a note for the operator.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// For scripts, such as `stuck-coordinator`.
-    pub kind: String,
+    pub kind: ProblemKind,
     /// The broker, directory or partition. Findings with the same kind and name are one finding.
     pub name: String,
     /// One line: what is wrong, and what to do.
@@ -26,24 +25,22 @@ pub struct Finding {
     /// The partitions that it affects, as `topic-0`.
     pub partitions: Vec<String>,
     /// Of a backup: the age of the oldest record that it may lack, if that is known (milliseconds).
+    /// Of `store`: the time since the store last worked. Of `store-failover`: the time since it began to fail.
     pub lag_ms: Option<u64>,
 }
 
 impl Finding {
-    /// Partitions that refuse acks=all. This is an effect: `cluster status` looks for its cause.
-    pub const UNDER_MIN_ISR: &str = "under-min-isr";
-    /// The reporting broker cannot use the inter-broker listener of the broker in `name`.
-    pub const INTER_BROKER_CONNECTION: &str = "inter-broker-connection";
-
-    /// A finding that fails `cluster status --check`.
-    pub fn problem(kind: &str, name: impl Into<String>, message: impl Into<String>) -> Finding {
-        let (kind, name, message) = (kind.to_owned(), name.into(), message.into());
-        Finding { kind, name, message, is_problem: true, partitions: Vec::new(), lag_ms: None }
+    /// A problem or a note, as the kind's severity says. A kind whose severity varies begins as a problem.
+    pub fn new(kind: ProblemKind, name: impl Into<String>, message: impl Into<String>) -> Finding {
+        let is_problem = !matches!(kind.severity(), Severity::Warning | Severity::Note);
+        Finding { kind, name: name.into(), message: message.into(), is_problem, partitions: Vec::new(), lag_ms: None }
     }
 
-    /// A finding that is only shown.
-    pub fn note(kind: &str, name: impl Into<String>, message: impl Into<String>) -> Finding {
-        Finding { is_problem: false, ..Finding::problem(kind, name, message) }
+    /// Decides between a problem and a note, for a kind whose severity varies.
+    #[must_use]
+    pub fn problem_if(self, is_problem: bool) -> Finding {
+        assert_eq!(self.kind.severity(), Severity::Varies, "{} has a fixed severity", self.kind);
+        Finding { is_problem, ..self }
     }
 
     /// Names the partitions that it affects: they are not reported as problems of their own.
@@ -55,13 +52,19 @@ impl Finding {
 
     /// Whether it says what a lost volume of its broker would cost.
     pub fn is_about_backup(&self) -> bool {
-        matches!(self.kind.as_str(), "backup" | "backup-behind" | "backup-overdue")
+        matches!(self.kind, ProblemKind::Backup | ProblemKind::BackupBehind | ProblemKind::BackupOverdue)
     }
 
     /// The content of a broker's response.
     pub fn encode_all(findings: &[Finding]) -> Bytes {
         let encode = |Finding { kind, name, message, is_problem, partitions, lag_ms }: &Finding| {
-            let mut value = json!({"kind": kind, "name": name, "message": message, "is_problem": is_problem, "partitions": partitions});
+            let mut value = json!({
+                "kind": kind.name(),
+                "name": name,
+                "message": message,
+                "is_problem": is_problem,
+                "partitions": partitions,
+            });
             lag_ms.iter().for_each(|lag_ms| value["lag_ms"] = json!(lag_ms));
             value
         };
@@ -74,7 +77,7 @@ impl Finding {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let decode = |value: &Value| {
             Some(Finding {
-                kind: text(&value["kind"])?,
+                kind: ProblemKind::from_name(value["kind"].as_str()?),
                 name: text(&value["name"])?,
                 message: text(&value["message"])?,
                 is_problem: value["is_problem"].as_bool()?,
@@ -104,13 +107,13 @@ impl Client {
         })
     }
 
-    /// The JSON from which `cluster status` makes its warnings.
+    /// The JSON from which `cluster status` makes its warnings. `sections` names what else is wanted, or is empty.
     ///
     /// # Errors
     /// As [`Client::findings`].
-    pub async fn symptoms(&self, broker: &Broker) -> Result<Bytes, ClientError> {
+    pub async fn symptoms(&self, broker: &Broker, sections: &'static str) -> Result<Bytes, ClientError> {
         let connection = self.connection_to(&broker.address(), self.config().timeout).await?;
-        connection.node_message(MessageKind::Symptoms, Bytes::new(), self.config().request_timeout).await
+        connection.node_message(MessageKind::Symptoms, Bytes::from(sections), self.config().request_timeout).await
     }
 }
 
@@ -146,8 +149,10 @@ mod tests {
 
     #[test]
     fn findings_are_decoded_as_they_were_encoded() {
-        let findings =
-            vec![Finding::problem("a", "1", "bad").with_partitions(["t-0".to_owned()]), Finding::note("b", "", "fine")];
+        let findings = vec![
+            Finding::new(ProblemKind::DamagedLog, "1", "bad").with_partitions(["t-0".to_owned()]),
+            Finding::new(ProblemKind::from_name("of-a-later-release"), "", "fine").problem_if(false),
+        ];
         assert_eq!(Finding::decode_all(&Finding::encode_all(&findings)), Some(findings));
         for malformed in ["", "[]", "{}", r#"{"findings": [1]}"#] {
             assert_eq!(Finding::decode_all(malformed.as_bytes()), None);

@@ -77,6 +77,8 @@ pub(super) struct ReadyBatch {
     pub(super) topic: Arc<str>,
     pub(super) partition: i32,
     pub(super) batch: Bytes,
+    /// An attempt has failed without showing that the batch was not appended.
+    pub(super) is_in_doubt: bool,
     records: i32,
     bytes: usize,
     sent_at: Vec<Instant>,
@@ -229,6 +231,7 @@ impl Shared {
             topic,
             partition,
             batch: Bytes::new(),
+            is_in_doubt: false,
             records,
             bytes: building.bytes,
             sent_at: building.sent_at,
@@ -264,6 +267,7 @@ impl Shared {
         (self.on_delivery)(Delivery {
             topic: batch.topic,
             partition: batch.partition,
+            may_be_stored: batch.is_in_doubt && result.is_err(),
             result,
             records: batch.records,
             bytes: batch.bytes,

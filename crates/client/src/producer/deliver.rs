@@ -30,7 +30,9 @@ pub(super) async fn deliver(shared: &Arc<Shared>, leader: i32, batches: Vec<Read
         };
         let mut last_error = None;
         for (leader, group) in groups {
-            for (batch, result) in attempt(shared, leader, group).await {
+            for (mut batch, result) in attempt(shared, leader, group).await {
+                // The error of a later attempt says nothing about this one.
+                batch.is_in_doubt |= result.as_ref().is_err_and(may_have_appended);
                 match result {
                     Err(error) if is_worth_repeating(shared, &error) => {
                         last_error = Some(error);
@@ -52,6 +54,11 @@ pub(super) async fn deliver(shared: &Arc<Shared>, leader: i32, batches: Vec<Read
         }
         waiting.iter().for_each(|batch| shared.client.forget_topic(&batch.topic));
     }
+}
+
+/// A leader that is replaced while it waits for its followers returns NOT_LEADER_OR_FOLLOWER after the append.
+fn may_have_appended(error: &ClientError) -> bool {
+    error.is_in_doubt() || error.code() == Some(ErrorCode::NotLeaderOrFollower)
 }
 
 /// An idempotent batch whose predecessor is still being repeated is out of order until that one is stored.

@@ -106,8 +106,10 @@ pub struct Delivery {
     pub topic: Arc<str>,
     /// Its partition.
     pub partition: i32,
-    /// The offset of its first record, -1 if the broker did not tell; or why it was not stored.
+    /// The offset of its first record, -1 if the broker did not tell; or why it was not acknowledged.
     pub result: Result<i64, ClientError>,
+    /// It has failed, but one of its attempts may have been appended.
+    pub may_be_stored: bool,
     /// Its records.
     pub records: i32,
     /// Their size before compression (bytes).

@@ -18,7 +18,7 @@ pub(crate) fn connect(address: &Address, is_known: bool) -> Markup {
     html! {
         section.connect {
             h2 { "Connect a client" }
-            p { "Bootstrap server: " code { (address.bootstrap) } "."
+            p { "Bootstrap server" @if !address.other_brokers.is_empty() { "s" } ": " code { (servers(address)) } "."
                 @if address.tls { " The listener uses TLS; " code { "ca.pem" } " is the certificate of the CA that signed the broker's." }
                 @if address.client_certificate { " Clients need a certificate (mTLS); " code { "client.pem" } " holds it and its private key." }
                 @if let Some(mechanism) = &address.mechanism { " Clients authenticate with SASL " (mechanism) "."
@@ -52,6 +52,10 @@ impl Security<'_> {
     }
 }
 
+fn servers(address: &Address) -> String {
+    [std::slice::from_ref(&address.bootstrap), &address.other_brokers].concat().join(",")
+}
+
 fn clients(address: &Address) -> Vec<Client> {
     let protocol = match (address.tls, &address.mechanism) {
         (false, None) => None,
@@ -65,7 +69,10 @@ fn clients(address: &Address) -> Vec<Client> {
         client_certificate: address.client_certificate,
         mechanism: address.mechanism.as_deref(),
     };
-    let bootstrap = &address.bootstrap;
+    let bootstrap = &servers(address);
+    let address = &Address { bootstrap: bootstrap.clone(), ..address.clone() };
+    // These two clients take a list of strings.
+    let listed = &bootstrap.replace(',', "\", \"");
     let produce = command(address, "produce", Some("orders"));
     let consume = command(address, "consume", Some("orders"));
     let file = if protocol.is_some() {
@@ -76,8 +83,8 @@ fn clients(address: &Address) -> Vec<Client> {
     let mut clients = vec![
         Client { name: "Command line", text: format!("{file}echo hello | {produce}\n{consume} --from-beginning") },
         Client { name: "Python", text: python(bootstrap, &security) },
-        Client { name: "Node.js", text: node(bootstrap, &security) },
-        Client { name: "Go", text: go(bootstrap, &security) },
+        Client { name: "Node.js", text: node(listed, &security) },
+        Client { name: "Go", text: go(listed, &security) },
         Client { name: "Java, Spring", text: java(bootstrap, &security) },
     ];
     // kcat cannot be given a token.
@@ -217,13 +224,15 @@ mod tests {
     fn every_client_is_told_this_address() {
         let address = Address {
             bootstrap: "10.0.0.7:9095".into(),
+            other_brokers: vec!["10.0.0.8:9095".into()],
             tls: true,
             mechanism: Some("SCRAM-SHA-512".into()),
             client_certificate: true,
             registry: None,
         };
         for Client { name, text } in clients(&address) {
-            assert!(text.contains("10.0.0.7:9095"), "{name}: {text}");
+            let separator = if matches!(name, "Node.js" | "Go") { "\", \"" } else { "," };
+            assert!(text.contains(&format!("10.0.0.7:9095{separator}10.0.0.8:9095")), "{name}: {text}");
             assert!(["ca.pem", "client.pem", "512"].iter().all(|word| text.contains(word)), "{name}: {text}");
         }
     }

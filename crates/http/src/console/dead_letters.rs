@@ -201,6 +201,7 @@ fn page(asked: &Asked, letters: &Letters) -> Page {
         @if looked_at < records { p { "The counts cover the newest " (count(*looked_at)) " of " (count(*records)) " records." } }
         p.note { "Dead letters stay in this topic after a replay." }
         @if !reasons.is_empty() { (plain("Reasons", REASONS, reasons)) }
+        @else if *records > 0 { p { "Its " (count(*records)) " records are not in the broker's format for dead letters." } }
         @else if missing.is_empty() { section.empty { p { "This topic has no dead letters." } } }
     };
     Page { title: topic.clone(), live: Markup::default(), still }

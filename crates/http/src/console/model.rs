@@ -11,6 +11,8 @@ use super::parts::missing::Missing;
 pub struct Address {
     /// `HOST:PORT`, as the broker tells its clients.
     pub bootstrap: String,
+    /// The same listener of a few other brokers, so that a client can start while this one is down.
+    pub other_brokers: Vec<String>,
     /// Whether it speaks TLS.
     pub tls: bool,
     /// How clients log in, such as `SCRAM-SHA-512`; none if the listener needs no login.
@@ -87,6 +89,8 @@ pub struct Problem {
     pub what: String,
     /// What to do.
     pub next: String,
+    /// The section of the manual, such as `docs/storage.md#disk-full`.
+    pub manual: String,
     /// A command that does it or shows more.
     pub command: String,
     /// The page that has more.

@@ -2,7 +2,8 @@
 
 use axum::response::Response;
 use maud::{Markup, html};
-use stream_admin::problems::{NAMED_MAX, kind};
+use stream_admin::problems::NAMED_MAX;
+use stream_types::ProblemKind;
 
 use super::connect::connect;
 use super::frame::{Page, is_offered};
@@ -105,19 +106,20 @@ fn card(problems: &[&Problem], actions: Actions<'_>) -> Markup {
             }
             p { @if problems.len() > 1 { "For the first: " } (first.next) }
             (shown(&first.command))
+            p.note { "In the manual: " (first.manual) }
         }
     }
 }
 
 /// Follows a number.
 fn plural(problem: &Problem) -> String {
-    match problem.kind.as_str() {
-        kind::GROUP_LOST_RECORDS => "groups have lost records".to_owned(),
-        kind::GROUP_ABOUT_TO_LOSE_RECORDS => "groups are about to lose records".to_owned(),
-        kind::GROUP_FALLING_BEHIND => "groups are falling behind".to_owned(),
-        kind::GROUP_REBALANCING => "groups rebalance frequently".to_owned(),
-        kind::INVALID_RECORDS => "topics get invalid records".to_owned(),
-        kind::BROKER_DOWN => "brokers are down".to_owned(),
+    match ProblemKind::from_name(&problem.kind) {
+        ProblemKind::GroupLostRecords => "groups have lost records".to_owned(),
+        ProblemKind::GroupAboutToLoseRecords => "groups are about to lose records".to_owned(),
+        ProblemKind::GroupFallingBehind => "groups are falling behind".to_owned(),
+        ProblemKind::GroupRebalancing => "groups rebalance frequently".to_owned(),
+        ProblemKind::InvalidRecords => "topics get invalid records".to_owned(),
+        ProblemKind::BrokerDown => "brokers are down".to_owned(),
         other if problem.is_warning => format!("warnings of the kind {other}"),
         other => format!("problems of the kind {other}"),
     }
@@ -174,11 +176,12 @@ mod tests {
     fn the_headline_follows_the_worst_problem() {
         assert!(shown_with(Vec::new()).contains("The cluster is healthy."));
         let problem = |is_outage| Problem {
-            kind: kind::GROUP_FALLING_BEHIND.into(),
+            kind: ProblemKind::GroupFallingBehind.to_string(),
             is_outage,
             is_warning: false,
             what: "<x>".into(),
             next: String::new(),
+            manual: String::new(),
             command: String::new(),
             page: "/".into(),
         };

@@ -62,7 +62,7 @@ impl Controller {
         isr: &[NodeId],
     ) -> Vec<NodeId> {
         let outside: Vec<NodeId> = replicas.iter().copied().filter(|replica| !isr.contains(replica)).collect();
-        let counted = replicas.len() - topic.unproven_replicas(partition, &outside);
+        let counted = replicas.len() - topic.unproven_replicas(&self.image, partition, &outside);
         let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(counted);
         if isr.len() < needed { outside } else { Vec::new() }
     }

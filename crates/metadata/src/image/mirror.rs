@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use stream_types::cow_map::CowMap;
-use stream_types::mirror::{MirrorRole, MirrorState, Promotion, Truncation};
+use stream_types::mirror::{FailureCause, MirrorRole, MirrorState, Promotion, Truncation};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::{ConfigResourceType, HistoryPosition, MetadataImage, QuotaEntity, TopicImage};
@@ -168,6 +168,11 @@ impl MirrorMark<'_> {
 }
 
 impl MirrorTopic {
+    /// Why it has failed. Decisions branch on this, never on `reason`.
+    pub fn cause(&self) -> Option<FailureCause> {
+        FailureCause::parse(&self.reason)
+    }
+
     pub(crate) fn new(state: MirrorState) -> MirrorTopic {
         MirrorTopic {
             state,

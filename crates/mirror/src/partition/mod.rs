@@ -163,6 +163,11 @@ impl PartitionMirror {
         self.leader_epoch
     }
 
+    /// `delete.retention.ms`, if the topic is compacted.
+    pub fn tombstone_retention_ms(&self) -> Option<i64> {
+        self.tombstone_retention_ms
+    }
+
     /// Whether it needs the source.
     pub fn is_copying(&self) -> bool {
         self.state.is_copying()

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchIter};
 use stream_metadata::controller::mirror::LeaderEvent;
 use stream_partition::MirrorAppend;
+use stream_types::mirror::COPY_WINDOW_MILLIS_MIN;
 use stream_types::{Monotonic, Now, Offset, WallMillis, planted};
 
 use super::{LastCopied, PartitionMirror, Phase, Request};
@@ -14,8 +15,6 @@ use crate::batch::{BatchSummary, abort_markers, has_all_records, placeholder, sc
 
 /// How long a compacted source has to return nothing below its high watermark before those offsets count as removed.
 const EMPTY_TAIL_WAIT: Duration = Duration::from_secs(10);
-/// Copying the existing records of a compacted partition may take this long, however short `delete.retention.ms` is.
-const COPY_WINDOW_MILLIS_MIN: i64 = 10_000;
 
 /// How often a record is searched for schema ids.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);

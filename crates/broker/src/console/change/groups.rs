@@ -10,7 +10,7 @@ use stream_http::console::{Effect, Missing, Moved, Pinned, Refused, ResetTarget}
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
-use super::{CHANGE_WAIT_MAX, Pages, authorize, is_in_doubt, no_topic, refusal, run, run_admin, sentence, try_run};
+use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, refusal, run, run_admin, sentence, try_run};
 use crate::monitoring::reports::HoldScope;
 
 type ResetScope = Result<(Destination, BTreeMap<(String, i32), i64>), Refused>;
@@ -178,7 +178,7 @@ pub(super) fn delete(pages: &Pages, group: &str, executes: bool) -> Result<Effec
     if executes {
         return match try_run(pages.client_within(CHANGE_WAIT_MAX).delete_group(group))? {
             Ok(()) => Ok(Effect { says: vec![format!("Deleted group {group}.")], ..Effect::default() }),
-            Err(error) if is_in_doubt(&error) => {
+            Err(error) if error.is_in_doubt() => {
                 Err(Refused::unavailable(format!("{} The group may have been deleted.", refusal(error).why)))
             }
             Err(error) => Err(refusal(error)),

@@ -165,12 +165,6 @@ pub(super) fn admin_refusal(error: AdminError) -> Refused {
     }
 }
 
-/// Whether a change that failed with this error may have been made all the same.
-fn is_in_doubt(error: &ClientError) -> bool {
-    matches!(error, ClientError::Disconnected { .. } | ClientError::NoAnswer { .. })
-        || matches!(error.code(), Some(ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend))
-}
-
 fn sentence(clause: &str) -> String {
     let mut chars = clause.trim_end_matches('.').chars();
     let first = chars.next().map(|first| first.to_ascii_uppercase());

@@ -15,7 +15,7 @@ use stream_types::limits;
 use tokio::sync::mpsc;
 
 use super::encode::{Serialized, Serializer};
-use super::{Pages, authorize, is_in_doubt, no_topic, refusal, run, try_run};
+use super::{Pages, authorize, no_topic, refusal, run, try_run};
 use crate::console::decoder::{Decoder, Part};
 use crate::features::registry::Freshness;
 use crate::storage::partitions::TopicSettings;
@@ -149,15 +149,17 @@ fn describe(label: &str, part: Option<&Serialized>, if_null: &str) -> String {
 
 /// Produces with acks=all and idempotence, and writes the audit event: leaders audit no Produce request. Returns the offset.
 fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -> Result<i64, Refused> {
-    let (sender, mut offsets) = mpsc::channel(1);
-    let on_delivery = move |delivery: Delivery| _ = sender.try_send(delivery.result.unwrap_or(-1));
+    let (sender, mut deliveries) = mpsc::channel(1);
+    let on_delivery = move |delivery: Delivery| _ = sender.try_send(delivery);
     let client = pages.client_within(DELIVERY_WAIT_MAX);
     let mut producer = run(Producer::start(client, ProducerOptions::default(), on_delivery))?;
     let result = try_run(async {
         producer.send(topic, record).await?;
         producer.flush().await?;
-        Ok(offsets.recv().await.unwrap_or(-1))
+        Ok(deliveries.recv().await.and_then(|delivery| delivery.result.ok()).unwrap_or(-1))
     })?;
+    let may_be_stored = deliveries.try_recv().is_ok_and(|delivery| delivery.may_be_stored);
+
     let audit = |outcome: &str| {
         pages.broker.audit.changed(&pages.session, "Produce", format_args!("partition {topic}-{partition} {outcome}"));
     };
@@ -166,7 +168,7 @@ fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -
             audit(&format!("offset={offset}"));
             Ok(offset)
         }
-        Err(error) if is_in_doubt(&error) => {
+        Err(error) if may_be_stored || error.is_in_doubt() => {
             audit("unconfirmed");
             let why = refusal(error).why;
             Err(Refused::unavailable(format!("{why} The record may have been written: check before you retry.")))

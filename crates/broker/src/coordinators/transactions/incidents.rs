@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_client::Finding;
 use stream_log::OpenTransaction;
-use stream_types::{Monotonic, PartitionIndex, TopicPartition};
+use stream_types::{Monotonic, PartitionIndex, ProblemKind, TopicPartition};
 
 use crate::coordinators::shards::TRANSACTIONS_TOPIC;
 
@@ -26,7 +26,8 @@ impl Incidents {
             "aborted the hanging transaction of producer {producer_id}, epoch {producer_epoch}, from offset {first_offset} of \
              {partition}, because a later epoch has begun a transaction there; read_uncommitted consumers can still read its records"
         );
-        let finding = Finding::note("hanging-transaction-aborted", format!("{partition}@{first_offset}"), message);
+        let finding =
+            Finding::new(ProblemKind::HangingTransactionAborted, format!("{partition}@{first_offset}"), message);
         self.add(now, finding.with_partitions(vec![partition.to_string()]), HANGING_SHOWN_FOR);
     }
 
@@ -37,7 +38,7 @@ impl Incidents {
             "{partition} has reached its limit of transactional ids, and new ones get POLICY_VIOLATION; have applications reuse \
              their ids, or lower transactional.id.expiration.ms"
         );
-        self.add(now, Finding::problem("transactional-id-limit", partition, message), LIMIT_SHOWN_FOR);
+        self.add(now, Finding::new(ProblemKind::TransactionalIdLimit, partition, message), LIMIT_SHOWN_FOR);
     }
 
     pub(crate) fn findings(&self, now: Monotonic) -> Vec<Finding> {

@@ -8,12 +8,13 @@ use stream_metadata::controller::mirror::AlterMirrors;
 use stream_metadata::controller::mirror::{TopicTransition, Transition, check_mirrors_enabled};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{MetadataImage, TopicImage};
-use stream_mirror::api::{Change, ChangeRequest, Changed, RESTORED, Refusal, Status};
+use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};
 use stream_mirror::peer::PeerRequest;
 use stream_mirror::status::Round;
+use stream_mirror::tombstones::may_keep_deleted_keys;
 use stream_mirror::{review, security, skip};
 use stream_types::WallMillis;
-use stream_types::mirror::MirrorState;
+use stream_types::mirror::{FailureCause, MirrorState};
 
 use super::Mirrors;
 use super::security::Caller;
@@ -174,6 +175,7 @@ impl Mirrors {
         if matches!(transition, Transition::Promote { .. } | Transition::Force) {
             self.note_quiet_time(&image, request, &transitions);
             changed.warnings = promotion_warnings(&image, &changed.topics, transition == Transition::Force);
+            changed.warnings.extend(self.deleted_keys_warning(&image, &changed.topics));
         }
         if transition == Transition::Force && request.topics.is_none() {
             let progress = self.progress().await;
@@ -227,6 +229,16 @@ impl Mirrors {
         Ok(())
     }
 
+    fn deleted_keys_warning(&self, image: &MetadataImage, topics: &[String]) -> Option<String> {
+        let mirrors = topics.iter().filter(|name| image.is_mirror(name)).filter_map(|name| image.topic(name));
+        let doubtful = mirrors.filter(|topic| may_keep_deleted_keys(image, &self.context.static_config, topic));
+        let all = review::list(doubtful.map(|topic| topic.name.to_string()))?;
+        Some(format!(
+            "the copy of {all} may have taken longer than delete.retention.ms, and kept a key that the source has \
+             deleted: 'hanzo-stream mirror verify' prints such a key"
+        ))
+    }
+
     fn is_meant_by_all(&self, image: &MetadataImage, topic: &TopicImage, transition: &Transition) -> bool {
         match transition {
             Transition::Demote => self.check_state(image, &topic.name, transition).is_ok(),
@@ -273,7 +285,7 @@ fn promotion_warnings(image: &MetadataImage, topics: &[String], is_forced: bool)
     }
     for name in topics {
         let mirror = image.topic(name).and_then(|topic| image.mirror(topic.id));
-        let failed = mirror.filter(|it| it.state == MirrorState::Failed && !it.reason.contains(RESTORED));
+        let failed = mirror.filter(|it| it.state == MirrorState::Failed && it.cause() != Some(FailureCause::Restored));
         warnings
             .extend(failed.map(|it| format!("{name} becomes writable with its old records, although {}", it.reason)));
     }

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::mirror::{AlterMirrors, LeaderEvent};
 use stream_metadata::{MetadataImage, TopicImage};
+use stream_mirror::tombstones::advice;
 use stream_mirror::{PartitionMirror, Progress, Step};
 use stream_partition::MirrorAppend;
 use stream_types::{Monotonic, Offset, PartitionIndex, Uuid};
@@ -116,7 +117,11 @@ fn log_event(led: &Led, event: Option<&LeaderEvent>) {
             format!("has missed offsets {start} to {}: the source deleted them first", end.plus(-1))
         }
         Some(LeaderEvent::Outdated { .. }) => {
-            "may lack tombstones, markers or its oldest records, and copies the partition again".to_owned()
+            let message = "may lack tombstones, markers or its oldest records, and copies the partition again";
+            match led.state.lock().machine.tombstone_retention_ms() {
+                Some(retention_ms) => format!("{message}; {}", advice(&led.partition.id.topic, retention_ms)),
+                None => message.to_owned(),
+            }
         }
         Some(LeaderEvent::Stopped { .. }) | None => return,
     };

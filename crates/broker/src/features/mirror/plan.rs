@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use stream_client::{OffsetSpec, Topic};
 use stream_metadata::controller::NewTopic;
-use stream_metadata::controller::mirror::{NEEDS_NEW_COPY, NewMirror, NewMirrorPartition};
+use stream_metadata::controller::mirror::{NewMirror, NewMirrorPartition};
 use stream_metadata::features::require_version_3;
 use stream_metadata::image::{SCHEMAS_TOPIC, SourceObservation};
 use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
 use stream_mirror::api::{PlannedTopic, Refusal, StartOptions};
 use stream_mirror::rejoin::PromotedTopic;
 use stream_mirror::{SourceTopics, config};
-use stream_types::mirror::MirrorState;
+use stream_types::mirror::{FailureCause, MirrorState};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::peers::LocalLog;
@@ -223,8 +223,8 @@ impl<'a> Planner<'a> {
             if self.replaces_failed {
                 return self.replace_failed(topic, own, &logs).await.map(Some);
             }
-            self.check_history(topic, own, &failed.reason, &logs).await?;
-            if failed.reason.contains(NEEDS_NEW_COPY) {
+            self.check_history(topic, own, failed.cause(), &logs).await?;
+            if failed.cause() == Some(FailureCause::NeedsNewCopy) {
                 return Ok(new_copy("it may have missed tombstones or markers"));
             }
             partitions

@@ -7,10 +7,11 @@ use stream_metadata::TopicImage;
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::controller::mirror::NewMirrorPartition;
 use stream_metadata::features::{has_version_3, has_version_4};
-use stream_mirror::api::{Divergence, PlannedTopic, RESTORED, Refusal, TRUNCATED};
+use stream_mirror::api::{Divergence, PlannedTopic, Refusal};
 use stream_mirror::history::{self, Evidence};
 use stream_mirror::rejoin::{ComparedLogs, PromotedTopic};
 use stream_mirror::status::copy_again_advice;
+use stream_types::mirror::FailureCause;
 use stream_types::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::log_pair::{Comparison, LogPair};
@@ -30,7 +31,7 @@ impl Planner<'_> {
         &self,
         topic: &Topic,
         own: &TopicImage,
-        failure: &str,
+        failure: Option<FailureCause>,
         logs: &[LocalLog],
     ) -> Result<(), Refusal> {
         // A later `mirror start` may have accepted the new history for other topics, so the epochs are a reason to compare too.
@@ -38,8 +39,12 @@ impl Planner<'_> {
             let known = self.image.mirror_partition(own.id, *index).observed.leader_epoch;
             self.source.is_ours && history::was_restored(known, LeaderEpoch(partition.leader_epoch), None)
         });
-        let cause = [TRUNCATED, RESTORED].into_iter().find(|cause| failure.contains(cause));
-        let Some(cause) = cause.or((has_skipped || self.is_source_restored).then_some(RESTORED)) else { return Ok(()) };
+        let cause = match failure {
+            Some(cause @ (FailureCause::Truncated | FailureCause::Restored)) => cause.phrase(),
+            _ if has_skipped || self.is_source_restored => FailureCause::Restored.phrase(),
+            _ => return Ok(()),
+        };
+
         for (index, log) in (0..).zip(logs).filter(|(_, log)| log.start < log.end) {
             if self.compare(topic, own, index, log.start..log.end, None).await?.evidence != Evidence::Same {
                 let advice = copy_again_advice(&topic.name);

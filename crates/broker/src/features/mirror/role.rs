@@ -13,7 +13,7 @@ use stream_mirror::rejoin::PromotedTopic;
 use stream_mirror::review::list;
 use stream_mirror::status::Unshared;
 use stream_types::mirror::MirrorState;
-use stream_types::{ErrorCode, PartitionIndex, Uuid};
+use stream_types::{ErrorCode, PartitionIndex, ProblemKind, Uuid};
 use stream_wire::node_message::MessageKind;
 use tokio::time::{sleep, timeout};
 
@@ -157,7 +157,7 @@ impl Mirrors {
             count(|unshared| unshared.here),
             count(|unshared| unshared.there),
         );
-        Some(Finding::new("mirror-peer-promoted", "", message))
+        Some(Finding::of(&ProblemKind::MirrorPeerPromoted, "", message))
     }
 }
 

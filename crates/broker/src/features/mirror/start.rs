@@ -18,7 +18,7 @@ use stream_mirror::review::TopicFacts;
 use stream_mirror::skip::{self, Skips};
 use stream_mirror::status::Round;
 use stream_mirror::{SourceTopics, Survey, schema_ids, security};
-use stream_types::mirror::{GroupScope, MirrorState};
+use stream_types::mirror::{FailureCause, GroupScope, MirrorState};
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, Uuid};
 use tokio::time::timeout;
 
@@ -275,7 +275,10 @@ impl Mirrors {
         let names: Option<Vec<&str>> = request.topics.as_ref().map(|names| names.iter().map(String::as_str).collect());
         let (image, mut selected) = (self.context.image(), Vec::new());
         let is_restored = |name: &str| {
-            image.topic(name).and_then(|it| image.mirror(it.id)).is_some_and(|it| it.reason.contains(RESTORED))
+            image
+                .topic(name)
+                .and_then(|it| image.mirror(it.id))
+                .is_some_and(|it| it.cause() == Some(FailureCause::Restored))
         };
         // A copy is replaced only by name, and by what the leaders say now.
         let progress = if names.is_some() { self.progress().await } else { Default::default() };

@@ -8,7 +8,7 @@ use stream_client::Finding;
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
 use stream_metadata::features::are_share_dead_letters_enabled;
-use stream_types::InFlight;
+use stream_types::{InFlight, ProblemKind};
 
 use super::read::readable_end;
 use super::totals::Totals;
@@ -89,7 +89,7 @@ impl Queues {
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut queues = self.all();
         queues.sort_by(|left, right| left.partition.id.cmp(&right.partition.id));
-        let mut by_kind = BTreeMap::<String, BTreeMap<String, Finding>>::new();
+        let mut by_kind = BTreeMap::<ProblemKind, BTreeMap<String, Finding>>::new();
         for queue in &queues {
             for problem in self.problems(queue) {
                 let finding = by_kind.entry(problem.kind.clone()).or_default().entry(problem.name.clone());
@@ -113,17 +113,17 @@ impl Queues {
             "share group {group} has lost {} unfinished records of topic {topic} on broker {node}: {cure}",
             totals.deleted
         );
-        let finding = Finding::problem("queue-records-deleted", format!("{group} {topic} {node}"), message);
-        Some(Finding { is_problem: age < DELETION_PROBLEM_TIME, ..finding })
+        let finding = Finding::new(ProblemKind::QueueRecordsDeleted, format!("{group} {topic} {node}"), message);
+        Some(finding.problem_if(age < DELETION_PROBLEM_TIME))
     }
 
     /// Why the queue is stalled, or drops records.
     fn problems(&self, queue: &Queue) -> impl Iterator<Item = Finding> + use<> {
         let (group, partition) = (&queue.key.group_id, &queue.partition.id);
         let problem =
-            |kind, message: String| Finding::problem(kind, group.clone(), format!("share group {group} {message}"));
+            |kind, message: String| Finding::new(kind, group.clone(), format!("share group {group} {message}"));
         let dead_letters = self.dead_letter_problem(queue).map(|reason| {
-            problem("dead-letters-blocked", format!("cannot write the dead letters of {partition}, {reason}"))
+            problem(ProblemKind::DeadLettersBlocked, format!("cannot write the dead letters of {partition}, {reason}"))
         });
         let now = self.context.clock.monotonic();
         let write_error = queue.lock().write_error.filter(|(_, since)| now.since(*since) >= WRITE_FAILURE_MIN);
@@ -132,14 +132,14 @@ impl Queues {
                 "gets no records of {partition}, because its state cannot be stored ({error}): bring back the replicas of \
                  __share_group_state"
             );
-            problem("queue-state-unwritable", message)
+            problem(ProblemKind::QueueStateUnwritable, message)
         });
         let limit = backoff_limit(queue).map(|(waiting, limit)| {
             let message = format!(
                 "gets no new records of {partition}: {waiting} wait for a retry, and share.partition.max.record.locks is {limit}; \
                  fix what fails them, or raise that key"
             );
-            problem("queue-at-limit", message)
+            problem(ProblemKind::QueueAtLimit, message)
         });
         [dead_letters, state, limit].into_iter().flatten()
     }
@@ -167,7 +167,8 @@ fn open_transaction(queue: &Queue) -> Option<Finding> {
     let log = queue.partition.reader().filter(|_| queue.config().is_read_committed)?;
     let open = log.oldest_open_transaction()?;
     let message = format!("{} waits for the open transaction of producer {}", queue.partition.id, open.producer_id.0);
-    (queue.update(|machine, _| machine.next_offset())?? >= open.first_offset).then(|| Finding::note("", "", message))
+    (queue.update(|machine, _| machine.next_offset())?? >= open.first_offset)
+        .then(|| Finding::new(ProblemKind::OpenTransaction, "", message))
 }
 
 fn in_flight(queue: &Queue) -> Option<InFlight> {

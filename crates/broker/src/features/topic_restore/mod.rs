@@ -19,7 +19,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use stream_client::{Finding, RestoreRefusal};
 use stream_store::{Store, StoreError};
-use stream_types::{PartitionIndex, Uuid};
+use stream_types::{PartitionIndex, ProblemKind, Uuid};
 use tokio::sync::OnceCell;
 
 use self::plan::Plan;
@@ -59,13 +59,13 @@ impl TopicRestores {
         let finding = |topic: &Arc<stream_metadata::TopicImage>| {
             let name = &*topic.name;
             match obstacles.iter().find(|((id, _), _)| *id == topic.id) {
-                Some((_, obstacle)) => Finding::problem(
-                    "topic-restore-stalled",
+                Some((_, obstacle)) => Finding::new(
+                    ProblemKind::TopicRestoreStalled,
                     name,
                     format!("the restore of topic {name} is stalled: {}", obstacle.message),
                 ),
-                None => Finding::note(
-                    "topic-restore",
+                None => Finding::new(
+                    ProblemKind::TopicRestore,
                     name,
                     format!("topic {name} is being restored, and clients cannot use it yet"),
                 ),

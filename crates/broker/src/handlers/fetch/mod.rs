@@ -16,6 +16,7 @@
 //! - A client above `consumer_byte_rate` gets an empty response with a throttle time (KIP-219).
 //! - What is not cached and trusted is read and verified on a thread that may wait for the disk, and sent from memory then.
 //! - Consumers read tiered records through `remote`; a follower gets OFFSET_MOVED_TO_TIERED_STORAGE for them (KIP-405).
+//! - A leader that is cut off from the controller returns NOT_LEADER_OR_FOLLOWER to a consumer that has read all.
 //! - A large request does not wait for bytes while others need its memory.
 //! - An empty partition has an empty record set, never a null one (librdkafka 2.0.2).
 //!

@@ -30,6 +30,8 @@ impl FetchPlan {
 
         self.record_traffic(broker, &pass.results);
         let node_endpoints = self.report_errors(broker, &mut pass.results);
+        // After the leader hints, which would send the consumer straight back to this broker.
+        self.redirect_if_isolated(broker, &mut pass);
 
         let mut session = self.session.lock();
         let responses = self.group_by_topic(session.as_deref_mut(), pass.results);
@@ -64,6 +66,25 @@ impl FetchPlan {
         };
         let response = FetchResponse { throttle_time_ms, session_id, ..Default::default() };
         Err(self.responder.respond(&response))
+    }
+
+    /// Makes a consumer look for a new leader, if this broker may have been replaced without knowing it.
+    ///
+    /// Only when the Fetch has found nothing in any partition. There may be no new leader, and a consumer that has
+    /// refreshed its metadata no longer reads what is stored here. The Fetch has waited by then, so no client spins.
+    fn redirect_if_isolated(&self, broker: &Broker, pass: &mut ReadPass) {
+        if self.follower.is_some() || pass.bytes > 0 || pass.remote.is_some() || !broker.is_isolated() {
+            return;
+        }
+
+        for (fetch, data) in self.fetches.iter().zip(&mut pass.results) {
+            let Ok(partition) = &fetch.partition else { continue };
+            let is_served = data.error_code == ErrorCode::None.code() && fetch.diverging.is_none();
+            if is_served && broker.cannot_lead(partition.topic_id, partition.id.partition) {
+                *data = fetch.error_response(ErrorCode::NotLeaderOrFollower);
+                broker.metrics.error(ApiKey::Fetch, ErrorCode::NotLeaderOrFollower);
+            }
+        }
     }
 
     fn record_traffic(&self, broker: &Broker, results: &[PartitionData]) {

@@ -3,6 +3,7 @@
 use stream_client::Finding;
 use stream_metadata::image::ARCHIVE_GAP_KEY;
 use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -19,7 +20,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         if !partitions.is_empty() {
             let message = "the broker has no object store, so nothing is archived and retention waits; set \
                            hanzo.store.url, or hanzo.archive=off on the topics";
-            findings.push(Finding::problem("archive-without-store", "", message).with_partitions(partitions));
+            findings.push(Finding::new(ProblemKind::ArchiveWithoutStore, "", message).with_partitions(partitions));
         }
     }
     for group in broker.store.archive.groups_with_members.lock().iter() {
@@ -27,7 +28,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
             "the archive goes on, but group '{group}' has members and does not show its progress; stop them, or change \
              hanzo.archive.group"
         );
-        findings.push(Finding::note("archive-group", group.clone(), message));
+        findings.push(Finding::new(ProblemKind::ArchiveGroup, group.clone(), message));
     }
     findings
 }
@@ -42,5 +43,5 @@ fn gaps(image: &MetadataImage, topic: &TopicImage) -> Option<Finding> {
          acknowledge it with 'hanzo-stream topics alter {name} --config {ARCHIVE_GAP_KEY}={latest}'",
         ranges.join(", ")
     );
-    Some(Finding::problem("archive-gap", name, message))
+    Some(Finding::new(ProblemKind::ArchiveGap, name, message))
 }

@@ -6,6 +6,7 @@ use stream_admin::figure::size;
 use stream_admin::time::format_moment;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 use crate::features::store::backup::age_text;
@@ -30,7 +31,7 @@ pub(super) fn last_restore(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let (node, [time, backup_time]) = (broker.node_id(), [time, backup_time].map(|time| format_moment(time.0)));
     let message =
         format!("broker {node} was restored at {time} from the backup of {backup_time}; any later records are lost");
-    vec![Finding::note("restored", node.to_string(), message)]
+    vec![Finding::new(ProblemKind::Restored, node.to_string(), message)]
 }
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
@@ -43,7 +44,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let checkpoint = Some(checkpoint).filter(|checkpoint| checkpoint.is_problem || continuous.is_none());
     let losses = broker.store.undo_losses().into_iter().enumerate();
     let losses = losses.map(|(number, loss)| {
-        Finding::note("undo-incomplete", format!("{node}:{number}"), format!("broker {node}: {loss}"))
+        Finding::new(ProblemKind::UndoIncomplete, format!("{node}:{number}"), format!("broker {node}: {loss}"))
     });
     continuous.into_iter().chain(checkpoint).chain(losses).collect()
 }
@@ -84,8 +85,8 @@ fn lag_finding(broker: &Broker, interval: Duration, age_ms: i64) -> Finding {
     };
     let behind = lag.of_others.unwrap_or(Duration::from_millis(age_ms.unsigned_abs()));
     let finding = match behind < interval.saturating_mul(BEHIND_INTERVALS).max(BEHIND_MIN) {
-        true => Finding::note("backup", node.to_string(), message),
-        false => Finding::problem("backup-behind", node.to_string(), message),
+        true => Finding::new(ProblemKind::Backup, node.to_string(), message),
+        false => Finding::new(ProblemKind::BackupBehind, node.to_string(), message),
     };
     Finding { lag_ms: lag.known().map(|lag| lag.as_millis() as u64), ..finding }
 }
@@ -97,10 +98,10 @@ fn finding(node: i32, interval: Duration, age_ms: i64, has_backup: bool) -> Find
     };
     let lag_ms = has_backup.then_some(age_ms.unsigned_abs());
     if Duration::from_millis(age_ms.unsigned_abs()) < interval.saturating_mul(OVERDUE_INTERVALS).max(OVERDUE_MIN) {
-        return Finding { lag_ms, ..Finding::note("backup", node.to_string(), message) };
+        return Finding { lag_ms, ..Finding::new(ProblemKind::Backup, node.to_string(), message) };
     }
     let message = format!("{message}, and a restore would lose everything since");
-    Finding { lag_ms, ..Finding::problem("backup-overdue", node.to_string(), message) }
+    Finding { lag_ms, ..Finding::new(ProblemKind::BackupOverdue, node.to_string(), message) }
 }
 
 #[cfg(test)]

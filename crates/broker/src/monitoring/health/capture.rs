@@ -3,6 +3,7 @@
 use stream_capture::{CaptureConfig, RejectionCount, RejectionReason, Stats};
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -19,33 +20,36 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     if !capture.has_tokens() {
         message.push_str(NO_TOKENS);
     }
-    let mut findings = vec![Finding::note("capture", node.to_string(), message)];
+    let mut findings = vec![Finding::new(ProblemKind::Capture, node.to_string(), message)];
     if image.topic(topic).is_none() {
         let message = format!("capture responds with 503: topic {topic} does not exist; create it");
-        findings.push(Finding::problem("capture-topic-missing", topic, message));
+        findings.push(Finding::new(ProblemKind::CaptureTopicMissing, topic, message));
     } else if let Some(failure) = &stats.write_failure {
         let message = format!("broker {node}: capture responds with 503: {failure}");
-        findings.push(Finding::problem("capture-failing", node.to_string(), message));
+        findings.push(Finding::new(ProblemKind::CaptureFailing, node.to_string(), message));
     }
     for (kind, message) in request_notes(&settings.service, &stats) {
-        findings.push(Finding::note(kind, node.to_string(), format!("broker {node}: {message}")));
+        findings.push(Finding::new(kind, node.to_string(), format!("broker {node}: {message}")));
     }
     findings
 }
 
 /// Kinds and messages.
-fn request_notes(config: &CaptureConfig, stats: &Stats) -> Vec<(&'static str, String)> {
+fn request_notes(config: &CaptureConfig, stats: &Stats) -> Vec<(ProblemKind, String)> {
     let mut notes = Vec::new();
     if !stats.other_failures.is_empty() {
         let causes = stats.other_failures.join("; ");
-        notes.push(("capture-unavailable", format!("capture responded with 503 in the last minute: {causes}")));
+        notes.push((
+            ProblemKind::CaptureUnavailable,
+            format!("capture responded with 503 in the last minute: {causes}"),
+        ));
     }
     let recent = || stats.rejections.iter().filter(|count| count.is_recent());
     let reasons: Vec<String> = recent().map(describe).collect();
     if !reasons.is_empty() {
         let (accepted, reasons) = (stats.accepted_requests, reasons.join(", "));
         notes.push((
-            "capture-rejections",
+            ProblemKind::CaptureRejections,
             format!("capture rejects requests; since its start: {accepted} accepted, {reasons}"),
         ));
     }
@@ -56,14 +60,14 @@ fn request_notes(config: &CaptureConfig, stats: &Stats) -> Vec<(&'static str, St
                 "pages with PostHog's HTML snippet send no events until hanzo.capture.static names a directory or URL with its scripts"
             }
         };
-        notes.push(("capture-static", format!("capture responds to {} with 404: {advice}", count.last_path)));
+        notes.push((ProblemKind::CaptureStatic, format!("capture responds to {} with 404: {advice}", count.last_path)));
     }
     if stats.replaced_timestamps > 0 {
         let message = format!(
             "captured events with an unreadable or future timestamp: {}; they have their arrival time, and data.original_timestamp",
             stats.replaced_timestamps
         );
-        notes.push(("capture-timestamps", message));
+        notes.push((ProblemKind::CaptureTimestamps, message));
     }
     notes
 }

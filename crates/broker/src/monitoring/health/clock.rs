@@ -3,6 +3,7 @@
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_replica::ClockCheck;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -12,5 +13,5 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         "the clock of broker {node} is {} minutes ahead of most voters'; the partitions that it leads do not expire by time until it is corrected",
         lead_ms / 60_000
     );
-    vec![Finding::note("clock-ahead", node.to_string(), message)]
+    vec![Finding::new(ProblemKind::ClockAhead, node.to_string(), message)]
 }

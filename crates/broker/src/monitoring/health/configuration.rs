@@ -10,7 +10,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let node = broker.node_id();
     let note = |warning: &Warning| {
         let (code, subject) = warning.status_code()?;
-        Some(Finding::note(code, format!("{node}:{subject}"), format!("on broker {node}, {warning}")))
+        Some(Finding::new(code, format!("{node}:{subject}"), format!("on broker {node}, {warning}")))
     };
     broker.config.status_notes.iter().filter_map(note).collect()
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 use crate::coordinators::shards::{Coordinator, Kind};
@@ -44,5 +45,5 @@ fn finding<K: Kind>(broker: &Broker, coordinator: &Coordinator<K>, consequence: 
         K::NAME,
         STUCK_AFTER.as_secs()
     );
-    Some(Finding::problem("stuck-coordinator", node.to_string(), message).with_partitions(stuck))
+    Some(Finding::new(ProblemKind::StuckCoordinator, node.to_string(), message).with_partitions(stuck))
 }

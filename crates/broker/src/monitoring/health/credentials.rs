@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -14,7 +15,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
             "user {user} has a stored SCRAM credential that overrides its declared password with another one; remove it \
              with 'hanzo-stream users delete {user}'"
         );
-        Finding::problem("overridden-password", user, message)
+        Finding::new(ProblemKind::OverriddenPassword, user, message)
     };
     users.into_iter().map(finding).chain(broker.credentials.bearer_keys().findings(broker.node_id())).collect()
 }

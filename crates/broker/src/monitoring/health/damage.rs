@@ -4,6 +4,7 @@ use stream_client::Finding;
 use stream_log::LogError;
 use stream_metadata::MetadataImage;
 use stream_replica::Phase;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -21,7 +22,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
                  'hanzo-stream cluster accept-loss {id}'",
                 ranges.join(", ")
             );
-            findings.push(Finding::problem("records-lost", format!("{node}:{id}"), message));
+            findings.push(Finding::new(ProblemKind::RecordsLost, format!("{node}:{id}"), message));
         }
         let (phase, obstacles) = partition.recovery(|state| (state.phase(), state.obstacles.clone()));
         let obstacles: String = obstacles.iter().map(|obstacle| format!("{obstacle}; ")).collect();
@@ -31,7 +32,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
                 "broker {node} has committed records of {id} from offset {offset} on that the leader lacks, and keeps them; \
                  {obstacles}to go on with the leader's log and set these records aside, run {force}"
             );
-            findings.push(Finding::problem("replica-diverged", format!("{node}:{id}"), message));
+            findings.push(Finding::new(ProblemKind::ReplicaDiverged, format!("{node}:{id}"), message));
         }
         let Some(reason) = partition.damage() else {
             if phase.delays_leadership() {
@@ -39,7 +40,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
                     "{id} waits on broker {node} for records that its backup may have; {obstacles}it serves once that has been \
                      read; to go on without them, run {force}"
                 );
-                findings.push(Finding::problem("awaited-backup", format!("{node}:{id}"), message));
+                findings.push(Finding::new(ProblemKind::AwaitedBackup, format!("{node}:{id}"), message));
             }
             continue;
         };
@@ -55,11 +56,11 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             ),
         };
         let message = format!("broker {node} has a damaged log of {id}: {reason}; {remedy}");
-        findings.push(Finding::problem("damaged-log", format!("{node}:{id}"), message));
+        findings.push(Finding::new(ProblemKind::DamagedLog, format!("{node}:{id}"), message));
     }
     let note = |(index, error): (usize, &LogError)| {
         let message = format!("broker {node} ignored a damaged checkpoint file at startup: {error}; check its disk");
-        Finding::note("checkpoint-damaged", format!("{node}:{index}"), message)
+        Finding::new(ProblemKind::CheckpointDamaged, format!("{node}:{index}"), message)
     };
     findings.extend(broker.log_dirs.damaged_checkpoints().iter().enumerate().map(note));
     findings

@@ -6,6 +6,7 @@ use stream_admin::figure::duration;
 use stream_client::Finding;
 use stream_log::DedupStats;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -27,21 +28,21 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
                 "broker {node} has memory for only {window} of the event ids of topic {topic}, so later repeats are stored: raise \
                  hanzo.memory.bytes, or lower hanzo.dedup.window.ms"
             );
-            findings.push(Finding::problem("dedup-window-shortened", &topic, message));
+            findings.push(Finding::new(ProblemKind::DedupWindowShortened, &topic, message));
         }
         if let Some(window) = shortest(|stats| stats.unknown_below.is_some()) {
             let message = format!(
                 "broker {node} knows the event ids of only the last {window} of topic {topic}, because earlier records are only in \
                  tiered storage; this ends within one window"
             );
-            findings.push(Finding::note("dedup-window-incomplete", &topic, message));
+            findings.push(Finding::new(ProblemKind::DedupWindowIncomplete, &topic, message));
         }
         let has_keyless = replicas.iter().any(|stats| stats.counts.keyless > 0);
         if has_keyless && image.topic(&topic).is_some_and(|found| found.partition_count() > 1) {
             let message = format!(
                 "topic {topic} gets records without a key, whose repeats are stored if they go to another partition: give them a key"
             );
-            findings.push(Finding::note("dedup-keyless-records", &topic, message));
+            findings.push(Finding::new(ProblemKind::DedupKeylessRecords, &topic, message));
         }
     }
     findings

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use stream_admin::problems::kind::FAILED_LOG_DIRECTORY;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_partition::dirs::known;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -17,7 +17,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             "log directory {path} of broker {id} failed: {reason}; repair the disk, and restart the broker; if it is beyond \
              repair, {last_resort}: hanzo-stream cluster log-dirs --forget {path} --broker {id}"
         );
-        Finding::problem(FAILED_LOG_DIRECTORY, path.to_string(), message)
+        Finding::new(ProblemKind::FailedLogDirectory, path.to_string(), message)
     };
 
     let mut findings = Vec::new();

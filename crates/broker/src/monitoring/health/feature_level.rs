@@ -5,6 +5,7 @@ use stream_metadata::MetadataImage;
 use stream_metadata::features::{
     self, GROUP_VERSION, HANZO_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION,
 };
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -17,12 +18,14 @@ pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
         "not enabled yet: {}; when every node is upgraded and no rollback is needed, run: hanzo-stream cluster upgrade",
         named.join(", ")
     );
-    vec![Finding::note("upgrade-pending", *first, message)]
+    vec![Finding::new(ProblemKind::UpgradePending, *first, message)]
 }
 
 fn title<'a>(image: &MetadataImage, feature: &'a str) -> &'a str {
     match feature {
-        HANZO_VERSION if features::has_version_4(image) => "ACLs that allow a subnet, and a faster backup",
+        HANZO_VERSION if features::has_version_4(image) => {
+            "ACLs that allow a subnet, a faster backup, and acks=all while replicas are added"
+        }
         HANZO_VERSION if features::has_version_3(image) => "checks before replicas give up records",
         HANZO_VERSION if features::are_identity_checks_enabled(image) => "topics restore",
         HANZO_VERSION if features::is_recovery_enabled(image) => "checks against cloned nodes",

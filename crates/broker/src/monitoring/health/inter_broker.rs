@@ -9,7 +9,7 @@ use bytes::Bytes;
 use stream_client::{ClientError, Finding};
 use stream_metadata::MetadataImage;
 use stream_rpc::{Call, CallError, Peer, address_of};
-use stream_types::{ErrorCode, NodeId};
+use stream_types::{ErrorCode, NodeId, ProblemKind};
 use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
@@ -111,5 +111,5 @@ fn finding(broker: &Broker, image: &MetadataImage, other: NodeId, reason: &str) 
             }
         }
     }
-    Finding::problem(Finding::INTER_BROKER_CONNECTION, other.to_string(), message).with_partitions(followed)
+    Finding::new(ProblemKind::InterBrokerConnection, other.to_string(), message).with_partitions(followed)
 }

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stream_admin::problems::kind;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_types::NodeId;
+use stream_types::{NodeId, ProblemKind};
 
 use super::growth::{WAIT_MAX, wait_for};
 use crate::broker::Broker;
@@ -34,7 +33,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         let message = format!(
             "node {node} has not registered as a broker yet; unless it is a dedicated controller, it is still joining"
         );
-        Finding::note(kind::JOINING_NODE, node.to_string(), message)
+        Finding::new(ProblemKind::JoiningNode, node.to_string(), message)
     };
     broker.joining_nodes.lock().iter().filter(|node| image.broker(**node).is_none()).map(note).collect()
 }

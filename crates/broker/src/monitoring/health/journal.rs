@@ -5,6 +5,7 @@ use std::path::Path;
 use stream_client::Finding;
 use stream_log::journal::Replayed;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -12,7 +13,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let node = broker.node_id();
     let note = |(dir, replayed): (&Path, &Replayed)| {
         let message = format!("broker {node}: {}", replayed.damage_message(dir)?);
-        Some(Finding::note("journal-damaged", format!("{node}:{}", dir.display()), message))
+        Some(Finding::new(ProblemKind::JournalDamaged, format!("{node}:{}", dir.display()), message))
     };
     broker.log_dirs.replayed().filter_map(note).collect()
 }

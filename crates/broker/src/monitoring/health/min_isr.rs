@@ -3,6 +3,7 @@
 use stream_client::Finding;
 use stream_metadata::config_def::min_insync_replicas;
 use stream_metadata::{MetadataImage, PartitionImage};
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -26,7 +27,8 @@ pub(crate) fn is_under_min_isr(
     topic: &str,
     partition: &PartitionImage,
 ) -> bool {
-    let unproven = || image.topic(topic).map_or(0, |topic| topic.unproven_replicas(partition, &partition.replicas));
+    let unproven =
+        || image.topic(topic).map_or(0, |topic| topic.unproven_replicas(image, partition, &partition.replicas));
     partition.isr.len() < partition.replicas.len()
         && partition.isr.len() + unproven() < partition.replicas.len()
         && partition.isr.len() < min_insync_replicas(image, &broker.static_config, topic)
@@ -43,5 +45,5 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         return Vec::new();
     }
     let message = "fewer replicas are in sync than min.insync.replicas requires";
-    vec![Finding::problem(Finding::UNDER_MIN_ISR, "", message).with_partitions(partitions)]
+    vec![Finding::new(ProblemKind::UnderMinIsr, "", message).with_partitions(partitions)]
 }

@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_mirror::api::Status;
+use stream_mirror::api::{self, Status};
+use stream_types::ProblemKind;
 use stream_types::mirror::MirrorState;
 
 use crate::broker::Broker;
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let Some(status) = broker.mirrors.last_status(image) else { return Vec::new() };
-    let problems = status.problems.iter().map(|it| Finding::problem(&it.kind, &it.name, &it.message));
-    let notes = status.notes.iter().map(|it| Finding::note(&it.kind, &it.name, &it.message));
+    let convert = |it: &api::Finding| Finding::new(ProblemKind::from_name(&it.kind), &it.name, &it.message);
+    let problems = status.problems.iter().map(convert);
+    let notes = status.notes.iter().map(convert);
     let differences = status
         .differences
         .iter()
-        .map(|it| Finding::note("mirror-differs", &it.kind, format!("after a switch: {}", it.message)));
+        .map(|it| Finding::new(ProblemKind::MirrorDiffers, &it.kind, format!("after a switch: {}", it.message)));
     problems.chain(summary(&status)).chain(notes).chain(differences).collect()
 }
 
@@ -32,5 +34,5 @@ fn summary(status: &Status) -> Option<Finding> {
         None => ", with an unknown lag".to_owned(),
     };
     let message = format!("read-only topics: {}{lag}; 'hanzo-stream mirror status' lists them", counts.join(", "));
-    (!counts.is_empty()).then(|| Finding::note("mirror", "", message))
+    (!counts.is_empty()).then(|| Finding::new(ProblemKind::Mirror, "", message))
 }

@@ -15,6 +15,7 @@ mod feature_level;
 mod growth;
 mod hung_disk;
 pub(crate) mod inter_broker;
+mod isolation;
 pub(crate) mod joining;
 mod journal;
 pub mod known_nodes;
@@ -46,6 +47,7 @@ type Source = fn(&Broker, &MetadataImage) -> Vec<Finding>;
 
 const SOURCES: &[Source] = &[
     // In the order in which they are shown.
+    isolation::findings,
     recovery::findings,
     failed_disk::findings,
     hung_disk::findings,

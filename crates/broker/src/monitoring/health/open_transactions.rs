@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
-use stream_types::{Offset, ProducerId, TopicPartition};
+use stream_types::{Offset, ProblemKind, ProducerId, TopicPartition};
 
 use crate::broker::Broker;
 
@@ -73,8 +73,8 @@ impl Blocker {
             partition.partition,
         );
         match is_late {
-            true => Finding::problem("late-transaction", producer_id.to_string(), message),
-            false => Finding::note("open-transaction", producer_id.to_string(), message),
+            true => Finding::new(ProblemKind::LateTransaction, producer_id.to_string(), message),
+            false => Finding::new(ProblemKind::OpenTransaction, producer_id.to_string(), message),
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn count_by_kind(broker: &Broker, image: &MetadataImage) -> BTreeMap<
     let symptoms = Symptoms { now: broker.clock.wall().0, certificates, ..Symptoms::default() };
     let mut counts = BTreeMap::new();
     for problem in rank(facts.diagnose().causes, &symptoms).into_iter().filter(|problem| !problem.is_warning) {
-        *counts.entry(problem.kind).or_default() += 1;
+        *counts.entry(problem.kind.to_string()).or_default() += 1;
     }
     counts
 }

@@ -3,6 +3,7 @@
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_partition::{ReassignedLog, ReassignedState};
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -21,15 +22,15 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             _ => "it is deleted once a leader confirms that it holds the records",
         };
         let dir = log.dir.display();
-        Finding::note(
-            "replica-kept",
+        Finding::new(
+            ProblemKind::ReplicaKept,
             format!("{node}:{dir}"),
             format!("broker {node} has kept {dir}, a partition that other brokers have now: {why}"),
         )
     };
     let rest = logs.len().checked_sub(FINDINGS_MAX).filter(|omitted| *omitted > 0).map(|omitted| {
-        Finding::note(
-            "replica-kept",
+        Finding::new(
+            ProblemKind::ReplicaKept,
             node.to_string(),
             format!("broker {node} has kept {omitted} more such directories"),
         )

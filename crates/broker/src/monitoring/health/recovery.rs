@@ -6,7 +6,7 @@ use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::recovery::compare_logs;
-use stream_types::NodeId;
+use stream_types::{NodeId, ProblemKind};
 
 use crate::broker::Broker;
 
@@ -42,7 +42,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
                 "records may be lost, because no complete replica was left: {}; higher committed offsets were reset",
                 abridge(&losses)
             );
-            notes.push(Finding::note("lost-records", &*topic.name, message));
+            notes.push(Finding::new(ProblemKind::LostRecords, &*topic.name, message));
         }
     }
     let has_controller = broker.controller.status().leader.is_some();
@@ -66,7 +66,7 @@ fn awaited_replica(image: &MetadataImage, replica: NodeId, partitions: Vec<Strin
         "waiting for broker {replica}, which may have the latest records of {}; {advice}",
         abridge(&partitions)
     );
-    Finding::problem("awaited-replica", replica.to_string(), message).with_partitions(partitions)
+    Finding::new(ProblemKind::AwaitedReplica, replica.to_string(), message).with_partitions(partitions)
 }
 
 fn abridge(names: &[String]) -> String {

@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 use crate::features::store::backup::empty_topics;
@@ -23,5 +24,5 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         None => "hanzo.backup.continuous=true keeps the records of every topic",
     };
     let message = format!("a restore would return these topics empty: {list}; {remedy}");
-    vec![Finding::note("restored-empty", "", message)]
+    vec![Finding::new(ProblemKind::RestoredEmpty, "", message)]
 }

@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -18,11 +19,11 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     let omitted = overdue.len().saturating_sub(FINDINGS_MAX);
     let note = |(id, reason)| {
         let message = format!("retention of {id} is overdue on broker {node}: {reason}");
-        Finding::note("retention-overdue", format!("{node}:{id}"), message)
+        Finding::new(ProblemKind::RetentionOverdue, format!("{node}:{id}"), message)
     };
     let rest = (omitted > 0).then(|| {
         let message = format!("retention of {omitted} more partitions is overdue on broker {node}");
-        Finding::note("retention-overdue", node.to_string(), message)
+        Finding::new(ProblemKind::RetentionOverdue, node.to_string(), message)
     });
     overdue.into_iter().take(FINDINGS_MAX).map(note).chain(rest).collect()
 }

@@ -3,6 +3,7 @@
 use stream_admin::figure::size;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 use crate::features::retention_groups::Risk;
@@ -17,7 +18,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
                 status.deleted_unread,
                 broker.node_id()
             );
-            findings.push(Finding::problem("retention-hold-deleted-records", format!("{topic}:{group}"), message));
+            findings.push(Finding::new(ProblemKind::RetentionHoldDeletedRecords, format!("{topic}:{group}"), message));
         }
         let reason = match status.risk {
             None => continue,
@@ -33,7 +34,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             ),
         };
         let message = format!("retention of topic {topic} will soon stop waiting for group {group}: {reason}");
-        findings.push(Finding::problem("retention-hold-at-risk", format!("{topic}:{group}"), message));
+        findings.push(Finding::new(ProblemKind::RetentionHoldAtRisk, format!("{topic}:{group}"), message));
     }
     findings
 }

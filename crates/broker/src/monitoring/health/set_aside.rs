@@ -6,6 +6,7 @@ use std::path::Path;
 use stream_client::Finding;
 use stream_log::set_aside::{self, Kept};
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -28,8 +29,8 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             log_dir.join(set_aside::DIR).display(),
             named.chain(more).collect::<Vec<_>>().join(", ")
         );
-        let finding = if is_problem { Finding::problem } else { Finding::note };
-        finding("records-set-aside", format!("{node}:{}", log_dir.display()), message)
+        Finding::new(ProblemKind::RecordsSetAside, format!("{node}:{}", log_dir.display()), message)
+            .problem_if(is_problem)
     };
     broker.disk_space.set_aside_copies().filter(|(_, kept)| !kept.is_empty()).map(finding).collect()
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 use crate::storage::disk_watch::Stalls;
@@ -18,7 +19,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             stalls.longest.as_secs()
         );
         let is_problem = stalls.count > 1 || stalls.since_last.is_zero();
-        Finding { is_problem, ..Finding::note("slow-log-directory", format!("{id}:{path}"), message) }
+        Finding::new(ProblemKind::SlowLogDirectory, format!("{id}:{path}"), message).problem_if(is_problem)
     };
     broker.disk_watch.slow_dirs().map(finding).collect()
 }

@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -14,5 +15,5 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         strays.len(),
         first.display()
     );
-    vec![Finding::note("stray-partitions", node.to_string(), message)]
+    vec![Finding::new(ProblemKind::StrayPartitions, node.to_string(), message)]
 }

@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::{MetadataImage, suspended_deletion};
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -17,5 +18,5 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         "retention, compaction and deletion in the object store are suspended, {cause}; then acknowledge with `{}`",
         suspended_deletion::RESUME_COMMAND
     );
-    vec![Finding::problem("deletion-suspended", "", message)]
+    vec![Finding::new(ProblemKind::DeletionSuspended, "", message)]
 }

@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::{MetadataImage, TopicImage};
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -20,5 +21,5 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
         first.name,
         more.unwrap_or_default()
     );
-    vec![Finding::problem("tiering-disabled", node.to_string(), message)]
+    vec![Finding::new(ProblemKind::TieringDisabled, node.to_string(), message)]
 }

@@ -2,6 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_types::ProblemKind;
 
 use crate::broker::Broker;
 
@@ -12,7 +13,7 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         let Some(partition) = broker.partitions.get(topic_id, index) else { continue };
         let id = &partition.id;
         let message = format!("broker {node} cannot read its log of {id}: {error}; check the file's owner and mode");
-        findings.push(Finding::problem("unreadable-log", format!("{node}:{id}"), message));
+        findings.push(Finding::new(ProblemKind::UnreadableLog, format!("{node}:{id}"), message));
     }
     findings
 }

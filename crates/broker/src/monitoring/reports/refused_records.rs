@@ -1,9 +1,9 @@
 //! Notes about producers whose records this broker refuses. They quote no error message, because that can quote a record.
 
 use stream_admin::figure::duration;
-use stream_admin::problems::{Note, kind};
+use stream_admin::problems::Note;
 use stream_security::acl::ResourceType;
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, ProblemKind};
 
 use super::Reporter;
 use crate::telemetry::produce_refusals::ProduceRefusal;
@@ -30,7 +30,7 @@ impl Reporter<'_> {
                 explain(error).map(|reason| format!(": {reason}")).unwrap_or_default()
             );
             let cause = format!("{client} {}", error.name());
-            notes.push(Note { kind: kind::RECORDS_REFUSED.to_owned(), topic, cause, message });
+            notes.push(Note { kind: ProblemKind::RecordsRefused.to_string(), topic, cause, message });
         }
         notes
     }

@@ -1,10 +1,11 @@
 //! Retention settings that do not protect the disk, and the command that makes a topic fit.
 
 use stream_admin::figure::{duration, size};
-use stream_admin::problems::{Note, kind};
+use stream_admin::problems::Note;
 use stream_log::{LogConfig, LogReader};
 use stream_metadata::features::is_tiered_storage_enabled;
 use stream_security::acl::{Operation, ResourceType};
+use stream_types::ProblemKind;
 
 use super::Reporter;
 use crate::monitoring::disk_usage::{TopicUsage, local_limits};
@@ -20,6 +21,16 @@ const CHECKED_TOPICS_MAX: usize = 256;
 /// A large segment goes only once newer ones hold the limit, and a full disk takes no newer ones.
 const FULL_DISK_CAVEAT: &str = " (this may free nothing while the disk is full: see docs/storage.md#disk-full first)";
 
+/// The size limit of one partition on the disk, if it has one.
+pub(super) fn disk_limit(config: &LogConfig) -> Option<u64> {
+    let limits = local_limits(config);
+    if limits.bytes == config.retention_bytes && limits.ms != config.retention_ms {
+        // The size is meant for the object store, and local.retention.ms limits the disk.
+        return None;
+    }
+    limits.bytes
+}
+
 impl Reporter<'_> {
     pub(super) fn sees_config_of(self, topic: &str) -> bool {
         self.sees(ResourceType::Topic, topic)
@@ -34,18 +45,18 @@ impl Reporter<'_> {
             let dir = &self.broker.config.log_dirs[usage.dir];
             let is_full = self.broker.disk_space.known().any(|(path, _, is_full)| is_full && path == dir.as_path());
             let caveat = if is_full { FULL_DISK_CAVEAT } else { "" };
-            let note = |kind: &str, message: String| Note {
-                kind: kind.to_owned(),
+            let note = |kind: ProblemKind, message: String| Note {
+                kind: kind.to_string(),
                 topic: usage.topic.clone(),
                 message: message + caveat,
                 ..Note::default()
             };
 
             if let Some(message) = self.limit_beyond_disk(usage, &config) {
-                notes.push(note(kind::RETENTION_EXCEEDS_DISK, message));
+                notes.push(note(ProblemKind::RetentionExceedsDisk, message));
             }
             if let Some(message) = self.unrolled_segment(usage, &config) {
-                notes.push(note(kind::SEGMENTS_DO_NOT_ROLL, message));
+                notes.push(note(ProblemKind::SegmentsDoNotRoll, message));
             }
         }
         notes
@@ -84,13 +95,8 @@ impl Reporter<'_> {
     }
 
     fn limit_beyond_disk(self, usage: &TopicUsage, config: &LogConfig) -> Option<String> {
-        let limits = local_limits(config);
-        let limit = limits.bytes?;
-        let is_local = limits.bytes != config.retention_bytes;
-        if !is_local && limits.ms != config.retention_ms {
-            // The size is meant for the object store, and local.retention.ms limits the disk.
-            return None;
-        }
+        let limit = disk_limit(config)?;
+        let is_local = Some(limit) != config.retention_bytes;
 
         let dir = &self.broker.config.log_dirs[usage.dir];
         let (_, space, _) = self.broker.disk_space.known().find(|(path, ..)| *path == dir.as_path())?;

@@ -2,8 +2,8 @@
 
 use regex::Regex;
 use serde_json::Value;
-use stream_admin::problems::kind;
 use stream_client::ConfigEntry;
+use stream_types::ProblemKind;
 
 use crate::configs;
 
@@ -21,17 +21,6 @@ const SECRET_KEYS: &[&str] = &[
     "api.key",
     "user.info",
     "oidc.parameters",
-];
-
-/// Prefixes of the problems whose messages can quote a client, a record or the object store's response to credentials.
-/// A rejected user name, for example, may be a password.
-const QUOTING_KINDS: &[&str] = &[
-    kind::AUTHENTICATION_FAILED,
-    kind::AUTHORIZATION_DENIED,
-    kind::CONNECTION_REJECTED,
-    "capture-",
-    "dead-letters-blocked",
-    "store-denied",
 ];
 
 /// Patterns and their replacements, in the order in which they apply.
@@ -75,12 +64,12 @@ pub(super) fn config(mut entry: ConfigEntry) -> Value {
     configs::describe::as_json(&entry)
 }
 
-/// The JSON of `cluster status` without the messages of [`QUOTING_KINDS`].
+/// The JSON of `cluster status` without the messages that can quote a client or a record.
 pub(super) fn status(mut status: Value) -> Value {
     for list in ["problems", "notes"] {
         for problem in status[list].as_array_mut().into_iter().flatten() {
             let kind = problem["kind"].as_str().unwrap_or_default();
-            if QUOTING_KINDS.iter().any(|prefix| kind.starts_with(prefix)) {
+            if ProblemKind::from_name(kind).has_private_message() {
                 problem["message"] = REDACTED.into();
             }
         }

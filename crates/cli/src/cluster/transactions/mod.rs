@@ -8,6 +8,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use stream_admin::problems::Problem;
 use stream_client::{Client, DescribedTransaction, TransactionFilter};
+use stream_types::ProblemKind;
 
 use crate::error::CliError;
 use crate::output::printable;
@@ -36,7 +37,9 @@ pub(super) async fn run(command: TransactionsCommand) -> Result<(), CliError> {
 
 /// Adds transactional ids to the findings about open transactions: partition leaders know only producer ids.
 pub(super) async fn add_ids(client: &Client, findings: impl Iterator<Item = &mut Problem>) {
-    let mut findings: Vec<&mut Problem> = findings.filter(|finding| finding.kind.ends_with("-transaction")).collect();
+    let mut findings: Vec<&mut Problem> = findings
+        .filter(|finding| matches!(finding.kind, ProblemKind::OpenTransaction | ProblemKind::LateTransaction))
+        .collect();
     let producer_ids: Vec<i64> = findings.iter().filter_map(|finding| finding.name.parse().ok()).collect();
     if producer_ids.is_empty() {
         return;

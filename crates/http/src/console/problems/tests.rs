@@ -31,7 +31,7 @@ fn a_healthy_cluster_has_no_problem() {
 #[test]
 fn outages_come_first_then_data_loss_and_each_has_a_command() {
     let cause = |kind: &str, name: &str, message: &str, stops_partitions| {
-        let mut cause = problems::Problem::new(kind, name.into(), message.into());
+        let mut cause = problems::Problem::new(ProblemKind::from_name(kind), name, message.into());
         (cause.effects, cause.is_outage) = (vec!["1 partition affected".into()], stops_partitions);
         cause
     };
@@ -57,6 +57,19 @@ fn outages_come_first_then_data_loss_and_each_has_a_command() {
 }
 
 #[test]
+fn the_next_step_is_that_of_the_kind_and_an_unknown_kind_is_shown() {
+    let mut overview = with(Symptoms::default());
+    let cause = |kind| problems::Problem::new(ProblemKind::from_name(kind), "", "bad".to_owned());
+    overview.causes = vec![cause("store-owner"), cause("of-a-later-release")];
+
+    let shown = problems(&overview);
+
+    assert!(shown[0].next.starts_with("Decide which cluster may write"), "{shown:?}");
+    assert_eq!(shown[0].manual, "docs/backup.md#one-writer");
+    assert_eq!((shown[1].kind.as_str(), shown[1].is_warning), ("of-a-later-release", false));
+}
+
+#[test]
 fn rare_and_old_invalid_records_are_only_a_note() {
     for (total, recent, expected) in [(1, 1, "1 record for t"), (500, 0, "500 records for t")] {
         let overview =
@@ -79,8 +92,8 @@ fn groups_that_lose_records_come_before_those_that_fall_behind() {
     ];
     let cause = |name: &str| {
         problems::Problem::new(
-            kind::GROUP_ABOUT_TO_LOSE_RECORDS,
-            name.into(),
+            ProblemKind::GroupAboutToLoseRecords,
+            name,
             format!("group {name} is about to lose records"),
         )
     };

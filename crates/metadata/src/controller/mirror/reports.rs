@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::mirror::{MirrorState, Promotion, Truncation};
+use stream_types::mirror::{COPY_WINDOW_MILLIS_MIN, FailureCause, MirrorState, Promotion, Truncation};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::{Draft, Transition, next_epoch, same_epoch};
 use crate::TopicImage;
+use crate::config_def::effective_topic_config;
 use crate::features::has_version_3;
 use crate::image::{MirrorMark, MirrorSource, MirrorTopic, SourceObservation};
 use crate::restore::SKIPPED_EPOCHS;
 
 /// Part of the stored reason of a topic that has failed because a partition could only be copied again, and must keep its records.
-pub const NEEDS_NEW_COPY: &str = "it has to be copied again";
+pub const NEEDS_NEW_COPY: &str = FailureCause::NeedsNewCopy.phrase();
 
 /// A report about one partition. That of a former leader is ignored.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -72,7 +73,16 @@ impl Draft<'_> {
         if !mirror.state.is_mirror() || topic.partition(index).is_none_or(|it| it.leader_epoch != report.leader_epoch) {
             return;
         }
-        self.change_partition(id, index, |stored| stored.observed = report.observed);
+        let is_slow_copy = self.outlasts_tombstones(&topic, index);
+        self.change_partition(id, index, |stored| {
+            stored.observed = report.observed;
+            if is_slow_copy {
+                // Every copy may take this long. It is recorded, so that the promotion warns even if the operator
+                // has raised `delete.retention.ms` by then.
+                stored.copy_window_ms = stored.copy_window_ms.max(COPY_WINDOW_MILLIS_MIN);
+            }
+        });
+
         match report.event {
             Some(LeaderEvent::Failed(ref reason)) => self.fail(&topic, index, reason),
             Some(LeaderEvent::Missed { start, end }) => self.change_partition(id, index, |stored| {
@@ -100,6 +110,17 @@ impl Draft<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Whether the unfinished copy of a compacted partition has taken longer than `delete.retention.ms`.
+    fn outlasts_tombstones(&self, topic: &TopicImage, index: PartitionIndex) -> bool {
+        let stored = self.image().mirror_partition(topic.id, index);
+        if stored.observed.complete.is_some() {
+            return false;
+        }
+
+        let config = effective_topic_config(self.image(), &self.controller.config, &topic.name);
+        config.cleanup_policy.compact && self.now.0 - stored.copy_began.0 > config.delete_retention_ms
     }
 
     fn fail(&mut self, topic: &TopicImage, index: PartitionIndex, reason: &str) {
