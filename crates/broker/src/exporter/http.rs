@@ -115,6 +115,8 @@ impl Backend for Health {
 
     fn metrics(&self) -> String {
         planted::panic_at("panic-in-a-request");
+        *self.broker.metrics.scraped_at.write() = Some(self.broker.clock.monotonic());
+
         let broker = Arc::clone(&self.broker);
         self.broker.large_work.gathering.run_if(broker.groups.has_many_offsets(), move || {
             let mut families = Families::default();

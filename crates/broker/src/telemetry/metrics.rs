@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use stream_security::sasl::Mechanism;
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, Monotonic};
 use stream_wire::api::{API_TABLE, ApiKey};
 
 use super::partition_changes::PartitionChanges;
@@ -19,6 +19,8 @@ use super::rate::OneMinuteRate;
 /// What the broker counts.
 #[derive(Debug)]
 pub(crate) struct Metrics {
+    /// When `/metrics` was last read.
+    pub(crate) scraped_at: RwLock<Option<Monotonic>>,
     /// Open connections.
     pub(crate) connections: AtomicUsize,
     /// Those of them whose client has not said who it is, where it has to.
@@ -122,6 +124,7 @@ impl Metrics {
         Metrics {
             connections: AtomicUsize::new(0),
             unauthenticated: Arc::default(),
+            scraped_at: RwLock::default(),
             connections_opened: AtomicU64::new(0),
             authentications: Default::default(),
             apis: API_TABLE.iter().map(|_| ApiTraffic::default()).collect(),

@@ -3,6 +3,7 @@
 mod accept_loss;
 mod brokers;
 mod bundle;
+mod check;
 mod elect_leaders;
 mod log_dirs;
 mod quorum;
@@ -25,6 +26,8 @@ pub(crate) use transactions::shown as shown_transactional_id;
 pub enum ClusterCommand {
     /// Show cluster health and problems
     Status(status::StatusArguments),
+    /// Go through the production checklist: security, replicas, backup, disks and monitoring
+    Check(check::CheckArguments),
     /// List brokers
     Brokers(brokers::BrokersArguments),
     /// Show the metadata quorum's leader, voters and lag
@@ -52,6 +55,7 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Transactions(command) => transactions::run(command).await,
         ClusterCommand::Status(arguments) => status::run(arguments).await,
+        ClusterCommand::Check(arguments) => check::run(arguments).await,
         ClusterCommand::Brokers(arguments) => brokers::run(arguments).await,
         ClusterCommand::AcceptLoss(arguments) => accept_loss::run(arguments).await,
         ClusterCommand::Bundle(arguments) => bundle::run(arguments).await,

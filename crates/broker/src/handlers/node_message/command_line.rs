@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use stream_admin::checklist;
 use stream_client::GroupBacklog;
 use stream_client::{Finding, PendingOffsets};
 use stream_rpc::to_json;
@@ -83,14 +84,15 @@ pub(super) fn jaas_users(broker: &Broker) -> Bytes {
     to_json(&mechanisms.flat_map(|mechanism| mechanism.users.keys()).collect::<BTreeSet<_>>())
 }
 
-pub(super) fn symptoms(broker: Arc<Broker>, request: &Request) -> Pending {
+pub(super) fn symptoms(broker: Arc<Broker>, request: &Request, content: &[u8]) -> Pending {
+    let is_check = content == checklist::SECTION.as_bytes();
     let viewer = Viewer { broker: Arc::clone(&broker), session: request.session.clone() };
     respond_blocking(request, broker.permits.symptoms.clone(), move || {
         Ok(broker.large_work.shared(
             &viewer.session.principal.clone(),
             viewer.session.peer.ip(),
-            "symptoms",
-            move || to_json(&symptoms::collect(&viewer)),
+            if is_check { checklist::SECTION } else { "symptoms" },
+            move || to_json(&if is_check { symptoms::collect_checklists(&viewer) } else { symptoms::collect(&viewer) }),
         ))
     })
 }

@@ -100,7 +100,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::Voters => ready(controller::voters(&broker, &content)),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
-        MessageKind::Symptoms => command_line::symptoms(broker, request),
+        MessageKind::Symptoms => command_line::symptoms(broker, request, &content),
         MessageKind::KnownNode => ready(Ok(known_nodes::respond(&broker, sender).encode())),
         MessageKind::AuditEvents => {
             let listener = Arc::clone(&request.session.listener);

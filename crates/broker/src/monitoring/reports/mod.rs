@@ -5,6 +5,7 @@
 //! - Queries and reports travel between brokers as JSON, so every new field needs a default.
 
 mod broker;
+mod checklist;
 mod client_metrics;
 mod clients;
 mod disk_forecast;
@@ -27,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use stream_admin::checklist::Checklist;
 use stream_admin::holds::GroupHold;
 use stream_http::console::{ClientList, TopicDedup, Transaction};
 use stream_security::acl::{Operation, ResourceType};
@@ -85,6 +87,9 @@ pub(crate) struct Query {
     /// The topic whose set-aside records are wanted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) set_aside_of: Option<String>,
+    /// The verdicts of `cluster check`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) checklist: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -160,6 +165,8 @@ pub(crate) struct Report {
     pub(crate) broker: Option<BrokerReport>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) set_aside: Vec<stream_client::SetAsideCopy>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) checklist: Checklist,
 }
 
 /// This broker as one user may see it.
@@ -200,6 +207,9 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     }
     if let Some(topic) = &query.set_aside_of {
         reporter.add_set_aside(topic, &mut report);
+    }
+    if query.checklist {
+        report.checklist = reporter.checklist();
     }
     if query.transactions {
         reporter.add_transactions(&mut report);

@@ -23,6 +23,20 @@ pub(crate) fn collect(viewer: &Viewer) -> Symptoms {
     of(viewer, &reports, rows_of(viewer, &reports, |_| {}).rows)
 }
 
+/// For `cluster check`. Blocks: not for tasks.
+pub(crate) fn collect_checklists(viewer: &Viewer) -> Symptoms {
+    let reports = gather(viewer, &Query { checklist: true, ..Query::default() });
+    let checklists = reports.image.brokers().map(|broker| {
+        let checklist = match (reports.reports.get(&broker.id), reports.failures.get(&broker.id)) {
+            (Some(report), _) => Ok(report.checklist.clone()),
+            (None, Some(error)) => Err(format!("no report: {error}")),
+            (None, None) => Err("down or unreachable".to_owned()),
+        };
+        (broker.id.get(), checklist)
+    });
+    Symptoms { checklists: checklists.collect(), ..Symptoms::default() }
+}
+
 pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) -> Symptoms {
     groups.retain(|group| group.lost > 0 || (group.lag > 0 && group.group != REPLAY_GROUP));
     let rebalancing = reported(reports).into_iter();

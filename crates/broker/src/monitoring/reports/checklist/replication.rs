@@ -1,0 +1,122 @@
+//! The checklist's replicas, min ISR and racks, of the topics and of the defaults for new ones.
+
+use std::collections::BTreeSet;
+
+use stream_admin::checklist::Verdict;
+use stream_metadata::config_def::min_insync_replicas;
+use stream_metadata::{MetadataImage, PartitionImage, TopicImage};
+
+use super::{Reporter, or_ok};
+
+/// With so many replicas, voters and racks, one can fail while two acknowledge each write.
+const ADVISED: usize = 3;
+const SINGLE: &str = "a single broker has no other replica";
+
+impl Reporter<'_> {
+    pub(super) fn check_replicas(self, image: &MetadataImage) -> Vec<Verdict> {
+        const GROW: &str = "run three nodes (docs/cluster.md#grow-from-one-broker-to-three)";
+        let config = &self.broker.config;
+        match image.brokers().count() {
+            1 if config.backup_tail_interval.is_some() => {
+                return vec![Verdict::ok("a single broker, whose second copy is its backup")];
+            }
+            1 => {
+                let remedy = format!("turn on the continuous backup, or {GROW}");
+                return vec![Verdict::warning("a single broker has the only copy of its records", remedy)];
+            }
+            2 => return vec![Verdict::warning("two brokers cannot keep two copies while one is down", GROW)],
+            _ => {}
+        }
+
+        let mut found = Vec::new();
+        if self.broker.controller.voters().len() < ADVISED {
+            found.push(Verdict::warning("the metadata quorum has fewer than three voters", GROW));
+        }
+
+        let defaults = [
+            ("default.replication.factor", config.topics.default_replication_factor),
+            ("offsets.topic.replication.factor", config.offsets.replication_factor),
+            ("transaction.state.log.replication.factor", config.transactions.replication_factor),
+        ];
+        for (key, factor) in defaults.into_iter().filter(|(_, factor)| *factor < ADVISED as i16) {
+            found.push(Verdict::warning(format!("{key} is {factor}"), format!("set {key}={ADVISED} on every node")));
+        }
+
+        if let Some(topics) = self.topics_where(image, |topic| fewest_replicas(topic) < ADVISED) {
+            let remedy = format!("hanzo-stream cluster reassign --replication-factor {ADVISED} --topic TOPIC");
+            found.push(Verdict::warning(format!("fewer than three replicas in {topics}"), remedy));
+        }
+        or_ok(found, "every topic has three replicas or more, and so will new ones")
+    }
+
+    pub(super) fn check_min_isr(self, image: &MetadataImage) -> Vec<Verdict> {
+        const OF_DEFAULT: &str = "hanzo-stream configs alter --all-brokers --set min.insync.replicas=2";
+        const OF_TOPIC: &str = "hanzo-stream configs alter --topic TOPIC --set min.insync.replicas=2";
+        const TOO_LOW: &str = "so acks=all can be acknowledged by one broker";
+        const TOO_HIGH: &str = "so acks=all fails while one broker is down";
+        if image.brokers().count() == 1 {
+            return vec![Verdict::ok(SINGLE)];
+        }
+
+        let static_config = &self.broker.static_config;
+        let default = static_config.effective_number(image, "min.insync.replicas").unwrap_or(1);
+        let default_replicas = i64::from(self.broker.config.topics.default_replication_factor).max(ADVISED as i64);
+        let mut found = Vec::new();
+        if !(2..default_replicas).contains(&default) {
+            let effect = if default < 2 { TOO_LOW } else { TOO_HIGH };
+            found.push(Verdict::warning(format!("the default min.insync.replicas is {default}, {effect}"), OF_DEFAULT));
+        }
+
+        // A wrong default is the one finding for all topics that have its value.
+        let is_default_wrong = !found.is_empty();
+        let min_isr = |topic: &TopicImage| {
+            let value = min_insync_replicas(image, static_config, &topic.name);
+            (!is_default_wrong || value as i64 != default).then_some(value)
+        };
+        if let Some(topics) = self.topics_where(image, |topic| min_isr(topic) == Some(1)) {
+            found.push(Verdict::warning(format!("min.insync.replicas is 1 in {topics}, {TOO_LOW}"), OF_TOPIC));
+        }
+        if let Some(topics) = self.topics_where(image, |it| min_isr(it) >= Some(fewest_replicas(it).max(ADVISED))) {
+            found.push(Verdict::warning(format!("every replica must be in sync in {topics}, {TOO_HIGH}"), OF_TOPIC));
+        }
+        or_ok(found, "min.insync.replicas requires two copies, and lets one of three replicas fail")
+    }
+
+    pub(super) fn check_racks(self, image: &MetadataImage) -> Verdict {
+        const REMEDY: &str = "run the brokers in three racks or zones, and set broker.rack (docs/cluster.md#racks)";
+        if image.brokers().count() == 1 {
+            return Verdict::ok(SINGLE);
+        }
+
+        let racks: BTreeSet<_> = image.brokers().map(|broker| broker.rack.as_deref()).collect();
+        if racks.contains(&None) {
+            return Verdict::warning("not every broker names its rack", REMEDY);
+        }
+        if racks.len() < ADVISED {
+            return Verdict::warning("the brokers are in fewer than three racks", REMEDY);
+        }
+
+        let shares_racks = |partition: &PartitionImage| {
+            let racks: BTreeSet<_> =
+                partition.replicas.iter().filter_map(|id| Some(&image.broker(*id)?.rack)).collect();
+            racks.len() < partition.replicas.len().min(ADVISED)
+        };
+        match self.topics_where(image, |topic| topic.partitions.values().any(|it| shares_racks(it))) {
+            Some(topics) => Verdict::warning(
+                format!("replicas of a partition share a rack in {topics}"),
+                "reassign those partitions (docs/cluster.md#reassign-partitions)",
+            ),
+            None => Verdict::ok("the replicas of every partition are in different racks"),
+        }
+    }
+
+    fn topics_where(self, image: &MetadataImage, is_meant: impl Fn(&TopicImage) -> bool) -> Option<String> {
+        self.name_topics(image.topics().iter().filter(|topic| is_meant(topic)).map(|topic| &*topic.name))
+    }
+}
+
+/// Replicas that are still being added do not count.
+fn fewest_replicas(topic: &TopicImage) -> usize {
+    let counts = topic.partitions.values().map(|it| it.replicas.len().saturating_sub(it.adding_replicas.len()));
+    counts.min().unwrap_or(0)
+}
