@@ -35,5 +35,8 @@ use stream_client::clock;
 use stream_rpc::stopping;
 
 pub use net::client_warnings;
-pub use node::{Node, NodeError, NodeFuture, check_data, linux_host, load_config, missing_log_dirs, serve_capture};
+pub use node::{
+    Node, NodeError, NodeFuture, check_data, linux_host, load_config, missing_log_dirs, notify_systemd, read_metadata,
+    serve_capture,
+};
 pub use telemetry::logging;

@@ -359,6 +359,8 @@ pub struct ServerConfig {
     pub log_level: String,
     /// The warnings that `cluster status` repeats, because records may depend on them.
     pub status_notes: Vec<Warning>,
+    /// Why empty data directories must not become a new cluster. They may still join one. The service sets it.
+    pub founding_refusal: Option<String>,
     settings: Settings,
 }
 

@@ -360,6 +360,7 @@ fn build(settings: Settings, machine: &Machine, declared: DeclaredAccess) -> Res
         log_format: log_format(reader),
         log_level: log_level(reader)?,
         status_notes: Vec::new(),
+        founding_refusal: None,
         settings,
     })
 }

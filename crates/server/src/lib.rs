@@ -6,3 +6,4 @@ pub mod help;
 pub mod offline;
 mod platform;
 pub mod process;
+pub mod service;

@@ -11,6 +11,7 @@ use stream_config::{Arguments, Loaded, ServerConfig, Warning};
 use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions};
+use stream_server::service::{Service, Writes, load_as_service};
 use stream_server::{help, process};
 use stream_types::WallMillis;
 
@@ -337,6 +338,14 @@ struct ServerArguments {
     /// For tests: listen on free ports, print the address, keep no data, and exit with the parent process
     #[arg(long, conflicts_with_all = ["data_dir", "check"])]
     ephemeral: bool,
+
+    /// For the systemd unit: the service's state directory
+    #[arg(long, value_name = "DIR", hide = true, conflicts_with_all = ["check", "ephemeral"])]
+    state_dir: Option<PathBuf>,
+
+    /// For the systemd unit, as root: give the data directories to the service's user, and exit
+    #[arg(long, hide = true, requires = "state_dir")]
+    prepare: bool,
 }
 
 fn moment(text: &str) -> Result<WallMillis, String> {
@@ -406,7 +415,8 @@ fn main() -> ExitCode {
 
 fn check_store(StoreCheckArguments { config, set, output }: StoreCheckArguments) -> ExitCode {
     let mut has_failed = false;
-    let status = repair(StoppedNodeArguments { config, set, data_dir: None, dry_run: false }, |config, _| {
+    let arguments = Arguments { config_file: config, set, ..Arguments::default() };
+    let status = run_offline(&arguments, Writes::Store, |config| {
         has_failed = !offline::check_store(config, matches!(output, OutputFormat::Json))?;
         Ok(())
     });
@@ -427,20 +437,29 @@ fn repair(
     node: StoppedNodeArguments,
     command: impl FnOnce(&ServerConfig, bool) -> Result<(), OfflineError>,
 ) -> ExitCode {
+    let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
+    let arguments = Arguments { config_file: config, set, data_dir, ..Arguments::default() };
+    let writes = if dry_run { Writes::Nothing } else { Writes::Everything };
+    run_offline(&arguments, writes, |config| command(config, dry_run))
+}
+
+fn run_offline(
+    arguments: &Arguments,
+    writes: Writes,
+    command: impl FnOnce(&ServerConfig) -> Result<(), OfflineError>,
+) -> ExitCode {
     // An interrupted command is run again, so there is nothing to finish first.
     if let Err(error) = process::exit_at_stop_signals() {
         eprintln!("hanzo-stream: warning: cannot catch SIGTERM: {error}");
     }
 
-    let StoppedNodeArguments { config, set, data_dir, dry_run } = node;
-    let loaded = stream_broker::load_config(&Arguments { config_file: config, set, data_dir, ..Arguments::default() });
-    let loaded = loaded.map_err(|error| OfflineError::Refused(error.to_string()));
+    let loaded = load_as_service(arguments, writes).map(|(loaded, _)| loaded).map_err(OfflineError::Refused);
     let warnings = loaded.iter().flat_map(|loaded| &loaded.warnings);
     // The other warnings concern a running broker.
     for warning in warnings.filter(|warning| matches!(warning, Warning::Unknown { .. })) {
         eprintln!("hanzo-stream: warning: {warning}");
     }
-    match loaded.and_then(|loaded| command(&loaded.config, dry_run)) {
+    match loaded.and_then(|loaded| command(&loaded.config)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("hanzo-stream: {error}");
@@ -518,7 +537,7 @@ fn refuse(error: &clap::Error) -> ! {
 fn server(arguments: ServerArguments) -> ExitCode {
     #[cfg(feature = "planted")]
     std::env::var("HANZO_STREAM_PLANTED").into_iter().for_each(stream_types::planted::choose);
-    let ServerArguments { config, set, data_dir, check, ephemeral } = arguments;
+    let ServerArguments { config, set, data_dir, check, ephemeral, state_dir, prepare } = arguments;
     let temporary = match ephemeral.then(EphemeralDir::create).transpose() {
         Ok(temporary) => temporary,
         Err(error) => {
@@ -528,14 +547,16 @@ fn server(arguments: ServerArguments) -> ExitCode {
     };
     let data_dir = temporary.as_ref().map(|temporary| temporary.path().to_owned()).or(data_dir);
     let arguments = Arguments { config_file: config, set, data_dir, ephemeral, ignore_environment: false };
-    let loaded = stream_broker::load_config(&arguments);
-    let Loaded { config, warnings } = match loaded {
+    let service = state_dir.as_deref().map(Service::new);
+    if prepare && let Some(service) = &service {
+        return service.prepare(&arguments).map_or_else(|reason| refuse_start(&reason), |()| ExitCode::SUCCESS);
+    }
+
+    let (config, warnings) = match load_server(&arguments, service.as_ref(), check) {
         Ok(loaded) => loaded,
-        Err(error) => {
-            eprintln!("hanzo-stream: {error}");
-            return ExitCode::from(EXIT_CONFIGURATION);
-        }
+        Err(reason) => return refuse_start(&reason),
     };
+
     logging::start(config.log_format, &config.log_level);
     if !check {
         logging::begin_with_version();
@@ -543,9 +564,39 @@ fn server(arguments: ServerArguments) -> ExitCode {
     for warning in &warnings {
         tracing::warn!(target: "configuration", "{warning}");
     }
-    let status = if check { describe(&config) } else { process::run_server(config) };
+    let status = if check { describe(&config) } else { process::run_server(config, service) };
     logging::finish();
     status
+}
+
+/// The configuration and its warnings. `service` is given under the unit; a check finds it by its file.
+fn load_server(
+    arguments: &Arguments,
+    service: Option<&Service>,
+    is_check: bool,
+) -> Result<(ServerConfig, Vec<String>), String> {
+    let mut lines = Vec::new();
+    let (Loaded { mut config, warnings }, service) = match service {
+        Some(service) => {
+            let resolved = service.resolve(arguments)?;
+            lines.extend(resolved.warning);
+            (resolved.loaded, Some(service.clone()))
+        }
+        None if is_check => load_as_service(arguments, Writes::Nothing)?,
+        None => (stream_broker::load_config(arguments).map_err(|error| error.to_string())?, None),
+    };
+
+    if let Some(service) = service {
+        service.check(&mut config)?;
+    }
+    lines.extend(warnings.iter().map(ToString::to_string));
+    Ok((config, lines))
+}
+
+fn refuse_start(reason: &str) -> ExitCode {
+    process::notify_failure(reason);
+    eprintln!("hanzo-stream: {reason}");
+    ExitCode::from(EXIT_CONFIGURATION)
 }
 
 fn describe(config: &ServerConfig) -> ExitCode {

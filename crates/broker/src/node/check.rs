@@ -22,7 +22,7 @@ pub fn check_data(host: &dyn Host, config: &ServerConfig) -> Result<(), String> 
     let dir = config.log_dirs.iter().map(|dir| dir.join(METADATA_DIR)).find(|dir| dir.is_dir());
     let Some(dir) = dir.filter(|_| unsecured::depends_on_metadata(config)) else { return Ok(()) };
     // A running broker may replace a snapshot during the first read.
-    match read_image(host, &dir).or_else(|_| read_image(host, &dir)) {
+    match read_metadata(host, &dir).or_else(|_| read_metadata(host, &dir)) {
         Ok(Some(image)) => return check_security(config, &image),
         Ok(None) => {}
         Err(error) => tracing::warn!("users and ACLs are not checked: cannot read {}: {error}", dir.display()),
@@ -43,8 +43,11 @@ fn check_security(config: &ServerConfig, image: &MetadataImage) -> Result<(), St
     Ok(())
 }
 
-/// `None` while the log is empty or still being copied.
-fn read_image(host: &dyn Host, dir: &Path) -> Result<Option<MetadataImage>, Box<dyn Error>> {
+/// The image in a metadata log. `None` while the log is empty or still being copied.
+///
+/// # Errors
+/// When the log cannot be read.
+pub fn read_metadata(host: &dyn Host, dir: &Path) -> Result<Option<MetadataImage>, Box<dyn Error>> {
     let Some(log) = OfflineLog::read(host.disk(), dir, clock::random_u64())? else { return Ok(None) };
     let mut image = MetadataImage::empty(&log.cluster_id);
     for content in &log.contents {

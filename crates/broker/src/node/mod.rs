@@ -15,6 +15,7 @@ mod internal_topics;
 mod isolation;
 mod load_acls;
 mod membership;
+mod notify;
 mod open_logs;
 mod owned_store;
 mod publish;
@@ -47,9 +48,10 @@ use crate::maintenance::Maintenance;
 use crate::storage::data_dir::DataDir;
 
 pub use capture_process::serve_capture;
-pub use check::{check_data, missing_log_dirs};
+pub use check::{check_data, missing_log_dirs, read_metadata};
 pub use environment::{linux_host, load_config};
 pub use error::NodeError;
+pub use notify::notify_systemd;
 
 /// A step of a node's life.
 ///
@@ -82,6 +84,11 @@ impl Node {
     /// Whether it is the whole cluster, so that its registration waits for no other node.
     pub fn started_alone(&self) -> bool {
         self.broker.controller.started_alone()
+    }
+
+    /// The metadata that the node has applied, and its changes.
+    pub fn metadata(&self) -> tokio::sync::watch::Receiver<Arc<stream_metadata::MetadataImage>> {
+        self.broker.metadata.changes()
     }
 }
 

@@ -1,4 +1,5 @@
-//! Keeps a node that has lost its disk from founding a new, empty cluster while the object store holds the old one.
+//! Keeps a node that has lost its disk from founding a new, empty cluster while the object store holds the old one,
+//! or the service has a record of it.
 //!
 //! Only the voter with the lowest id founds a cluster, and only with an empty data directory. Every other start passes without a
 //! request. That voter starts if the store has no owner, or if another voter has a cluster for it to join.
@@ -25,19 +26,30 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Writes nothing. The error is the reason why this node must not start.
 pub(super) async fn check(host: &dyn Host, config: &ServerConfig, startup_retry: &StartupRetry) -> Result<(), String> {
     let lowest = config.quorum_voters.iter().map(|voter| voter.node_id).min();
-    let Some(settings) = config.store.as_ref().filter(|_| lowest == Some(config.node_id)) else { return Ok(()) };
+    if lowest != Some(config.node_id) || (config.store.is_none() && config.founding_refusal.is_none()) {
+        return Ok(());
+    }
     // The start itself reports what is wrong with the directories.
     if !data_dir::is_new(host, config) || data_dir::look_for_metadata(host, config).is_err() {
         return Ok(());
     }
-    let store = Store::for_broker(settings.clone());
-    let (mut unowned, mut joins) = (Box::pin(check_unowned(&store, startup_retry)), Box::pin(has_cluster(config)));
+
+    let mut unowned = Box::pin(async {
+        match (&config.founding_refusal, &config.store) {
+            (Some(refusal), _) => Err(refusal.clone()),
+            (None, Some(settings)) => check_unowned(&Store::for_broker(settings.clone()), startup_retry).await,
+            (None, None) => Ok(()),
+        }
+    });
+    let mut joins = Box::pin(has_cluster(config));
     tokio::select! {
         has_cluster = &mut joins => if has_cluster { Ok(()) } else { unowned.await },
         verdict = &mut unowned => {
             let Err(reason) = verdict else { return Ok(()) };
             if config.quorum_voters.len() > 1 {
                 tracing::info!("this node has no data, and waits for the other voters to say whether they have a cluster");
+                // The operator may start those only after `systemctl start` has returned here.
+                super::notify_systemd("READY=1\nSTATUS=waiting for the other voters");
             }
             if joins.await { Ok(()) } else { Err(reason) }
         }

@@ -19,7 +19,7 @@ use stream_types::NodeId;
 use super::error::OfflineError;
 
 /// What a file system or a provisioner puts into an empty volume. Offline commands leave these alone.
-pub(super) const VOLUME_ENTRIES: [&str; 4] = ["lost+found", ".snapshot", ".zfs", ".keep"];
+pub(crate) const VOLUME_ENTRIES: [&str; 4] = ["lost+found", ".snapshot", ".zfs", ".keep"];
 
 #[derive(Debug)]
 pub(super) struct StoppedNode {

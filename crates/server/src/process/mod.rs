@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stream_broker::linux_host;
 use stream_broker::logging;
-use stream_broker::{Node, NodeError, serve_capture};
+use stream_broker::{Node, NodeError, notify_systemd, serve_capture};
 use stream_config::{Arguments, CaptureProcessConfig, ServerConfig};
 use stream_host::Host;
 
@@ -20,12 +20,13 @@ use self::signals::StopSignals;
 use self::supervisor::Supervisor;
 use crate::adopt::{adopt_at_start, end_retention_check};
 use crate::ephemeral;
+use crate::service::{Service, is_in_use};
 
 pub use self::signals::exit_at_stop_signals;
 
 /// Runs the server until SIGTERM, Ctrl-C or a failure. 0: stopped as told; 2: the configuration or the environment does not allow a
 /// start; 4: the storage failed.
-pub fn run_server(config: ServerConfig) -> ExitCode {
+pub fn run_server(config: ServerConfig, service: Option<Service>) -> ExitCode {
     raise_file_limit();
     leave_no_core();
     let host = linux_host();
@@ -39,10 +40,15 @@ pub fn run_server(config: ServerConfig) -> ExitCode {
     };
     let _supervisor = Supervisor::start();
     let orphaned = ephemeral::parent_ended();
-    runtime.block_on(Box::pin(serve(config, host, orphaned))).map_or_else(report, |()| ExitCode::SUCCESS)
+    runtime.block_on(Box::pin(serve(config, service, host, orphaned))).map_or_else(report, |()| ExitCode::SUCCESS)
 }
 
-async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<Output = ()>) -> Result<(), NodeError> {
+async fn serve(
+    config: ServerConfig,
+    service: Option<Service>,
+    host: Arc<dyn Host>,
+    orphaned: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
     signals::survive_quit().map_err(cannot("catch SIGQUIT"))?;
     let is_ephemeral = config.is_ephemeral;
     let mut node = Node::start_with(config, host, adopt).await?;
@@ -55,12 +61,19 @@ async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<
     // Before it serves: a client that sees it ready may stop it at once.
     let mut stop = Box::pin(StopSignals::catch().map_err(cannot("catch SIGTERM"))?.wait(orphaned, is_ephemeral));
     if !node.started_alone() {
+        // The operator may start the other nodes only after `systemctl start` has returned here.
+        notify_systemd("READY=1\nSTATUS=joining the cluster");
         tokio::select! {
             registered = node.register() => registered?,
             () = &mut stop => return node.stop().await,
         }
     }
+    if let Some(service) = service {
+        record_cluster(service, &node);
+    }
+
     node.serve().await?;
+    notify_systemd("READY=1\nSTATUS=serving clients");
     end_retention_check(&*linux_host().disk(), node.config());
     if is_ephemeral {
         ephemeral::print_address(&node.config().advertised_listeners[0].endpoint);
@@ -71,6 +84,27 @@ async fn serve(config: ServerConfig, host: Arc<dyn Host>, orphaned: impl Future<
     }
     stop.await;
     node.stop().await
+}
+
+/// After the registration, because a node that has never joined may still get another cluster id.
+fn record_cluster(service: Service, node: &Node) {
+    let mut metadata = node.metadata();
+    let is_due = !service.is_provisional(node.config()) || is_in_use(&metadata.borrow());
+    let log_dirs = node.config().log_dirs.clone();
+    let record = move || {
+        if let Err(error) = service.record(&log_dirs) {
+            tracing::warn!("a start without the data disk would not be noticed: {error}");
+        }
+    };
+
+    if is_due {
+        return record();
+    }
+    tokio::spawn(async move {
+        if metadata.wait_for(|image| is_in_use(image)).await.is_ok() {
+            tokio::task::spawn_blocking(record);
+        }
+    });
 }
 
 /// Takes the data directories over from Apache Kafka, if they are Kafka's.
@@ -131,7 +165,13 @@ fn cannot(what: &'static str) -> impl Fn(std::io::Error) -> NodeError {
     move |error| NodeError::storage(format!("cannot {what}: {error}"))
 }
 
+/// Lets `systemctl status` show why the start has failed.
+pub fn notify_failure(reason: &str) {
+    notify_systemd(&format!("STATUS={}", reason.replace('\n', " ")));
+}
+
 fn report(error: NodeError) -> ExitCode {
+    notify_failure(&error.message);
     logging::last_words(error.message);
     ExitCode::from(error.exit.status())
 }
