@@ -196,7 +196,13 @@ networkPolicy:
 metrics:
   serviceMonitor:
     enabled: false          # needs the Prometheus operator
+    labels: {}              # what your Prometheus selects, such as {release: kube-prometheus-stack}
     # With SASL_SSL, Prometheus logs in with the keys username and password of this secret; by default the chart generates one.
+    # Name one under Argo CD: each `helm template` generates another password, and restarts no pod.
     # With SASL_PLAINTEXT, or only client certificates on listeners.external, it cannot log in. Enabling the monitor then opens /metrics
     # to what the network policy admits.
     existingSecret: ""
+  # The alerts of deploy/prometheus/rules.yaml, each limited to this release's job and namespace.
+  prometheusRule:
+    enabled: false
+    labels: {}

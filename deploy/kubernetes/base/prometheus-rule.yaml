@@ -24,7 +24,7 @@ spec:
           annotations:
             summary: "Prometheus has no broker to scrape"
             runbook: docs/problems.md#other-alerts
-            action: "Check that a broker pod or process is running. If so, Prometheus does not discover it: the job that scrapes it must have hanzo-stream or insights-kafka in its name."
+            action: "Check that a broker pod or process is running. If so, Prometheus does not discover it: the job that scrapes it must have hanzo-stream or insights-kafka in its name, unless these rules come from the Helm chart."
 
         # Every kind of problem, also those that have no alert of their own. Brokers report the same cluster-wide problem, hence max.
         - alert: KafkaClusterProblem

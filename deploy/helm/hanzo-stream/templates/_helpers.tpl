@@ -162,3 +162,20 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- include "hanzo-stream.validateExternal" . }}
 {{- include "hanzo-stream.validateSecurity" . }}
 {{- end }}
+
+{{/* Takes the context and a map of further labels. The chart's own labels win. */}}
+{{- define "hanzo-stream.labelsWith" -}}
+{{- $own := include "hanzo-stream.labels" (first .) }}
+{{- $own }}
+{{- range $name, $value := last . | default dict }}
+{{- if not (hasKey (fromYaml $own) $name) }}
+{{ $name }}: {{ include "hanzo-stream.text" $value | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Bitnami's chart has the same switch for rules of the user's own, in `groups`. Those values stay without effect. */}}
+{{- define "hanzo-stream.hasRules" -}}
+{{- $rule := .Values.metrics.prometheusRule | default dict }}
+{{- if and $rule.enabled (not $rule.groups) }}true{{ end }}
+{{- end }}

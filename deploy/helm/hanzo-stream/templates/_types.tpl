@@ -8,14 +8,16 @@ required: [image, rack, listeners, listeners.client, schemaRegistry, capture, re
 section: [global, serviceAccount, pdb, listeners.controller, listeners.extra, mirror, resources, networkPolicy.namespaceSelector]
 map: [config, sasl, sasl.client, sasl.interbroker, sasl.controller, sasl.extraUsers, tls, podLabels, podAnnotations, nodeSelector, affinity,
   podSecurityContext, containerSecurityContext, listeners.external, externalAccess, externalAccess.service, externalAccess.service.ports,
-  externalAccess.service.annotations, networkPolicy.externalAccess, service, networkPolicy.namespaceSelector.matchLabels]
+  externalAccess.service.annotations, networkPolicy.externalAccess, service, networkPolicy.namespaceSelector.matchLabels,
+  metrics.serviceMonitor.labels, metrics.prometheusRule, metrics.prometheusRule.labels]
 maps: [tolerations, topologySpreadConstraints, extraEnvVars, extraVolumes, extraVolumeMounts, initContainers, sidecars,
   externalAccess.service.loadBalancerAnnotations, networkPolicy.externalAccess.from, networkPolicy.namespaceSelector.matchExpressions]
 list: [rack.names, sasl.client.users, externalAccess.service.loadBalancerNames, externalAccess.service.loadBalancerIPs,
   externalAccess.service.loadBalancerSourceRanges, externalAccess.service.nodePorts, service.extraNames]
 switch: [pdb.create, capture.enabled, rest.enabled, objectStore.continuousBackup, objectStore.tieredStorage, diagnosticMode.enabled,
   objectStore.restoreIfEmpty, networkPolicy.enabled, metrics.serviceMonitor.enabled]
-boolean: [useBitnamiConfig, podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled]
+boolean: [useBitnamiConfig, podSecurityContext.enabled, containerSecurityContext.enabled, externalAccess.enabled,
+  metrics.prometheusRule.enabled]
 port: [listeners.client.containerPort, listeners.controller.containerPort, listeners.extra.clientPort, listeners.extra.controllerPort,
   listeners.external.containerPort, externalAccess.service.ports.external]
 number: [replicaCount, scaleDownFrom, minReadySeconds, terminationGracePeriodSeconds, capture.trustedProxies, objectStore.backupIntervalMs]

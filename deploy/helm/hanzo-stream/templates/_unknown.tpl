@@ -36,8 +36,9 @@ persistence.: [size, storageClass, existingClaim]
 resources.: [limits, requests, claims]
 networkPolicy.: [enabled, namespaceSelector, metricsNamespace, ingressNamespace, externalAccess]
 networkPolicy.externalAccess.: [from]
-metrics.: [serviceMonitor]
-metrics.serviceMonitor.: [enabled, existingSecret]
+metrics.: [serviceMonitor, prometheusRule]
+metrics.serviceMonitor.: [enabled, labels, existingSecret]
+metrics.prometheusRule.: [enabled, labels]
 {{- end }}
 
 {{/* A warning, or empty. */}}

@@ -3,7 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ .Release.Name }}
-  labels: {{- include "hanzo-stream.labels" . | nindent 4 }}
+  labels: {{- include "hanzo-stream.labelsWith" (list . .Values.metrics.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
