@@ -1,4 +1,4 @@
-"""The systemd unit and the compose file. Neither a running systemd nor a container engine is here: what they would do beyond this is not tested."""
+"""The systemd unit and the compose file. test_service.py runs the unit's commands, and the suite machines has real systemd and Docker."""
 
 import os
 import re
@@ -32,7 +32,7 @@ def test_the_unit_loads_where_systemd_is_older():
     """Debian 11 has systemd 247: `%d` came with 251. What failed is started again, whatever its exit status."""
     settings = re.findall(r"^(\w+)=(.*)$", UNIT.read_text(), re.MULTILINE)
     assert not [value for _, value in settings if "%d" in value]
-    assert ("Restart", "on-failure") in settings and ("StartLimitIntervalSec", "0") in settings
+    assert ("Restart", "always") in settings and ("StartLimitIntervalSec", "0") in settings
     assert "RestartPreventExitStatus" not in dict(settings)
 
 
@@ -40,16 +40,6 @@ def test_the_unit_is_confined():
     rated = subprocess.run(["systemd-analyze", "security", "--offline=yes", UNIT], capture_output=True, text=True, timeout=60)
     exposure = float(re.search(r"Overall exposure level for \S+: ([\d.]+)", rated.stdout).group(1))
     assert exposure < 3.0, rated.stdout
-
-
-def test_the_command_of_the_unit_is_one_that_the_binary_takes(tmp_path):
-    """ExecStartPre with systemd's places filled in, and the file that the unit's head says to install."""
-    [command] = re.findall(r"^ExecStartPre=(.*)$", UNIT.read_text(), re.MULTILINE)
-    command = command.replace("/usr/local/bin/hanzo-stream", str(release_binary()))
-    command = command.replace("${CREDENTIALS_DIRECTORY}/", f"{REPOSITORY}/config/").replace("%S", str(tmp_path))
-    checked = subprocess.run(command.split(), capture_output=True, text=True, timeout=30)
-    assert checked.returncode == 0, checked.stderr
-    assert f"{tmp_path}/hanzo-stream" in checked.stdout
 
 
 def test_the_environment_of_compose_is_one_that_the_broker_takes(compose, tmp_path):
@@ -72,8 +62,8 @@ def test_compose_builds_this_image_and_reaches_only_this_machine(compose):
 
 
 def test_what_the_image_is_built_from_is_not_left_out():
-    """`Dockerfile.dockerignore` leaves everything out but what it names: each member of the workspace must be there."""
-    ignore = (DEPLOY / "Dockerfile.dockerignore").read_text().split()
+    """`.dockerignore` leaves everything out but what it names: each member of the workspace must be there."""
+    ignore = (REPOSITORY / ".dockerignore").read_text().split()
     assert ignore[0] == "*"
     kept = {line.removeprefix("!") for line in ignore[1:]}
     members = re.search(r"^members = \[(.*?)\]", (REPOSITORY / "Cargo.toml").read_text(), re.MULTILINE).group(1)
