@@ -1,4 +1,4 @@
-"""Every command of the README runs as it stands, in order, on a copy of this machine that is gone afterwards.
+"""Every command of the README and of docs/install.md runs as it stands, in order, on a copy of this machine that is gone afterwards.
 
 The copy is an overlay over the machine's root, with processes and a network of its own: ports, home directory and installed packages are
 those of a new user, and what cargo has compiled is there already.
@@ -18,7 +18,6 @@ from lib.broker import REPOSITORY, TOOLS, release_binary
 LEFT_OUT = {
     "cargo run --locked": "compiles another profile; the next line runs the same command, and the check smoke an unoptimised broker",
     "tests/run": "starts tests",
-    "deploy/three-brokers": "the suite cluster starts it",
     "docker ": "needs a container engine",
     "deploy/release aarch64-": "needs a compiler for another processor",
     "cargo install --locked --git URL": "compiles everything anew",
@@ -43,7 +42,7 @@ def commands(text: str) -> list[tuple[str, list[str]]]:
 
 def in_tables(text: str) -> list[str]:
     """Commands that stand in the table of installations."""
-    table = text[text.index("\n## Install\n") : text.index("\n## Documentation\n")]
+    table = text[text.index("\n## Install\n") :]
     return re.findall(r"`((?:cargo|deploy/release|docker|dpkg) [^`]*|deploy/release)`", table)
 
 
@@ -69,7 +68,7 @@ def script(run: list[tuple[str, list[str]]]) -> str:
 
 @pytest.fixture
 def readme() -> str:
-    return (REPOSITORY / "README.md").read_text()
+    return (REPOSITORY / "README.md").read_text() + (REPOSITORY / "docs/install.md").read_text()
 
 
 def test_what_is_left_out_is_there(readme):

@@ -91,10 +91,15 @@ def test_every_heading_has_the_same_anchor_as_on_github(book):
         assert github_anchors(source) - parse(book / html_name(source)).ids == set(), source
 
 
-def test_search_covers_the_manual_but_not_the_linked_files(book):
+def test_search_covers_the_manual_but_not_the_contributors_pages_or_the_linked_files(book):
     [index] = book.glob("searchindex*.js")
     indexed = set(re.findall(r'"([\w./-]+\.html)#', index.read_text()))
-    assert indexed == {html_name(source) for source in SOURCES}
+    assert indexed == {html_name(source) for source in SOURCES if not source.is_relative_to(DOCS / "contributors")}
+
+
+def test_every_design_decision_is_in_their_index(book):
+    decisions = {path.with_suffix(".html").name for path in DOCS.glob("contributors/adr/2*.md")}
+    assert decisions - parse(book / "contributors/adr/index.html").links == set()
 
 
 @pytest.mark.parametrize("find_links", [released_links, current_links])

@@ -1,11 +1,8 @@
 # Three brokers with TLS, logins, ACLs, a continuous backup and alerts. docs/production-helm.md creates the Secrets, and
-# sets what is yours: the image, clusterId, objectStore.url and the labels that your Prometheus selects.
+# sets what is yours: the image, clusterId, the volumes' size, objectStore.url and the labels that your Prometheus selects.
 replicaCount: 3
 rack:
   topologyKey: topology.kubernetes.io/zone
-
-persistence:
-  size: 100Gi
 
 listeners:
   client:

@@ -7,6 +7,7 @@ use std::fmt::Write;
 use stream_wire::api::{API_TABLE, Api};
 
 mod configuration;
+mod problems;
 
 const PROTOCOL: &str = "docs/protocol.md";
 

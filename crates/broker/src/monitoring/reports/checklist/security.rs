@@ -62,7 +62,8 @@ pub(super) fn acls(config: &ServerConfig) -> Verdict {
     let Some(authorizer) = &config.authorizer else {
         return Verdict::warning(
             "there is no authorizer, so every client may do everything",
-            "set authorizer.class.name, and super.users for an administrator and the nodes (docs/security.md#acls)",
+            "set authorizer.class.name, and super.users for an administrator and the nodes \
+             (docs/security.md#authorization-and-acls)",
         );
     };
 
