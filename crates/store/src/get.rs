@@ -42,6 +42,7 @@ impl Store {
             let size = self.size(key).await?;
             return self.get_range(key, size.saturating_sub(bytes as u64)..size).await;
         }
+
         self.read(key, Some(GetRange::Suffix(bytes as u64)), bytes as u64 > SMALL_READ_BYTES).await
     }
 
@@ -67,6 +68,7 @@ impl Store {
         let response = self.found(key, response).await?;
         activity.note();
 
+        // Checked before the body is read, because its buffer is allocated with this size.
         let size = response.range.end.saturating_sub(response.range.start);
         if size > OBJECT_BYTES_MAX {
             let reason = format!("it has {size} bytes, more than the limit of {OBJECT_BYTES_MAX}");

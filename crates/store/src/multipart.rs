@@ -1,4 +1,5 @@
-//! The requests of a multipart upload. In a bucket each is retried by itself, so that one failure does not cost the other parts.
+//! The requests of a multipart upload. In a bucket each is retried by itself, so that one failure does not cost the
+//! other parts.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,9 +41,11 @@ struct Object {
 
 impl Multipart {
     pub(crate) async fn start(store: &Store, key: &str) -> Result<Multipart, StoreError> {
-        let (root, path) = (Arc::clone(&store.root), store.path(key)?);
+        let root = Arc::clone(&store.root);
+        let path = store.path(key)?;
         root.check_directory().await?;
         store.restrict_modes(key).await?;
+
         let target = match root.client().await? {
             Client::Directory(files) => {
                 // The library creates the file on the calling thread.
@@ -61,8 +64,10 @@ impl Multipart {
     }
 
     pub(crate) fn put_part(&mut self, payload: PutPayload) -> Part {
-        let (root, index) = (Arc::clone(&self.root), self.parts);
+        let root = Arc::clone(&self.root);
+        let index = self.parts;
         self.parts += 1;
+
         match self.target.as_mut().expect("the upload is open") {
             Target::File(upload) => {
                 let part = upload.put_part(payload);
@@ -71,7 +76,8 @@ impl Multipart {
                 })
             }
             Target::Object(object, id) => {
-                let (object, part) = (object.clone(), (id.clone(), payload));
+                let object = object.clone();
+                let part = (id.clone(), payload);
                 Scoped::spawn(async move {
                     let sent = object.request(part, |client, path, (id, payload)| async move {
                         client.put_part(&path, &id, index, payload).await
@@ -88,14 +94,17 @@ impl Multipart {
     }
 
     pub(crate) async fn complete(mut self, parts: Vec<PartId>) -> Result<(), StoreError> {
+        // The target stays in place during the request, so that a failure aborts the upload on drop.
         if let Some(Target::Object(object, id)) = &self.target {
-            let (object, upload) = (object.clone(), (id.clone(), parts));
+            let object = object.clone();
+            let upload = (id.clone(), parts);
             object
                 .request(upload, |client, path, (id, parts)| async move {
                     client.complete_multipart(&path, &id, parts).await
                 })
                 .await?;
         }
+
         let Some(Target::File(mut upload)) = self.target.take() else { return Ok(()) };
         let completed = self.root.run(0, async move { upload.complete().await }).await?;
         self.root.check_directory().await?;
@@ -114,6 +123,7 @@ impl Object {
             let request = send(self.bucket.objects(self.has_checksum), self.path.clone(), arguments.clone());
             self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
         };
+
         let result = Box::pin(self.root.retry_transient(Attempts::MANY, attempt)).await;
         if result.as_ref().is_err_and(StoreError::is_bad_request) {
             self.bucket.parts_have_checksum.store(!self.has_checksum, Ordering::Relaxed);
@@ -124,9 +134,10 @@ impl Object {
 
 impl Drop for Multipart {
     fn drop(&mut self) {
-        let (root, Some(target)) = (Arc::clone(&self.root), self.target.take()) else { return };
+        let Some(target) = self.target.take() else { return };
+
         // If this fails too, the parts stay until the bucket's lifecycle rule removes them.
-        RUNTIME.spawn(target.abort(root));
+        RUNTIME.spawn(target.abort(Arc::clone(&self.root)));
     }
 }
 

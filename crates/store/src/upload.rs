@@ -51,6 +51,7 @@ impl Upload {
             let piece = bytes.split_to(bytes.len().min(PART_BYTES - self.buffered_bytes));
             self.buffered_bytes += piece.len();
             self.buffered.push(piece);
+
             if self.buffered_bytes == PART_BYTES {
                 self.send_part().await?;
             }
@@ -60,13 +61,19 @@ impl Upload {
 
     /// Makes the object visible and durable.
     pub async fn finish(mut self) -> Result<(), StoreError> {
+        // An object that is smaller than one part needs only one request.
         if self.multipart.is_none() && !self.is_broken {
             let payload = self.take_part();
             return self.store.write(&self.key, payload, PutMode::Overwrite).await.map(drop);
         }
+
+        // `send_part` fails for a broken upload, so an object never appears without one of its parts.
         if self.buffered_bytes > 0 || self.is_broken {
             self.send_part().await?;
         }
+        assert!(!self.is_broken, "an upload that has lost a part is never completed");
+        assert_eq!(self.buffered_bytes, 0, "every byte is in a part");
+
         self.wait_until_in_flight(0).await?;
         self.multipart.take().expect("a part was sent").complete(self.parts).await?;
         self.store.restrict_modes(&self.key).await
@@ -78,12 +85,15 @@ impl Upload {
     }
 
     async fn send_part(&mut self) -> Result<(), StoreError> {
+        // Set before the first await, so that it stays set after an error and after a cancellation.
         if std::mem::replace(&mut self.is_broken, true) {
             return Err(StoreError::Other(format!("the upload of {} was interrupted", self.key)));
         }
+
         if self.multipart.is_none() {
             self.multipart = Some(Multipart::start(&self.store, &self.key).await?);
         }
+
         self.wait_until_in_flight(PARTS_IN_FLIGHT_MAX - 1).await?;
         let part = self.take_part();
         self.in_flight.push_back(self.multipart.as_mut().expect("it was started").put_part(part));

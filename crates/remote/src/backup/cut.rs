@@ -1,8 +1,8 @@
 //! The moment that a backup shows: a metadata image, and the high watermarks of the partitions that this broker leads.
 //!
-//! The image is taken first, so the tiered part of a log never ends above its high watermark. The high watermarks are read again until
-//! those of `__transaction_state` are the same before and after. Then every marker in the backup has its prepare record, and every
-//! prepared transaction has all its records.
+//! The image is taken first, so the tiered part of a log never ends above its high watermark. The high watermarks are
+//! read again until those of `__transaction_state` are the same before and after. Then every marker in the backup has
+//! its prepare record, and every prepared transaction has all its records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -153,8 +153,12 @@ impl Cut {
     pub fn take(time: WallMillis, metadata: Metadata, mut sources: Vec<Source>) -> Cut {
         sources.sort_by_key(|source| source.contents);
         let logs: Vec<(Contents, &LogReader)> = sources.iter().filter_map(Source::local_log).collect();
+
+        // The versions come first, so that a truncation or compaction after any high watermark was read fails the later
+        // read of that log.
         let versions: Vec<LogVersion> = logs.iter().map(|(_, log)| version(log)).collect();
         let (ends, is_consistent) = high_watermarks(&logs);
+
         let mut facts = versions.into_iter().zip(ends);
         let mut partitions = Vec::with_capacity(sources.len());
         for Source { id, name, contents, is_tiered, leader } in sources {
@@ -168,6 +172,8 @@ impl Cut {
             };
             partitions.push(PartitionCut { id, name, state, is_tiered, contents });
         }
+        assert!(facts.next().is_none(), "every high watermark belongs to a partition");
+
         Cut { time, metadata, is_consistent, partitions, tail: None, undo: Vec::new() }
     }
 
@@ -176,7 +182,8 @@ impl Cut {
         self.undo.push((pending.undo.clone(), pending.logs(disk, dir)));
     }
 
-    /// Adds the append times of the logs that deduplicate. `now` is after the cut's time, so no record seems younger than it is.
+    /// Adds the append times of the logs that deduplicate. `now` is after the cut's time, so no record seems younger
+    /// than it is.
     pub fn add_append_times(&mut self, now: Monotonic) {
         for partition in &mut self.partitions {
             let State::Led(LogCut { records: Records::Log(log, _), from, end, append_times, .. }) =
@@ -184,9 +191,16 @@ impl Cut {
             else {
                 continue;
             };
-            let samples = log.upgrade().filter(|_| from < end).map(|log| log.sample_ages(now, Offset::ZERO));
-            let samples = samples.into_iter().flatten().filter(|sample| sample.offset < *end);
-            append_times.extend(samples.map(|it| (it.offset, WallMillis(self.time.0.saturating_sub(it.age_ms)))));
+            if from >= end {
+                continue;
+            }
+            let Some(log) = log.upgrade() else { continue };
+
+            for sample in log.sample_ages(now, Offset::ZERO) {
+                if sample.offset < *end {
+                    append_times.push((sample.offset, WallMillis(self.time.0.saturating_sub(sample.age_ms))));
+                }
+            }
         }
     }
 
@@ -219,12 +233,14 @@ impl Source {
 
 impl LogCut {
     fn new(log: &Arc<LogReader>, version: LogVersion, epoch: LeaderEpoch, contents: Contents, end: Offset) -> LogCut {
+        // The log start is read after the high watermark, and may have passed it since.
         let log_start = log.log_start().min(end);
         let from = match contents {
             Contents::Transactions | Contents::Offsets | Contents::Schemas => log_start,
             Contents::Records(from) => from.clamp(log_start, end),
             Contents::Bounds => end,
         };
+
         let tombstone_horizon = log.tombstone_horizon();
         let records = Records::Log(Arc::downgrade(log), version);
         LogCut { records, leader_epoch: epoch, log_start, from, end, tombstone_horizon, append_times: Vec::new() }
@@ -233,7 +249,8 @@ impl LogCut {
     /// The log that `entry` describes, without the records below `tiered_end`.
     pub(super) fn of_links(links: LinkedLog, entry: &Entry, tiered_end: Offset) -> LogCut {
         let Entry { leader_epoch, log_start, end, tombstone_horizon, .. } = *entry;
-        let (records, from) = (Records::Links(Arc::new(links)), tiered_end.clamp(log_start, end));
+        let records = Records::Links(Arc::new(links));
+        let from = tiered_end.clamp(log_start, end);
         LogCut { records, leader_epoch, log_start, from, end, tombstone_horizon, append_times: Vec::new() }
     }
 
@@ -303,8 +320,11 @@ impl LogCut {
                 return Err(ReadFailure::Other(format!("its log has no batch that ends at offset {}", self.end)));
             }
         }
+
+        // Read before the version is compared, so that the comparison covers the epoch too.
         chunk.last_epoch = self.epoch_of(chunk.end.plus(-1));
         let Records::Log(log, at_cut) = &self.records else { return Ok(chunk) };
+
         // Compaction may have removed a value that only a record above the cut supersedes.
         if version(&*open(log)?) == *at_cut || planted::is("a-backup-reads-across-a-compaction") {
             Ok(chunk)
@@ -368,7 +388,9 @@ fn version(log: &LogReader) -> LogVersion {
 /// The high watermarks of logs that are sorted by their contents, and whether they are consistent.
 fn high_watermarks(logs: &[(Contents, &LogReader)]) -> (Vec<Offset>, bool) {
     let (with_records, others) = logs.split_at(logs.partition_point(|(contents, _)| *contents < Contents::Bounds));
-    let (mut ends, mut is_consistent) = (Vec::new(), false);
+    let mut ends = Vec::new();
+    let mut is_consistent = false;
+
     for _ in 0..ATTEMPTS_MAX {
         ends = with_records.iter().map(|(_, log)| log.high_watermark()).collect();
         let mut states = with_records.iter().zip(&ends).take_while(|((kind, _), _)| *kind == Contents::Transactions);
@@ -377,6 +399,8 @@ fn high_watermarks(logs: &[(Contents, &LogReader)]) -> (Vec<Offset>, bool) {
             break;
         }
     }
+
+    // No records of these are backed up, so they need not agree with the transaction state.
     ends.extend(others.iter().map(|(_, log)| log.high_watermark()));
     (ends, is_consistent)
 }

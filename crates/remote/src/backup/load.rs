@@ -1,5 +1,5 @@
-//! Reading manifests: this broker's own at the start, those of the brokers that have taken over its partitions, and those whose
-//! partitions it has taken over.
+//! Reading manifests: this broker's own at the start, those of the brokers that have taken over its partitions, and
+//! those whose partitions it has taken over.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +31,7 @@ impl Backup {
 
     pub(super) fn note_latest(&mut self, node: NodeId, bytes: &[u8]) {
         let Ok(latest) = Latest::decode(bytes) else { return };
+
         if node == self.writer.node {
             // A listing may be incomplete.
             self.history.insert(latest.id, None);
@@ -46,6 +47,8 @@ impl Backup {
         {
             self.history.remove(&id);
             self.last_id = self.last_id.max(id);
+
+            // Pushed in reverse: the manifest is read first, and only an intact one counts towards `KEPT`.
             self.steps.push_front(Step::LoadNext);
             self.steps.push_front(Step::GetManifest(self.writer.node, id));
         }
@@ -54,6 +57,7 @@ impl Backup {
     /// A damaged manifest is ignored. If it is this broker's own, a sweep deletes it after the next backup.
     pub(super) fn note_manifest(&mut self, node: NodeId, id: BackupId, bytes: &[u8]) {
         let Ok(manifest) = Manifest::decode(bytes, self.writer_of(node), id) else { return };
+
         if node == self.writer.node {
             // Not the highest time: an older backup may be from a clock that ran ahead.
             if self.kept.is_empty() {
@@ -62,8 +66,10 @@ impl Backup {
             self.remember(&manifest);
             self.kept.push(manifest);
         } else if let (Some(round), Some(own)) = (&mut self.round, self.kept.first()) {
+            // A partition leaves this backup only when the backup of a later leader has it.
             for entry in &own.partitions {
                 let Some(other) = manifest.entry(entry.id) else { continue };
+
                 // The tail may have continued the entry in a later epoch, if leadership has gone back and forth.
                 let in_tail = round.cut.tail.as_ref().and_then(|tail| tail.stored.get(&entry.id).copied());
                 if other.leader_epoch > entry.leader_epoch && Some((other.leader_epoch, other.end)) >= in_tail {
@@ -97,8 +103,10 @@ impl Backup {
 
     /// Any backup will do, because a piece is copied only if it equals the log. The newest probably has most.
     pub(super) fn note_donor(&mut self, writer: Writer, id: BackupId, bytes: &[u8]) {
-        let (wanted, Ok(manifest)) = (self.taken_over(), Manifest::decode(bytes, writer, id)) else { return };
+        let wanted = self.taken_over();
+        let Ok(manifest) = Manifest::decode(bytes, writer, id) else { return };
         let Some(round) = &mut self.round else { return };
+
         let rank = |Donor { writer, entry }: &Donor| (writer.generation, entry.leader_epoch, entry.end);
         for entry in manifest.partitions.into_iter().filter(|entry| wanted.contains(&entry.id)) {
             let donor = Donor { writer, entry };

@@ -56,30 +56,38 @@ impl RestorePlan {
             // A later leader may have written those.
             self.leader_epoch = self.leader_epoch.max(range.last_epoch);
         }
-        (self.log_start, self.end) = (self.log_start.max(range.start), self.end.max(range.end));
+
+        self.log_start = self.log_start.max(range.start);
+        self.end = self.end.max(range.end);
         self.tiered = Some(range);
+
         let local_start = self.local_start();
         self.pieces.retain(|(_, piece)| piece.end > local_start);
     }
 
     /// Continues the records with what later backups have stored of the partition, up to a gap.
     pub fn continue_with(&mut self, later: &[(Writer, Entry)]) {
+        // Offsets at the end that no object has are a gap already.
+        if self.stored_end() != self.end {
+            return;
+        }
+
         let mut pieces: Vec<_> = later
             .iter()
             .flat_map(|(writer, entry)| entry.pieces.iter().map(|piece| (entry.leader_epoch, *writer, *piece)))
             .collect();
         pieces.sort_by_key(|(.., piece)| piece.from);
-        let (mut pieces, mut is_whole) = (pieces.into_iter().peekable(), self.stored_end() == self.end);
-        while is_whole {
+
+        let mut pieces = pieces.into_iter().peekable();
+        loop {
             let next = std::iter::from_fn(|| pieces.next_if(|(.., piece)| piece.from <= self.end));
             // After an unclean election, the later leader's records count.
             let best =
                 next.filter(|(.., piece)| piece.end > self.end).max_by_key(|(epoch, _, piece)| (*epoch, piece.end));
-            is_whole = best.is_some();
-            if let Some((_, writer, piece)) = best {
-                self.pieces.push((writer, piece));
-                self.end = piece.end;
-            }
+            let Some((_, writer, piece)) = best else { break };
+
+            self.pieces.push((writer, piece));
+            self.end = piece.end;
         }
     }
 
@@ -111,12 +119,14 @@ impl RestorePlan {
     /// The epoch of the last record, if the store has that.
     pub fn last_epoch(&self) -> Option<LeaderEpoch> {
         match self.pieces.last() {
-            Some((_, last)) => last.last_epoch.filter(|_| last.end == self.end),
+            Some((_, last)) if last.end == self.end => last.last_epoch,
+            Some(_) => None,
             None => self.tiered.filter(|range| range.end == self.end).map(|range| range.last_epoch),
         }
     }
 
-    /// Compares the log of the partition's only replica. Each start begins an epoch, so what it has written since a loss shows.
+    /// Compares the log of the partition's only replica. Each start begins an epoch, so what it has written since a
+    /// loss shows.
     pub fn compare(&self, epochs: &[EpochStart], log_end: Offset) -> Comparison {
         let later = epochs.iter().find(|entry| entry.epoch > self.leader_epoch);
         match later.map_or(log_end, |entry| entry.start_offset.min(log_end)) {
@@ -156,8 +166,9 @@ pub struct LastTransaction {
 }
 
 impl Outcome {
-    /// For a transaction that is `open` at the end of a restored log. It shares the outcome of the producer's `last` one only if it is
-    /// provably the same: anything else is aborted. `backed_up` is the time of the log's backup, unless `last` is from the same backup.
+    /// For a transaction that is `open` at the end of a restored log. It shares the outcome of the producer's `last`
+    /// one only if it is provably the same: anything else is aborted. `backed_up` is the time of the log's backup,
+    /// unless `last` is from the same backup.
     pub fn of(
         open: &OpenTransaction,
         name: &TopicPartition,
@@ -173,6 +184,7 @@ impl Outcome {
                 && last.partitions.as_ref().is_none_or(|partitions| partitions.contains(name))
                 && is_only_one
         };
+
         last.filter(is_same).map_or(Outcome::Abort, |last| last.outcome)
     }
 }
@@ -199,10 +211,13 @@ mod tests {
             (Open, true, 5, 0, 99, Open),
             (Open, true, 4, 0, 100, Abort),
         ] {
-            let (producer_id, partitions) = (ProducerId(1), Some(vec![name(0)]));
-            let (producer_epoch, started) = (ProducerEpoch(5), WallMillis(100));
+            let producer_id = ProducerId(1);
+            let partitions = Some(vec![name(0)]);
+            let producer_epoch = ProducerEpoch(5);
+            let started = WallMillis(100);
             let last = LastTransaction { producer_id, producer_epoch, bumps_epoch, outcome, started, partitions };
-            let (producer_epoch, first_offset) = (ProducerEpoch(epoch), Offset::ZERO);
+            let producer_epoch = ProducerEpoch(epoch);
+            let first_offset = Offset::ZERO;
             let open = OpenTransaction { producer_id, producer_epoch, coordinator_epoch: 0, first_offset, started };
             let decided = Outcome::of(&open, &name(index), Some(&last), Some(WallMillis(backed_up)));
             assert_eq!(decided, expected, "{last:?} for epoch {epoch} in partition {index}, backed up at {backed_up}");
@@ -225,7 +240,10 @@ mod tests {
     #[test]
     fn records_that_a_later_leader_has_tiered_are_no_overlap() {
         let mut plan = RestorePlan { leader_epoch: LeaderEpoch(3), end: Offset(20), ..RestorePlan::default() };
-        let (manifest, start, end, last_epoch) = (Default::default(), Offset::ZERO, Offset(30), LeaderEpoch(4));
+        let manifest = Default::default();
+        let start = Offset::ZERO;
+        let end = Offset(30);
+        let last_epoch = LeaderEpoch(4);
         plan.skip_tiered(TieredRange { manifest, start, end, last_epoch, bytes: 1, segments: 1, max_timestamp: -1 });
         let epochs =
             [(3, 0), (4, 20)].map(|(epoch, at)| EpochStart { epoch: LeaderEpoch(epoch), start_offset: Offset(at) });

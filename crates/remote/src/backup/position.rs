@@ -44,7 +44,8 @@ pub(super) enum Pace {
     InSync,
     /// Its share of one object, until it first reaches a cut. The round counts for the other partitions meanwhile.
     CatchingUp,
-    /// Nothing until its base is stored: a replay would append its sections to an older entry, which may have other records.
+    /// Nothing until its base is stored: a replay would append its sections to an older entry, which may have other
+    /// records.
     Paused,
 }
 
@@ -102,9 +103,11 @@ impl Position {
         })
     }
 
-    /// The position after a section with `chunk`. `checkpoint` is where the running checkpoint has cut a log that catches up.
+    /// The position after a section with `chunk`. `checkpoint` is where the running checkpoint has cut a log that
+    /// catches up.
     pub(super) fn advanced(&self, log: &LogCut, chunk: &Chunk, checkpoint: Option<&Position>) -> Position {
         assert_ne!(self.pace, Pace::Paused, "a paused partition has no sections");
+
         let base = if self.base == Base::New { Base::Section } else { self.base };
         // The chunk's epoch was read before the check that the log is still that of the cut.
         let next = Position { last_epoch: chunk.last_epoch, ..Position::at(log, chunk.end, base, self.since_cut) };
@@ -112,13 +115,19 @@ impl Position {
             return next;
         }
 
-        // A restore prefers the backup with the highest leader epoch, and a former leader's may reach further than this part of
-        // the log. So the part claims only the epoch of its last record: the leaders before that one had no more.
+        // A restore prefers the backup with the highest leader epoch, and a former leader's may reach further than this
+        // part of the log. So the part claims only the epoch of its last record: the leaders before that one had no
+        // more.
         let mut leader_epoch = self.leader_epoch.max(chunk.last_epoch.unwrap_or(LeaderEpoch::NONE));
-        // Beyond the checkpoint's entry it has all that they had too, and a replay must not ignore it for a lower epoch.
-        if let Some(checkpoint) = checkpoint.filter(|checkpoint| checkpoint.end < chunk.end) {
+
+        // Beyond the checkpoint's entry it has all that they had too, and a replay must not ignore it for a lower
+        // epoch.
+        if let Some(checkpoint) = checkpoint
+            && checkpoint.end < chunk.end
+        {
             leader_epoch = leader_epoch.max(checkpoint.leader_epoch);
         }
+
         Position { leader_epoch: leader_epoch.min(log.leader_epoch), pace: Pace::CatchingUp, ..next }
     }
 
@@ -136,6 +145,7 @@ impl Position {
             }
             _ => {}
         }
+
         self.base = Base::Checkpoint;
     }
 
@@ -152,12 +162,15 @@ impl Position {
 
     /// Whether what is stored, followed by the log from `end` on, gives the log's records.
     pub(super) fn is_continued_by(&self, log: &LogCut) -> bool {
-        // A leader writes each offset once in its epoch, and every start or election begins another. So a log that was truncated, or
-        // lost its end in a crash, is shorter or has a later epoch here. Records that are tiered or deleted need no proof.
+        // A leader writes each offset once in its epoch, and every start or election begins another. So a log that was
+        // truncated, or lost its end in a crash, is shorter or has a later epoch here. Records that are tiered or
+        // deleted need no proof.
         let is_same_log = self.end <= log.from || log.epoch_of(self.end.plus(-1)) == self.last_epoch;
         let is_later = self.end <= log.end && self.leader_epoch <= log.leader_epoch;
+
         // A topic that had opted out of the backup needs its earlier records too.
         let has_beginning = self.from <= log.from;
+
         // Compaction may have removed a tombstone or a transaction marker that the stored records still need.
         let has_tombstones = log.tombstone_horizon <= self.end.max(log.from);
 

@@ -1,5 +1,6 @@
-//! The first backup of a restored cluster, which `restore` writes itself. It *inherits* the objects that it was restored from, so the chosen
-//! history is the newest at once, and the broker's first checkpoint uploads only what is new.
+//! The first backup of a restored cluster, which `restore` writes itself. It *inherits* the objects that it was
+//! restored from, so the chosen history is the newest at once, and the broker's first checkpoint uploads only what is
+//! new.
 //!
 //! It needs `hanzo.version` 4: release 0.5.0 would neither find those objects nor keep them.
 
@@ -32,16 +33,19 @@ pub struct Restored<'a> {
 }
 
 impl Restored<'_> {
-    /// The objects to write, in this order. `random` should differ between processes. None if the pieces of a tail do not fit together,
-    /// because no reader would accept that manifest.
+    /// The objects to write, in this order. `random` should differ between processes. None if the pieces of a tail do
+    /// not fit together, because no reader would accept that manifest.
     pub fn objects(&self, random: u64) -> Vec<(Key, Bytes)> {
         let Restored { writer, time, is_consistent, .. } = *self;
-        let (id, image) = (BackupId::default().next(time, random as u16), compress(&self.metadata.image));
+        let id = BackupId::default().next(time, random as u16);
+        let image = compress(&self.metadata.image);
+
         let mut partitions: Vec<Entry> = self.partitions.iter().map(|(id, plan)| inherit(*id, plan)).collect();
         partitions.sort_by_key(|entry| entry.id);
         if !partitions.iter().all(Entry::is_valid) {
             return Vec::new();
         }
+
         let manifest = Manifest {
             version: VERSION,
             cluster_id: self.metadata.cluster_id.clone(),
@@ -63,6 +67,8 @@ impl Restored<'_> {
             drops_topic: false,
         };
         let latest = Latest { id, time, period_ms: Some(self.period_ms) };
+
+        // Each object comes before the one that names it, so an interruption leaves no dangling reference.
         vec![
             (manifest.image.key(writer), image),
             (Key::Manifest(writer, id), manifest.encode()),
@@ -74,6 +80,7 @@ impl Restored<'_> {
 /// The tombstone horizon is 0, like that of the restored log.
 fn inherit(id: PartitionId, plan: &RestorePlan) -> Entry {
     let inherit = |&(writer, piece): &(Writer, Piece)| {
+        // The piece may be inherited already. Its key names the broker that uploaded it.
         let inherited_from = Some(piece.blob.key(writer).writer());
         Piece { blob: Blob { inherited_from, is_in_tail: false, ..piece.blob }, ..piece }
     };

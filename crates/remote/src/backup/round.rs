@@ -1,7 +1,7 @@
 //! The order of a round: load, plan, upload, manifest, `latest`, delete.
 //!
-//! A failed upload is repeated with the same key and content. Deletions and the sweep are given up instead, and retried after the next
-//! backup: a store that denies them must not prevent backups.
+//! A failed upload is repeated with the same key and content. Deletions and the sweep are given up instead, and retried
+//! after the next backup: a store that denies them must not prevent backups.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +28,7 @@ impl Backup {
             if let Some(request) = self.steps.front().and_then(|step| self.request_of(step)) {
                 return Action::Request(request);
             }
+
             match self.steps.pop_front() {
                 Some(Step::LoadNext) => self.load_next(),
                 Some(Step::Plan) => self.plan(),
@@ -57,8 +58,11 @@ impl Backup {
             (Step::GetLatest(node) | Step::GetManifest(node, _), _) if node != self.writer.node => {}
             (Step::ListDonors, Response::Keys(keys)) => self.note_donors(&keys),
             (Step::GetDonorLatest(writer), Response::Object(bytes)) => {
-                let latest = bytes.and_then(|bytes| Latest::decode(&bytes).ok());
-                latest.into_iter().for_each(|latest| self.steps.push_front(Step::GetDonor(writer, latest.id)));
+                if let Some(bytes) = bytes
+                    && let Ok(latest) = Latest::decode(&bytes)
+                {
+                    self.steps.push_front(Step::GetDonor(writer, latest.id));
+                }
             }
             (Step::GetDonor(writer, id), Response::Object(bytes)) => {
                 self.note_donor(writer, id, &bytes.unwrap_or_default())
@@ -71,10 +75,12 @@ impl Backup {
                 self.note_inheritor(writer, id, bytes.as_deref())
             }
             (Step::GetOlder(id), Response::Object(bytes)) => self.note_older(id, bytes.as_deref()),
+            // The remaining deletions are dropped too: they may depend on the step that failed.
             (Step::GetOlder(_) | Step::Sweep | Step::GetInheritor(..) | Step::Delete(_), _) => {
                 self.steps.clear();
                 self.swept_at = None;
             }
+            // Retried before any later step, so a manifest never overtakes its objects.
             (step, _) => self.steps.push_front(step),
         }
     }
@@ -104,8 +110,11 @@ impl Backup {
     fn plan(&mut self) {
         let successors = self.successors();
         self.steps.extend(successors.into_iter().map(Step::GetLatest));
-        self.steps.extend((!self.taken_over().is_empty()).then_some(Step::ListDonors));
+        if !self.taken_over().is_empty() {
+            self.steps.push_back(Step::ListDonors);
+        }
         self.steps.push_back(Step::Collect);
+
         let round = self.round.as_mut().expect("a round is under way");
         self.last_id = self.last_id.next(round.cut.time, self.run);
         round.id = self.last_id;
@@ -116,6 +125,7 @@ impl Backup {
         let round = self.round.as_mut().expect("a round is under way");
         let previous =
             Previous { manifest: self.kept.first(), completed_at: self.completed_at, missing: &self.missing };
+
         match round.next_object(previous) {
             Some(Object { key, bytes, original: None }) => self.steps.extend([Step::Put(key, bytes), Step::Collect]),
             Some(Object { key, bytes, original: Some(original) }) => {
@@ -130,33 +140,43 @@ impl Backup {
         let first_time = self.first_time();
         let round = self.round.as_mut().expect("a round is under way");
         let metadata = round.cut.metadata.clone();
+
         let is_stored = |key: Key| !self.missing.contains(&key);
         let with_image = self
             .kept
             .first()
             .filter(|newest| self.image.as_ref() == Some(&metadata.image) && is_stored(newest.image.key(self.writer)));
+
         // The metadata offset does not count: the claim for each manifest raises it.
         let tail = round.cut.tail.as_ref().map(|tail| tail.start);
         let unchanged = with_image.filter(|newest| {
             newest.partitions.iter().eq(round.entries.values())
                 && is_stored(Key::Manifest(self.writer, newest.id))
                 && newest.tail.map(|start| (start.chain, start.next)) == tail.map(|start| (start.chain, start.next))
-                // The newest backup never expires, so it must not be one with deleted records, or from a clock that ran ahead.
+                // The newest backup never expires, so it must not be one with deleted records, or from a clock that ran
+                // ahead.
                 && newest.undo.is_empty()
                 && newest.time <= round.cut.time
                 && round.cut.undo.is_empty()
         });
-        let (id, period_ms) = (unchanged.map_or(round.id, |newest| newest.id), Some(self.limits.period_ms));
+
+        let id = unchanged.map_or(round.id, |newest| newest.id);
+        let period_ms = Some(self.limits.period_ms);
         let latest = Latest { id, time: round.cut.time, period_ms };
         if unchanged.is_none() {
-            let image = with_image.map(|newest| newest.image).unwrap_or_else(|| {
-                let (blob, Object { key, bytes, .. }) = round.own_object(compress(&metadata.image));
-                self.steps.push_back(Step::Put(key, bytes));
-                blob
-            });
+            let image = match with_image {
+                Some(newest) => newest.image,
+                None => {
+                    let (blob, Object { key, bytes, .. }) = round.own_object(compress(&metadata.image));
+                    self.steps.push_back(Step::Put(key, bytes));
+                    blob
+                }
+            };
+
             let existing: BTreeSet<PartitionId> = round.cut.partitions.iter().map(|partition| partition.id).collect();
             let mut previous = self.kept.first().into_iter().flat_map(|newest| &newest.partitions);
             let drops_topic = previous.any(|entry| entry.log_start < entry.end && !existing.contains(&entry.id));
+
             let manifest = Manifest {
                 version: VERSION,
                 cluster_id: metadata.cluster_id,
@@ -172,15 +192,20 @@ impl Backup {
                 drops_topic,
                 undo: round.cut.undo.drain(..).map(|(undo, _)| undo).collect(),
             };
+
+            // Steps run in order, so the manifest becomes the base of later rounds only when it is stored.
             self.steps.push_back(Step::Put(Key::Manifest(self.writer, round.id), manifest.encode()));
             self.steps.push_back(Step::Keep(Box::new(manifest)));
         }
+
+        // After the manifest that it names. It is written in an idle round too, to show that the broker runs.
         self.steps.extend([Step::Put(Key::Latest(self.writer), latest.encode()), Step::Complete]);
     }
 
     fn keep(&mut self, manifest: Manifest) {
         // An anchor has no round, and names the image of an earlier process.
         self.image = self.round.as_ref().map(|round| round.cut.metadata.image.clone());
+
         self.remember(&manifest);
         self.kept.insert(0, manifest);
         let count = if planted::is("only-the-newest-backup-is-kept") { 1 } else { KEPT };
@@ -192,10 +217,12 @@ impl Backup {
         let round = self.round.as_mut().expect("a round is under way");
         let time = round.cut.time;
         self.completed_at = Some(time);
+
         if round.interrupted.is_empty() {
             self.interrupted.clear();
         }
         self.interrupted.append(&mut round.interrupted);
+
         let omitted = round.omitted.first().map(|first| match round.omitted.len() - 1 {
             0 => first.clone(),
             more => format!("{first} (and {more} more partitions)"),

@@ -9,7 +9,8 @@ use super::manifest::{Entry, Manifest, PartitionId};
 pub struct Selection<'a> {
     /// The manifest with the newest metadata image.
     pub metadata: &'a Manifest,
-    /// For each partition, the backup of its latest leader. It includes partitions of topics that the image no longer has.
+    /// For each partition, the backup of its latest leader. It includes partitions of topics that the image no longer
+    /// has.
     pub partitions: BTreeMap<PartitionId, (&'a Manifest, &'a Entry)>,
 }
 
@@ -17,6 +18,8 @@ pub struct Selection<'a> {
 pub fn select<'a>(manifests: &[&'a Manifest]) -> Option<Selection<'a>> {
     // Not by time: a broker that is cut off from the controller keeps writing an old image.
     let metadata = *manifests.iter().max_by_key(|one| (one.writer.generation, one.metadata_offset, one.time))?;
+
+    // The leader epoch counts before the end: after an unclean election, the later leader's log may be shorter.
     let rank = |(manifest, entry): (&Manifest, &Entry)| (manifest.writer.generation, entry.leader_epoch, entry.end);
     let mut partitions = BTreeMap::new();
     for manifest in manifests.iter().copied() {

@@ -1,12 +1,13 @@
 //! The tail of a continuous backup: what a broker has committed since its last checkpoint, in a chain of objects.
 //!
-//! A process has one chain. Each checkpoint names the first object after its cut, and renews the claim before it is published, so a
-//! restore never follows the chain of another copy of the cluster. A round takes a [`Cut`], like a checkpoint, and writes what has
-//! changed. It counts once its last object is stored.
+//! A process has one chain. Each checkpoint names the first object after its cut, and renews the claim before it is
+//! published, so a restore never follows the chain of another copy of the cluster. A round takes a [`Cut`], like a
+//! checkpoint, and writes what has changed. It counts once its last object is stored.
 //!
-//! A partition has a *position* while its sections continue each other. They can be restored only on top of a *base*: an entry of a
-//! checkpoint or of the anchor, or a section with the beginning of the log. A large log without a position, as after an election, waits
-//! for a checkpoint. A new partition, and one that the anchor has, catches up in the chain without delaying the others.
+//! A partition has a *position* while its sections continue each other. They can be restored only on top of a *base*:
+//! an entry of a checkpoint or of the anchor, or a section with the beginning of the log. A large log without a
+//! position, as after an election, waits for a checkpoint. A new partition, and one that the anchor has, catches up in
+//! the chain without delaying the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,8 @@ use super::tail_object::{Section, TailObject, TailStart};
 use super::verify::{LogDamage, ReadFailure};
 use crate::buffers::BufferPool;
 
-/// A read fails when the log changes under it. One that keeps failing leaves the partition to the checkpoints, which report why.
+/// A read fails when the log changes under it. One that keeps failing leaves the partition to the checkpoints, which
+/// report why.
 const FAILURES_MAX: u32 = 3;
 
 /// The chain of one process.
@@ -49,7 +51,8 @@ pub struct Tail {
     checkpoint_positions: BTreeMap<PartitionId, Position>,
     /// The partitions of the newest cut, or of the anchor's image. Any other is new.
     known: BTreeSet<PartitionId>,
-    /// The highest leader epoch and end in this process's manifests and sections. A replay ignores a section that is not above them.
+    /// The highest leader epoch and end in this process's manifests and sections. A replay ignores a section that is
+    /// not above them.
     stored: BTreeMap<PartitionId, (LeaderEpoch, Offset)>,
     damage: Vec<LogDamage>,
     /// The last object with a section of each partition, since the cut of the last stored checkpoint.
@@ -145,7 +148,8 @@ impl Tail {
         self.is_anchored = true;
         self.known = partitions;
 
-        // Nothing is proved yet: a log may not even be open. Each round compares the log with its position before it reads.
+        // Nothing is proved yet: a log may not even be open. Each round compares the log with its position before it
+        // reads.
         for entry in &anchor.partitions {
             self.note_stored(entry.id, entry.leader_epoch, entry.end);
             self.positions.extend(Position::after(entry, self.cuts).map(|position| (entry.id, position)));
@@ -156,6 +160,7 @@ impl Tail {
     pub fn begin_checkpoint(&mut self, cut: &mut Cut) {
         assert!(cut.tail.is_none(), "a checkpoint is tied to one place in one chain");
         assert!(self.last_objects.values().all(|last| *last < self.next), "a checkpoint names only earlier objects");
+
         self.cuts += 1;
         self.note_new_partitions(cut);
 
@@ -173,6 +178,7 @@ impl Tail {
                 self.checkpoint_positions.insert(partition.id, position);
                 continue;
             }
+
             if self.stored.get(&partition.id).is_some_and(|(_, end)| *end >= log.end) {
                 position.pace = Pace::Paused;
             }
@@ -183,14 +189,17 @@ impl Tail {
         if self.checkpoint.is_none() {
             self.image = Some(cut.metadata.image.clone());
         }
+
         // Otherwise a change back to the chain's last image would not be uploaded.
         self.image.take_if(|image| *image != cut.metadata.image);
+
         let start = TailStart { chain: self.chain, next: self.next, is_base };
         self.checkpoint = Some((start, self.cuts));
         cut.tail = Some(TailCut { start, last_objects: self.last_objects.clone(), stored: self.stored.clone() });
     }
 
-    /// That checkpoint is stored, or has found `manifest` to be current. A restore no longer reads the objects before its cut.
+    /// That checkpoint is stored, or has found `manifest` to be current. A restore no longer reads the objects before
+    /// its cut.
     pub fn complete_checkpoint(&mut self, manifest: &Manifest) {
         let Some((start, cut)) = self.checkpoint else { return };
         self.is_anchored = true;
@@ -202,16 +211,20 @@ impl Tail {
         let checkpoint_positions = std::mem::take(&mut self.checkpoint_positions);
         self.positions.retain(|id, position| {
             let entry = manifest.entry(*id);
+
+            // It got its position after this checkpoint's cut, so the manifest says nothing about it.
             if position.since_cut > cut {
                 return true;
             }
             if entry.is_some_and(|entry| entry.as_of.is_none()) {
                 position.rebase(checkpoint_positions.get(id));
             }
+
             // An entry that the checkpoint has carried over names the objects that continue it.
             let is_in_chain = entry.is_some_and(|entry| entry.tail.is_none_or(|range| range.chain == start.chain));
             (is_in_chain && position.base == Base::Checkpoint) || position.base == Base::New
         });
+
         // Only the cut of a checkpoint makes a base pending, and this checkpoint has the newest.
         assert!(
             self.positions.values().all(|position| position.base != Base::Pending),
@@ -224,6 +237,7 @@ impl Tail {
     pub fn begin(&mut self, cut: Cut) {
         assert!(self.round.is_none(), "a round ends before the next begins");
         assert!(cut.undo.is_empty(), "only a checkpoint uploads changes to undo");
+
         self.cuts += 1;
         self.note_new_partitions(&cut);
 
@@ -235,6 +249,7 @@ impl Tail {
                 _ => false,
             });
         let share_bytes = self.limits.piece_bytes.div_ceil(behind.count().max(1));
+
         let is_early = self.checkpoint.is_none();
         self.round = Some(Round {
             cut,
@@ -266,7 +281,8 @@ impl Tail {
             return Coverage::Incomplete { is_checkpoint_due: false };
         }
 
-        let (mut is_complete, mut is_checkpoint_due) = (!has_failed && self.is_anchored, false);
+        let mut is_complete = !has_failed && self.is_anchored;
+        let mut is_checkpoint_due = false;
         let mut held = BTreeSet::new();
         for partition in &cut.partitions {
             match (&partition.state, self.positions.get(&partition.id)) {
@@ -282,8 +298,11 @@ impl Tail {
             }
             held.insert(partition.id);
         }
+
+        // A position from a later cut stays: this round's cut may be from before the broker led that partition.
         self.positions.retain(|id, position| held.contains(id) || position.since_cut > number);
         self.awaited.retain(|id| held.contains(id));
+
         if is_complete { Coverage::Complete } else { Coverage::Incomplete { is_checkpoint_due } }
     }
 
@@ -307,8 +326,8 @@ impl Tail {
         std::mem::take(&mut self.damage)
     }
 
-    /// Only a new partition is uploaded in parts from its beginning. Of an older one, a backup of an earlier generation may have more,
-    /// and a restore would prefer the part.
+    /// Only a new partition is uploaded in parts from its beginning. Of an older one, a backup of an earlier generation
+    /// may have more, and a restore would prefer the part.
     fn note_new_partitions(&mut self, cut: &Cut) {
         for partition in &cut.partitions {
             let is_new = self.checkpoint.is_some() && !self.known.contains(&partition.id);
@@ -328,6 +347,7 @@ impl Tail {
 
     fn collect(&mut self, round: &mut Round) -> Option<TailUpload> {
         assert!(self.checkpoint.is_some(), "a chain has no object before its first checkpoint begins");
+
         let mut buffer = self.buffers.take();
         let content = &mut buffer.bytes;
         let mut sections = Vec::new();
@@ -341,6 +361,8 @@ impl Tail {
 
         round.is_over = round.index == round.cut.partitions.len();
         let Cut { time, metadata, is_consistent, partitions, .. } = &round.cut;
+
+        // After a failed read the round gets no last object, so a restore does not stop at this incomplete cut.
         let is_last = round.is_over && !round.has_failed;
         let mut image = None;
         if is_last && self.image.as_ref() != Some(&metadata.image) {
@@ -349,14 +371,23 @@ impl Tail {
             content.extend_from_slice(&compressed);
             self.image = Some(metadata.image.clone());
         }
+
         if sections.is_empty() && image.is_none() && !(is_last && self.has_uncounted) {
             return None;
         }
+
         let is_omitted = |state: &State, id| match state {
             State::Led(log) => !self.positions.get(id).is_some_and(|position| position.has_reached(log)),
             State::Unavailable => true,
             State::Other(_) => false,
         };
+        let mut omitted = Vec::new();
+        for partition in partitions {
+            if is_last && is_omitted(&partition.state, &partition.id) {
+                omitted.push(partition.id);
+            }
+        }
+
         let object = TailObject {
             time: *time,
             is_last,
@@ -364,22 +395,17 @@ impl Tail {
             metadata_offset: metadata.offset,
             image,
             sections,
-            omitted: partitions
-                .iter()
-                .filter(|one| is_last && is_omitted(&one.state, &one.id))
-                .map(|one| one.id)
-                .collect(),
+            omitted,
         };
+        let key = Key::Data(self.writer, self.chain, self.next);
+
         self.has_uncounted = !is_last;
         self.next += 1;
-        Some(TailUpload {
-            key: Key::Data(self.writer, self.chain, self.next - 1),
-            bytes: object.encode(buffer),
-            is_last,
-        })
+        Some(TailUpload { key, bytes: object.encode(buffer), is_last })
     }
 
-    /// Adds batches of the round's current partition to `content`, and goes on to the next partition unless the round needs more.
+    /// Adds batches of the round's current partition to `content`, and goes on to the next partition unless the round
+    /// needs more.
     fn next_section(&mut self, round: &mut Round, content: &mut Vec<u8>) -> Option<Section> {
         let partition = &round.cut.partitions[round.index];
         let id = partition.id;
@@ -394,7 +420,9 @@ impl Tail {
                     round.has_failed |= self.count_failure(id);
                 }
             }
+
             if section.as_ref().is_some_and(|section| section.end < log.end) {
+                // The index stays, so the round goes on with this partition until it reaches the cut.
                 if self.positions[&id].pace == Pace::InSync {
                     return section;
                 }
@@ -448,15 +476,19 @@ impl Tail {
             Pace::CatchingUp => round.share_bytes,
             Pace::InSync => self.limits.tail_object_bytes - content.len(),
         };
-        // Any offsets between the position and `log.from` are tiered or deleted, so the section then needs no earlier one.
+
+        // Any offsets between the position and `log.from` are tiered or deleted, so the section then needs no earlier
+        // one.
         let follows = (position.base != Base::New && position.end >= log.from).then_some(position.end);
         let chunk = log.read(follows.unwrap_or(log.from), bytes_max, None, content)?;
 
+        // The position moves only after a successful read, so a failure skips no record.
         self.positions.insert(id, position.advanced(log, &chunk, self.checkpoint_positions.get(&id)));
         Ok(Some(self.section(id, log, follows, chunk, content)))
     }
 
-    /// The whole log, if one section can replace what is stored. A failed read is left to the checkpoint, which reports it.
+    /// The whole log, if one section can replace what is stored. A failed read is left to the checkpoint, which reports
+    /// it.
     fn read_small_log(&self, id: PartitionId, log: &LogCut, content: &mut Vec<u8>) -> Option<Chunk> {
         let is_ignored = self.stored.get(&id).is_some_and(|stored| *stored >= (log.leader_epoch, log.end));
         if is_ignored || self.awaited.contains(&id) {
@@ -481,8 +513,8 @@ impl Tail {
         let blob = Blob::of(&content[bytes.clone()], self.chain, self.next, bytes.start);
         let piece = (!bytes.is_empty()).then_some(Piece { from, end, last_epoch, blob });
         let Position { leader_epoch, log_start, .. } = self.positions[&id];
-        let tombstone_horizon =
-            Some(log.tombstone_horizon).filter(|horizon| follows.is_none() && *horizon > Offset::ZERO);
+        let has_horizon = follows.is_none() && log.tombstone_horizon > Offset::ZERO;
+        let tombstone_horizon = has_horizon.then_some(log.tombstone_horizon);
         let append_times = log.append_times_of(from, end);
         Section { id, leader_epoch, log_start, end, follows, piece, tombstone_horizon, append_times }
     }

@@ -68,7 +68,8 @@ pub struct SegmentCopy {
 impl SegmentCopy {
     /// Starts at `id.base`, which may be in the middle of a local segment.
     pub fn new(log: Arc<LogReader>, id: SegmentId) -> SegmentCopy {
-        let (generation, index) = (log.generation(), SegmentIndex::default());
+        let generation = log.generation();
+        let index = SegmentIndex::default();
         SegmentCopy { log, generation, id, next_offset: id.base, size: 0, max_timestamp: -1, index }
     }
 
@@ -80,6 +81,7 @@ impl SegmentCopy {
     /// Appends the next whole batches to `out`, about `max_bytes` of them. After an error `out` must be discarded.
     pub fn read_into(&mut self, out: &mut Vec<u8>, max_bytes: usize) -> Result<(), CopyError> {
         assert!(!self.is_complete(), "nothing is read beyond the segment");
+
         let first_offset = self.next_offset;
         let mut position = out.len();
         self.log.read_for_upload(first_offset, max_bytes, ReadBound::LastStable)?.append_to(out)?;
@@ -99,6 +101,8 @@ impl SegmentCopy {
                 let text = format!("the batch at offset {offset} claims offset {}", header.base_offset);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text).into());
             }
+
+            // Indexed first, because an entry has the position and the largest timestamp before its batch.
             self.index.add(header, self.size, self.max_timestamp);
             self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
             self.next_offset = header.next_offset();
@@ -106,6 +110,7 @@ impl SegmentCopy {
             position += header.size();
         }
 
+        // The read may have gone beyond the segment, or ended within a batch.
         out.truncate(position);
         if self.next_offset == first_offset { Err(CopyError::LogChanged) } else { Ok(()) }
     }
@@ -114,12 +119,16 @@ impl SegmentCopy {
     pub fn finish(mut self, now: WallMillis) -> Result<CopiedSegment, CopyError> {
         let SegmentCopy { id, size, max_timestamp, .. } = self;
         assert!(self.next_offset >= id.end, "every batch was read");
+
         self.index.aborted = self.log.aborted_between(id.base, id.end);
         let last_epoch = self.log.epoch_of(id.end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
         let state = self.log.state_at(id.end, now)?;
+
+        // Checked after the last read, so that the batches, the index and the state are all from the same log.
         if self.log.generation() != self.generation {
             return Err(CopyError::LogChanged);
         }
+
         let retention_timestamp = if max_timestamp >= 0 { max_timestamp } else { now.0 };
         Ok(CopiedSegment {
             segment: RemoteSegment { id, end: id.end, size, max_timestamp, last_epoch, retention_timestamp },

@@ -67,16 +67,21 @@ impl SegmentIndex {
     /// Reads the index of the segment `id`.
     pub fn decode(object: &[u8], id: &SegmentId) -> Result<SegmentIndex, FormatError> {
         let mut decoder = frame::open_of_segment(KIND, object, id)?;
+
         let entries = frame::read_list(&mut decoder, |decoder| {
-            let (offset, position) = (Offset(decoder.i64()?), decoder.i64()?.cast_unsigned());
+            let offset = Offset(decoder.i64()?);
+            let position = decoder.i64()?.cast_unsigned();
             Ok(IndexEntry { offset, position, max_timestamp_before: decoder.i64()? })
         })?;
         let aborted = frame::read_list(&mut decoder, |decoder| {
-            let (producer_id, first_offset) = (ProducerId(decoder.i64()?), Offset(decoder.i64()?));
+            let producer_id = ProducerId(decoder.i64()?);
+            let first_offset = Offset(decoder.i64()?);
             Ok(AbortedTransaction { producer_id, first_offset, last_offset: Offset(decoder.i64()?) })
         })?;
         let epochs = frame::read_list(&mut decoder, frame::read_epoch)?;
         decoder.end()?;
+
+        // Lookups are binary searches, which need this order.
         if !entries.is_sorted_by(|a, b| a.offset < b.offset && a.position < b.position) {
             return Err(FormatError::Malformed("its entries are out of order".to_owned()));
         }
@@ -88,6 +93,7 @@ impl SegmentIndex {
         if self.entries.last().is_none_or(|last| position - last.position >= INTERVAL_BYTES) {
             self.entries.push(IndexEntry { offset: header.base_offset, position, max_timestamp_before });
         }
+
         let epoch = header.partition_leader_epoch;
         if self.epochs.last().is_none_or(|last| last.epoch != epoch) {
             self.epochs.push(EpochStart { epoch, start_offset: header.base_offset });

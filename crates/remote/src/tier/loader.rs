@@ -47,9 +47,11 @@ impl ManifestLoader {
         let manifest = &mut self.manifest;
         let ends = manifest.segments().next().copied().zip(manifest.segments().next_back().copied());
         if let Some((first, last)) = ends {
-            (manifest.start, manifest.end, manifest.last_epoch) =
-                (manifest.start.max(first.id.base), last.end, last.last_epoch);
+            manifest.start = manifest.start.max(first.id.base);
+            manifest.end = last.end;
+            manifest.last_epoch = last.last_epoch;
         }
+
         self.range = manifest.range();
         self.finish()
     }
@@ -75,6 +77,7 @@ impl ManifestLoader {
 
     /// Takes the object that [`ManifestLoader::next_key`] named. After an error it needs the same one again.
     pub fn accept(&mut self, object: &[u8]) -> Result<(), FormatError> {
+        // The object is decoded before anything changes, so an error leaves the loader as it was.
         let mut missing = match self.missing_pages.as_ref().and_then(VecDeque::front) {
             Some(id) => {
                 self.known_pages.insert(*id, Arc::new(decode_page(object, *id)?));
@@ -86,6 +89,8 @@ impl ManifestLoader {
                 pages.into()
             }
         };
+
+        // Pages are added in order, up to the first one that has to be read.
         while let Some(page) = missing.front().and_then(|id| self.known_pages.get(id)) {
             self.manifest.pages.push(Arc::clone(page));
             missing.pop_front();
@@ -101,6 +106,7 @@ impl ManifestLoader {
         let is_sorted = all().is_sorted_by(|a, b| a.end <= b.id.base)
             && all().all(|segment| segment.id.base < segment.end && segment.end <= segment.id.end)
             && manifest.pages.iter().all(|page| !page.segments.is_empty());
+
         let end = manifest.segments().next_back().map_or(manifest.start, |last| last.end);
         if !is_sorted || end != self.range.end || manifest.range() != self.range {
             return Err(FormatError::Malformed("its segments are not those that were committed".to_owned()));

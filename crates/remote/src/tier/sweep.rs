@@ -1,7 +1,8 @@
 //! Deleting objects that nothing refers to.
 //!
-//! A sweep lists a directory, picks the garbage by name, waits until no kept backup can refer to it, and deletes it. It keeps no durable
-//! state: whatever a crash interrupts, the next listing finds again. An object that a listing lacks is merely deleted later.
+//! A sweep lists a directory, picks the garbage by name, waits until no kept backup can refer to it, and deletes it. It
+//! keeps no durable state: whatever a crash interrupts, the next listing finds again. An object that a listing lacks is
+//! merely deleted later.
 
 use std::time::Duration;
 
@@ -12,12 +13,14 @@ use super::{Action, Manifest, Outcome, PartitionKey, SegmentId, topic_directory}
 
 /// The backups that must complete before garbage is deleted: one that may have been running, and the two that are kept.
 pub const BACKUPS_BEFORE_DELETION: u64 = 3;
-/// The pause after a listing, for each object in it. This keeps a partition below one request of 1,000 keys in 20 seconds.
+/// The pause after a listing, for each object in it. This keeps a partition below one request of 1,000 keys in 20
+/// seconds.
 const PAUSE_PER_OBJECT: Duration = Duration::from_millis(20);
 /// How long the former leaders of a deleted topic may still complete a write.
 const REMOVAL_GRACE: Duration = Duration::from_secs(60);
 
-/// A partition in the oldest backup within `hanzo.backup.retention.ms`. The default, which precedes the first commit, keeps everything.
+/// A partition in the oldest backup within `hanzo.backup.retention.ms`. The default, which precedes the first commit,
+/// keeps everything.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OldestBackup {
     /// The sequence number of its last commit.
@@ -27,7 +30,8 @@ pub struct OldestBackup {
 }
 
 impl OldestBackup {
-    /// Removes from a listing what this backup or a later one may need, without reading their manifests. `current` is a later manifest.
+    /// Removes from a listing what this backup or a later one may need, without reading their manifests. `current` is a
+    /// later manifest.
     pub(super) fn spare(self, partition: &PartitionKey, current: Option<&Manifest>, keys: &mut Vec<String>) {
         let was_replaced = |id: &SegmentId| {
             let listed = current.and_then(|manifest| manifest.segment_from(id.base)).map(|segment| segment.id);
@@ -36,12 +40,14 @@ impl OldestBackup {
         let was_garbage = |id: &SegmentId| {
             id.sequence <= self.sequence && (self.start.is_none_or(|start| id.end <= start) || was_replaced(id))
         };
+
         // A page is no older than its segments.
         let spared = keys.iter().filter_map(|key| match partition.parse(key)? {
             ObjectName::Segment(id) if !was_garbage(&id) => Some(id.sequence),
             _ => None,
         });
         let first_needed = spared.fold(self.sequence, i64::min);
+
         keys.retain(|key| match partition.parse(key) {
             Some(ObjectName::Segment(id)) => was_garbage(&id),
             Some(ObjectName::Listing(id)) => id.sequence < first_needed,
@@ -69,9 +75,15 @@ impl Sweep {
         let Some(key) = self.garbage.last() else {
             return (self.is_wanted && now >= self.next_listing).then_some(Action::List(directory));
         };
-        let is_needed =
-            backups.is_some_and(|count| count < *self.backups_then.get_or_insert(count) + BACKUPS_BEFORE_DELETION);
-        (!is_needed || planted::is("garbage-is-deleted-under-a-backup")).then(|| Action::Delete(key.clone()))
+
+        // A kept backup may have older metadata, whose manifest still names the object.
+        if let Some(completed) = backups {
+            let backups_then = *self.backups_then.get_or_insert(completed);
+            if completed < backups_then + BACKUPS_BEFORE_DELETION && !planted::is("garbage-is-deleted-under-a-backup") {
+                return None;
+            }
+        }
+        Some(Action::Delete(key.clone()))
     }
 
     /// Returns whether the action succeeded. `pick_garbage` leaves the garbage of a listing.
@@ -95,7 +107,8 @@ impl Sweep {
     }
 }
 
-/// Whether neither the committed manifest nor a later one can need the object. `manifest` is `None` after tiering was disabled.
+/// Whether neither the committed manifest nor a later one can need the object. `manifest` is `None` after tiering was
+/// disabled.
 pub(super) fn is_garbage(partition: &PartitionKey, sequence: i64, manifest: Option<&Manifest>, key: &str) -> bool {
     match partition.parse(key) {
         None => false,
@@ -109,6 +122,8 @@ pub(super) fn is_garbage(partition: &PartitionKey, sequence: i64, manifest: Opti
             let is_replaced = |manifest: &Manifest| {
                 manifest.segment_from(id.base).is_none_or(|listed| listed.id != id) && manifest.covers(id.base, id.end)
             };
+
+            // A higher sequence number belongs to a commit that is not decided yet.
             id.sequence <= sequence && manifest.is_none_or(is_replaced)
         }
     }
@@ -149,6 +164,8 @@ impl TopicRemoval {
         let was_empty = matches!(&outcome, Outcome::Keys(keys) if keys.is_empty());
         self.is_round_over = !self.sweep.complete(now, outcome, |_| ());
         self.sweep.request();
+
+        // A former leader may still complete a write, so only an empty listing after the grace period counts.
         if was_empty {
             self.is_empty = now >= self.grace_end;
             self.sweep.next_listing = self.grace_end;

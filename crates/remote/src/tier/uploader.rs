@@ -1,7 +1,7 @@
 //! The state machine of a tiered partition's leader, for one leader epoch.
 //!
-//! The driver calls [`Uploader::next`], performs the action, and reports its outcome. A round ends when `next` has nothing to do. What
-//! fails is retried in the next round, and does not hold up other kinds of work in this one.
+//! The driver calls [`Uploader::next`], performs the action, and reports its outcome. A round ends when `next` has
+//! nothing to do. What fails is retried in the next round, and does not hold up other kinds of work in this one.
 
 use std::collections::VecDeque;
 
@@ -65,8 +65,8 @@ pub enum TierProblem {
     },
     /// The leader's disk was replaced. Following its log would delete the only copy of the tiered records.
     #[error(
-        "the leader's log does not continue the tiered records, which end at offset {end}; they are kept and nothing is \
-         uploaded. Elect another replica, or discard them by disabling remote.storage.enable and enabling it again"
+        "the leader's log does not continue the tiered records, which end at offset {end}; they are kept and nothing \
+         is uploaded. Elect another replica, or discard them by disabling remote.storage.enable and enabling it again"
     )]
     UnrelatedLog {
         /// The end of the manifest.
@@ -142,7 +142,8 @@ enum Step {
 }
 
 impl Uploader {
-    /// The uploader of a leader whose metadata includes its own election. `page_segments` is [`PAGE_SEGMENTS`](super::PAGE_SEGMENTS).
+    /// The uploader of a leader whose metadata includes its own election. `page_segments` is
+    /// [`PAGE_SEGMENTS`](super::PAGE_SEGMENTS).
     pub fn new(key: PartitionKey, leader_epoch: LeaderEpoch, page_segments: usize) -> Uploader {
         assert!(page_segments > 0);
         Uploader {
@@ -171,11 +172,14 @@ impl Uploader {
     pub fn next(&mut self, now: Now, view: &PartitionView) -> Option<Action> {
         assert!(self.round.step.is_none(), "the last action has an outcome");
         self.follow_metadata(view);
-        if std::mem::replace(&mut self.oldest_backup, view.policy.oldest_backup) != self.oldest_backup
-            && self.sequence > 0
-        {
+
+        // Objects that were spared for the previous oldest backup may be garbage now.
+        if self.oldest_backup != view.policy.oldest_backup && self.sequence > 0 {
             self.sweep.request();
         }
+        self.oldest_backup = view.policy.oldest_backup;
+
+        // The sweep goes first for a limited number of steps, so that neither it nor the uploads starve.
         let is_sweep_due = self.round.sweep_steps < SWEEP_STEPS_PER_COMMIT;
         let next = (if is_sweep_due { self.sweep_step(now, view) } else { None })
             .or_else(|| self.manifest_step(now.wall, view))
@@ -184,7 +188,11 @@ impl Uploader {
             self.round = Round::default();
             return None;
         };
-        self.draft.unsent_start.take_if(|_| step == Step::Commit);
+
+        // From here on the controller may have the proposal, so a retention hold can no longer withdraw it.
+        if step == Step::Commit {
+            self.draft.unsent_start = None;
+        }
         self.round.step = Some(step);
         Some(action)
     }
@@ -204,17 +212,24 @@ impl Uploader {
                 let manifest = self.draft.proposal.take().expect("a proposal was sent");
                 self.advance(manifest.id.sequence, Committed::Loaded(manifest));
             }
-            (Step::Commit, Outcome::Refused) => (self.draft, self.round.has_manifest_failed) = (Draft::default(), true),
+            (Step::Commit, Outcome::Refused) => {
+                self.draft = Draft::default();
+                self.round.has_manifest_failed = true;
+            }
+            // The draft stays. A commit without a response may still take effect, so the retry sends the same one.
             (Step::Load | Step::Put | Step::Commit, _) => self.round.has_manifest_failed = true,
             (Step::Sweep, outcome) => {
                 let manifest = if let Committed::Loaded(manifest) = &self.committed { Some(manifest) } else { None };
                 let oldest = self.oldest_backup.filter(|oldest| oldest.sequence < self.sequence);
                 let pick_garbage = |keys: &mut Vec<String>| {
-                    if let Some(oldest) = oldest.filter(|_| !planted::is("garbage-is-deleted-under-an-old-backup")) {
+                    if let Some(oldest) = oldest
+                        && !planted::is("garbage-is-deleted-under-an-old-backup")
+                    {
                         oldest.spare(&self.key, manifest, keys);
                     }
                     keys.retain(|key| is_garbage(&self.key, self.sequence, manifest, key));
                 };
+
                 self.round.is_sweep_paused = !self.sweep.complete(now.monotonic, outcome, pick_garbage);
                 self.round.sweep_steps += 1;
             }
@@ -226,6 +241,7 @@ impl Uploader {
         let Committed::Loaded(manifest) = &self.committed else { return Vec::new() };
         let start = view.retained_start(now, manifest);
         let expired = manifest.segments().take_while(|segment| Some(segment.end) <= start);
+
         let describe = |segment: &RemoteSegment| ExpiredSegment {
             base: segment.id.base,
             end: segment.end,
@@ -235,8 +251,8 @@ impl Uploader {
         expired.map(describe).collect()
     }
 
-    /// Makes the next action with this view keep the records from `offset` on. Drops a proposal that would delete them, unless the
-    /// controller may have it.
+    /// Makes the next action with this view keep the records from `offset` on. Drops a proposal that would delete them,
+    /// unless the controller may have it.
     pub fn hold_from(&mut self, view: &mut PartitionView, offset: Offset) {
         view.policy.archive_limit = Some(view.policy.archive_limit.map_or(offset, |limit| limit.min(offset)));
         if self.draft.unsent_start > Some(offset.max(view.log_start)) {
@@ -257,26 +273,34 @@ impl Uploader {
     /// Measures the backlog. It may be called while an action is under way.
     pub fn backlog(&mut self, now: WallMillis, view: &PartitionView) -> Backlog {
         let is_unrelated = matches!(self.problem, Some(TierProblem::UnrelatedLog { .. }));
-        let end = view.policy.committed.filter(|_| !is_unrelated).map_or(Offset::ZERO, |range| range.end);
+        let end = match view.policy.committed {
+            Some(range) if !is_unrelated => range.end,
+            _ => Offset::ZERO,
+        };
         let due = view.due_segments(now, end);
         let (Some(first), Some(last)) = (due.first(), due.last()) else {
             self.due_since.clear();
             return Backlog::default();
         };
+
         self.due_since.retain(|(end, _)| *end >= first.end);
         if self.due_since.back().is_none_or(|(end, _)| *end < last.end) {
             self.due_since.push_back((last.end, now));
         }
+
         let since = self.due_since.front().map(|(_, since)| *since);
         Backlog { segments: due.len(), bytes: due.iter().map(|segment| segment.size).sum(), since }
     }
 
     fn follow_metadata(&mut self, view: &PartitionView) {
+        // The metadata may lag behind a commit that the controller's response has confirmed.
         if view.policy.sequence <= self.sequence {
             return;
         }
+
         let committed = match (view.policy.committed, self.draft.proposal.take()) {
             (None, _) => Committed::Nothing,
+            // The proposal was committed, although no response said so.
             (Some(range), Some(proposal)) if proposal.id == range.manifest => Committed::Loaded(proposal),
             (Some(range), _) => Committed::Loading(ManifestLoader::new(self.key, range, None)),
         };
@@ -286,7 +310,13 @@ impl Uploader {
 
     fn advance(&mut self, sequence: i64, committed: Committed) {
         assert!(sequence > self.sequence);
-        (self.sequence, self.committed, self.draft, self.problem) = (sequence, committed, Draft::default(), None);
+
+        // The draft was written for a commit that is now decided, so it cannot be proposed again.
+        self.draft = Draft::default();
+        self.sequence = sequence;
+        self.committed = committed;
+        self.problem = None;
+
         self.round.sweep_steps = 0;
         self.sweep.request();
     }
@@ -307,9 +337,13 @@ impl Uploader {
         if loader.next_key().is_some() {
             return;
         }
+
         let range = loader.range();
         match std::mem::replace(loader, ManifestLoader::new(self.key, range, None)).finish() {
-            Ok(manifest) => (self.committed, self.problem) = (Committed::Loaded(manifest), None),
+            Ok(manifest) => {
+                self.committed = Committed::Loaded(manifest);
+                self.problem = None;
+            }
             Err(source) => {
                 self.problem = Some(TierProblem::Damaged { key: self.key.manifest(&range.manifest), source });
                 self.round.has_manifest_failed = true;
@@ -318,9 +352,11 @@ impl Uploader {
     }
 
     fn sweep_step(&mut self, now: Now, view: &PartitionView) -> Option<(Step, Action)> {
+        // Until the committed manifest is loaded, its segments would look like garbage.
         if self.round.is_sweep_paused || matches!(self.committed, Committed::Loading(_)) {
             return None;
         }
+
         let action = self.sweep.next(now.monotonic, self.key.directory(), view.policy.backups)?;
         Some((Step::Sweep, action))
     }
@@ -329,12 +365,15 @@ impl Uploader {
         if self.round.has_manifest_failed {
             return None;
         }
+
         if self.draft.objects.is_empty()
             && self.draft.proposal.is_none()
             && let Some(step) = self.plan(now, view)
         {
             return Some(step);
         }
+
+        // The commit waits for every object, because replicas delete their local segments after it.
         match (self.draft.objects.front(), &self.draft.proposal) {
             (Some((key, object)), _) => Some((Step::Put, Action::Put(key.clone(), object.clone()))),
             (None, proposal) => proposal.as_ref().map(|proposal| (Step::Commit, Action::Commit(proposal.range()))),
@@ -354,7 +393,11 @@ impl Uploader {
             Committed::Loading(loader) => return loader.next_key().map(|key| (Step::Load, Action::Get(key))),
             Committed::Loaded(manifest) => manifest.clone(),
         };
-        if let Some(end) = view.divergence(&next).filter(|_| !planted::is("a-diverged-manifest-is-kept")) {
+
+        // Before any upload: new segments must not follow records that this leader's log does not have.
+        if let Some(end) = view.divergence(&next)
+            && !planted::is("a-diverged-manifest-is-kept")
+        {
             if view.has_no_history_of(&next) {
                 self.problem = Some(TierProblem::UnrelatedLog { end: next.end });
                 return None;
@@ -362,10 +405,14 @@ impl Uploader {
             next.trim_end(end, view.epoch_before(end));
             return self.propose(next);
         }
+
         if let Some(id) = self.next_segment(now, view, next.end) {
             return Some((Step::Copy, Action::Copy(id)));
         }
-        self.draft.segments.iter().for_each(|segment| next.push(*segment));
+
+        for segment in &self.draft.segments {
+            next.push(*segment);
+        }
         match view.retained_start(now, &next) {
             Some(start) => {
                 next.trim_start(start);
@@ -384,6 +431,7 @@ impl Uploader {
         if self.round.has_copy_failed || batch.len() >= BATCH_SEGMENTS_MAX || bytes >= BATCH_BYTES {
             return None;
         }
+
         let from = batch.last().map_or(committed_end, |last| last.end);
         let end = view.due_segments(now, from).first()?.end;
         let base = from.max(view.local_start);
@@ -396,6 +444,9 @@ impl Uploader {
     }
 
     fn propose(&mut self, mut next: Manifest) -> Option<(Step, Action)> {
+        assert!(self.draft.proposal.is_none(), "a proposal that the controller may have is never replaced");
+        assert!(self.draft.objects.is_empty(), "a segment's index and state are stored before it is proposed");
+
         self.draft.objects = next.seal(&self.key, self.leader_epoch, self.page_segments).into();
         self.draft.proposal = Some(next);
         None

@@ -1,4 +1,5 @@
-//! What the uploader sees of a partition, and the rules that follow from it: which segments are due, expired or diverged.
+//! What the uploader sees of a partition, and the rules that follow from it: which segments are due, expired or
+//! diverged.
 
 use stream_log::{EpochStart, LogReader, ReadError, SegmentInfo};
 use stream_types::{LeaderEpoch, Offset, TieredRange, WallMillis, planted};
@@ -70,16 +71,21 @@ impl PartitionView {
         let TierPolicy { is_copy_enabled, copy_lag_ms, copy_lag_bytes, .. } = self.policy;
         let mut newer_bytes = self.local_bytes;
         let mut due = Vec::new();
+
         for segment in &self.closed {
             newer_bytes = newer_bytes.saturating_sub(segment.size);
             if segment.end <= from.max(self.local_start) {
                 continue;
             }
+
             // A timestamp far in the future must not hold back the segments after it.
             let age = now.0.saturating_sub(segment.max_timestamp);
             let is_old = copy_lag_ms.is_some_and(|lag| age.saturating_abs() >= lag);
             let is_far = copy_lag_bytes.is_some_and(|lag| newer_bytes >= lag);
-            if !is_copy_enabled || !(is_old || is_far || (copy_lag_ms, copy_lag_bytes) == (None, None)) {
+
+            // Segments are uploaded in order, so the first one that is not due holds back the rest.
+            let has_no_lag = copy_lag_ms.is_none() && copy_lag_bytes.is_none();
+            if !is_copy_enabled || !(is_old || is_far || has_no_lag) {
                 break;
             }
             due.push(*segment);
@@ -92,14 +98,18 @@ impl PartitionView {
         let TierPolicy { retention_ms, retention_bytes, archive_limit, .. } = self.policy;
         let mut bytes = manifest.range().bytes.saturating_add(self.local_bytes_above(manifest.end));
         let mut start = None;
+
         for segment in manifest.segments() {
+            // Subtracted first: a segment is excess only if the log still has `retention.bytes` without it.
             bytes = bytes.saturating_sub(segment.size);
             let is_old = retention_ms.is_some_and(|limit| now.0.saturating_sub(segment.retention_timestamp) > limit);
             let is_excess = retention_bytes.is_some_and(|limit| bytes >= limit);
             let is_archived = archive_limit.is_none_or(|limit| segment.end <= limit)
                 || planted::is("tiered-retention-ignores-the-archive");
+
             if segment.end > self.log_start && !((is_old || is_excess) && is_archived) {
-                // DeleteRecords may have passed offsets that were never committed. Their failed uploads are garbage too.
+                // DeleteRecords may have passed offsets that were never committed. Their failed uploads are garbage
+                // too.
                 return if segment.id.base <= self.log_start { start.map(|_| segment.id.base) } else { start };
             }
             start = Some(segment.end);
@@ -107,8 +117,8 @@ impl PartitionView {
         start
     }
 
-    /// The offset from which the manifest has other records than this log, as after an unclean election. Never below the local start:
-    /// there the store has the only copy.
+    /// The offset from which the manifest has other records than this log, as after an unclean election. Never below
+    /// the local start: there the store has the only copy.
     pub(super) fn divergence(&self, manifest: &Manifest) -> Option<Offset> {
         let agrees = |end: Offset, epoch: LeaderEpoch| {
             end <= self.local_start || (end <= self.log_end && self.epoch_before(end) == epoch)
@@ -116,6 +126,7 @@ impl PartitionView {
         if agrees(manifest.end, manifest.last_epoch) {
             return None;
         }
+
         let common = manifest.segments().rev().find(|segment| agrees(segment.end, segment.last_epoch));
         Some(common.map_or(Offset::ZERO, |segment| segment.end).max(self.local_start))
     }

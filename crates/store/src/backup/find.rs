@@ -1,4 +1,5 @@
-//! Finds the newest manifest of each broker, continues it with its tail, and steps back to an earlier one when it turns out to be damaged.
+//! Finds the newest manifest of each broker, continues it with its tail, and steps back to an earlier one when it turns
+//! out to be damaged.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,7 +62,8 @@ impl Backups {
         Backups::read(store, point, Some(tails)).await
     }
 
-    /// The same with every intact record: a damaged object of a tail does not end it. Reads only the headers of those objects.
+    /// The same with every intact record: a damaged object of a tail does not end it. Reads only the headers of those
+    /// objects.
     pub async fn find_skipping_damaged(store: &Store, point: Option<&PointInTime>) -> Result<Backups, StoreError> {
         let tails = Tails { cache: TailCache::skipping_damaged(), until: point.map(|point| point.at) };
         Backups::read(store, point, Some(tails)).await
@@ -84,22 +86,27 @@ impl Backups {
     }
 
     async fn read(store: &Store, point: Option<&PointInTime>, tails: Option<Tails>) -> Result<Backups, StoreError> {
-        let (keys, at) = (manifest_keys(store).await?, point.map_or(WallMillis(i64::MAX), |point| point.at));
+        let keys = manifest_keys(store).await?;
+        let at = point.map_or(WallMillis(i64::MAX), |point| point.at);
         let mut brokers = BTreeMap::<Writer, History>::new();
         for (writer, latest) in read_latest(store, &keys).await? {
             // If the listing lacks it, it is read all the same, and reported as missing.
-            let (untried, latest) = (BTreeSet::from([latest.id]), Some(Latest { time: latest.time.min(at), ..latest }));
+            let untried = BTreeSet::from([latest.id]);
+            let latest = Some(Latest { time: latest.time.min(at), ..latest });
             brokers.insert(writer, History { untried, latest, ..History::default() });
         }
+
         for key in keys {
             if let Key::Manifest(writer, id) = key {
                 brokers.entry(writer).or_default().untried.insert(id);
             }
         }
+
         for (writer, history) in &mut brokers {
             history.untried.retain(|id| point.is_none_or(|point| Some(id) <= point.last.get(writer)));
         }
         brokers.retain(|_, history| !history.untried.is_empty());
+
         for (writer, history) in &mut brokers {
             history.step_back(store, *writer, tails.as_ref()).await?;
         }
@@ -111,13 +118,11 @@ impl Backups {
         PieceReader::with_tails(&self.store, self.tails.as_ref().map(|tails| tails.cache.clone()).unwrap_or_default())
     }
 
-    /// Forgets the generations above that of the `cluster` object, if its own has the newest backup: their restore was undone by hand.
+    /// Forgets the generations above that of the `cluster` object, if its own has the newest backup: their restore was
+    /// undone by hand.
     pub fn forget_abandoned(&mut self, generation: u64) {
-        if self
-            .found()
-            .max_by_key(|found| found.time)
-            .is_some_and(|newest| newest.manifest.writer.generation == generation)
-        {
+        let newest = self.found().max_by_key(|found| found.time);
+        if newest.is_some_and(|newest| newest.manifest.writer.generation == generation) {
             self.brokers.retain(|writer, _| writer.generation <= generation);
         }
     }
@@ -137,8 +142,8 @@ impl Backups {
         self.brokers.values().filter_map(|history| history.current.as_ref())
     }
 
-    /// The entries of a partition that `owner` has written, that of the latest leader first. Another generation may have other records
-    /// with the same offsets and leader epochs.
+    /// The entries of a partition that `owner` has written, that of the latest leader first. Another generation may
+    /// have other records with the same offsets and leader epochs.
     pub fn entries(&self, owner: &Owner, id: PartitionId) -> Vec<(&Found, &Entry)> {
         let own = self.found().filter(|Found { manifest, .. }| {
             manifest.cluster_id == owner.cluster_id && manifest.writer.generation == owner.generation
@@ -154,14 +159,17 @@ impl Backups {
         brokers.filter_map(|(writer, history)| Some((*writer, history.damage.as_ref()?, history.current.as_ref())))
     }
 
-    /// Replaces a broker's backup by the one before it, if there is one. Only missing objects lead further back: the copy of a busy
-    /// bucket has manifests that are newer than its other objects.
+    /// Replaces a broker's backup by the one before it, if there is one. Only missing objects lead further back: the
+    /// copy of a busy bucket has manifests that are newer than its other objects.
     pub async fn reject(&mut self, writer: Writer, damage: StoreError) -> Result<(), StoreError> {
         let Some(history) = self.brokers.get_mut(&writer) else { return Ok(()) };
-        let is_damaged = matches!(damage, StoreError::Damaged { .. });
-        if is_damaged && std::mem::replace(&mut history.has_damaged_object, true) {
-            history.untried.clear();
+        if matches!(damage, StoreError::Damaged { .. }) {
+            if history.has_damaged_object {
+                history.untried.clear();
+            }
+            history.has_damaged_object = true;
         }
+
         history.damage.get_or_insert(damage);
         history.step_back(&self.store, writer, self.tails.as_ref()).await
     }
@@ -178,12 +186,14 @@ impl History {
                         Some(Tails { cache, until }) => Box::pin(cache.replay(store, &mut manifest, *until)).await?,
                         None => Replayed::default(),
                     };
+
                     manifest.partitions.retain(|entry| !entry.is_placeholder());
                     let time = time.max(replayed.complete_at.unwrap_or(time));
                     self.current =
                         Some(Found { manifest, time, tail_damage: replayed.damage, next_round: replayed.next });
                     break;
                 }
+                // Only damage leads to an older backup. An outage of the store must not cost records.
                 Err(error) if error.is_damage() => {
                     self.damage.get_or_insert(error);
                 }

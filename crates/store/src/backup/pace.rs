@@ -43,7 +43,7 @@ impl Pace {
     }
 
     /// Paces the checkpoint that has just taken its cut. It has about as much to upload as the tail since the last one.
-    /// Returns the longest time that it may be slowed.
+    /// Returns the longest time that it may be throttled.
     pub(super) fn begin(&mut self, began: Instant, tail_bytes: u64) -> Duration {
         let bytes_per_second = (tail_bytes as f64 / self.spread.as_secs_f64()).max(BYTES_PER_SECOND_MIN);
         self.running = Some(Running { began, bytes_per_second, sent_bytes: 0, has_waited: false });
@@ -53,10 +53,13 @@ impl Pace {
     /// Waits until the request is due, or until anything needs a checkpoint.
     pub(super) async fn admit(&mut self, request: &Request, status: &BackupStatus) {
         let Some((running, bytes)) = self.running.as_mut().zip(data_bytes(request)) else { return };
+
+        // The size is an estimate, so the delay is capped: what exceeds the estimate is sent at full speed.
         let delay = Duration::from_secs_f64(running.sent_bytes as f64 / running.bytes_per_second);
         let due = running.began + delay.min(self.spread);
         running.sent_bytes += bytes;
 
+        // Waiting is safe only while the tail has the records. Otherwise they depend on this checkpoint.
         let is_protected = status.covered().is_some_and(|covered| covered.until + TAIL_LAG_MAX >= running.began);
         if !is_protected || due <= Instant::now() {
             return;
@@ -70,9 +73,10 @@ impl Pace {
         }
     }
 
-    /// Returns whether the checkpoint was slowed.
+    /// Returns whether the checkpoint was throttled.
     pub(super) fn end(&mut self, is_complete: bool) -> bool {
         let Some(Running { has_waited, .. }) = self.running.take() else { return false };
+
         if is_complete {
             self.spread = (self.spread + self.spread_max / 16).min(self.spread_max);
         } else if has_waited {

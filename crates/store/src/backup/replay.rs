@@ -1,7 +1,7 @@
 //! Reads the tail of a continuous backup, and applies it to its checkpoint.
 //!
-//! A `restore` ends at the first damaged object, so that all partitions are from one moment. A caller that wants every intact record reads
-//! only the headers, and goes on behind damage.
+//! A `restore` ends at the first damaged object, so that all partitions are from one moment. A caller that wants every
+//! intact record reads only the headers, and goes on behind damage.
 //!
 //! A crash can leave holes among the objects that were in flight. Their round never counted, so that is no damage.
 
@@ -16,10 +16,12 @@ use stream_remote::backup::{
 use stream_types::WallMillis;
 
 use super::find::read_blob;
+use super::signs_of_life::exists;
 use super::spool::Spool;
 use crate::{Concurrent, Store, StoreError};
 
-/// Objects of the tail that stay in memory. Each has pieces of many partitions, which would otherwise cost a request each.
+/// Objects of the tail that stay in memory. Each has pieces of many partitions, which would otherwise cost a request
+/// each.
 const CACHE_BYTES_MAX: usize = 128 << 20;
 /// Has the header of an object with several hundred partitions.
 const SUFFIX_BYTES: usize = 64 << 10;
@@ -96,14 +98,17 @@ impl TailCache {
     /// Notes that the object belongs to a tail, and keeps it if it was read whole.
     fn insert(&self, key: Key, whole: Option<Bytes>) {
         let cached = &mut *self.cached.lock();
-        let place = cached.objects.entry(key).or_default();
-        match whole.filter(|_| place.is_none()) {
-            Some(whole) if cached.bytes + whole.len() <= CACHE_BYTES_MAX => {
-                cached.bytes += whole.len();
-                *place = Some(whole);
-            }
-            Some(whole) => self.spool.add(key, &whole),
-            None => {}
+        let slot = cached.objects.entry(key).or_default();
+        let Some(whole) = whole else { return };
+        if slot.is_some() {
+            return;
+        }
+
+        if cached.bytes + whole.len() <= CACHE_BYTES_MAX {
+            cached.bytes += whole.len();
+            *slot = Some(whole);
+        } else {
+            self.spool.add(key, &whole);
         }
     }
 
@@ -119,6 +124,7 @@ impl TailCache {
         if let Some(bytes) = self.spool.read(key, blob).filter(|bytes| blob.verify(bytes).is_ok()) {
             return Ok(bytes);
         }
+
         let (object, has_room) = {
             let cached = self.cached.lock();
             (cached.objects.get(&key).cloned(), cached.bytes < CACHE_BYTES_MAX / 8 * 7)
@@ -131,6 +137,8 @@ impl TailCache {
             }
             object => object.flatten(),
         };
+
+        // The cache is never trusted: a blob that fails its checksum is read from the store again.
         let bytes = object.filter(|bytes| blob.byte_range().end <= bytes.len()).map(|it| it.slice(blob.byte_range()));
         match bytes.filter(|bytes| blob.verify(bytes).is_ok()) {
             Some(bytes) => Ok(bytes),
@@ -150,12 +158,15 @@ impl TailCache {
         for range in earlier {
             self.replay_earlier(store, manifest, range).await?;
         }
+
         let Some(start) = manifest.tail else { return Ok(replayed) };
         // First: the objects that it vouches for are stored before they are read.
         let heartbeat =
             read_heartbeat(store, manifest.writer).await?.filter(|heartbeat| heartbeat.chain == start.chain);
+
         let mut reads = self.read_all(store, manifest.writer, start.range());
-        let (mut round, mut unreadable) = (Vec::new(), None);
+        let mut round = Vec::new();
+        let mut unreadable = None;
         for number in start.next.. {
             match reads.take().await? {
                 Read::Object(object) => {
@@ -163,8 +174,11 @@ impl TailCache {
                     let is_corrected =
                         replayed.complete_at.is_some_and(|last| object.time.0 < last.0.saturating_sub(CLOCK_STEP_MS));
                     if at.is_some_and(|at| object.time > at || is_corrected) {
-                        return Ok(Replayed { next: Some(object.time).filter(|_| !is_corrected), ..replayed });
+                        let next = if is_corrected { None } else { Some(object.time) };
+                        return Ok(Replayed { next, ..replayed });
                     }
+
+                    // A round is applied only with its last object, so that all partitions are from one cut.
                     let is_last = object.is_last;
                     round.push(object);
                     if is_last {
@@ -174,12 +188,15 @@ impl TailCache {
                 }
                 Read::Seal => break,
                 Read::Damage(error) => {
+                    // A missing object is the chain's end, unless the heartbeat or a later object proves that it was
+                    // stored.
                     let key = Key::Data(manifest.writer, start.chain, number);
                     let is_vouched = heartbeat.is_some_and(|heartbeat| number < heartbeat.next);
                     let is_missing = matches!(error, StoreError::NotFound { .. }) && !is_vouched;
                     if is_missing && !was_stored(store, key, &mut reads).await? {
                         break;
                     }
+
                     replayed.damage.get_or_insert(error);
                     if !self.skips_damaged {
                         return Ok(replayed);
@@ -192,13 +209,20 @@ impl TailCache {
                 }
             }
         }
-        let idle_until = heartbeat.and_then(|heartbeat| heartbeat.complete_at).map(|time| time.min(at.unwrap_or(time)));
-        let idle_until = idle_until.filter(|_| replayed.damage.is_none());
-        Ok(Replayed { complete_at: replayed.complete_at.max(idle_until), ..replayed })
+
+        // An idle broker writes no objects, so only its heartbeat shows how long the chain stayed complete.
+        if replayed.damage.is_none()
+            && let Some(time) = heartbeat.and_then(|heartbeat| heartbeat.complete_at)
+        {
+            let idle_until = time.min(at.unwrap_or(time));
+            replayed.complete_at = replayed.complete_at.max(Some(idle_until));
+        }
+        Ok(replayed)
     }
 
     async fn replay_earlier(&self, store: &Store, manifest: &mut Manifest, range: TailRange) -> Result<(), StoreError> {
-        let (mut reads, mut unreadable) = (self.read_all(store, manifest.writer, range), None);
+        let mut reads = self.read_all(store, manifest.writer, range);
+        let mut unreadable = None;
         for number in range.from..range.until {
             let key = Key::Data(manifest.writer, range.chain, number);
             match reads.take().await? {
@@ -213,7 +237,8 @@ impl TailCache {
     }
 
     fn read_all(&self, store: &Store, writer: Writer, range: TailRange) -> Reads {
-        let (cache, store) = (self.clone(), store.clone());
+        let cache = self.clone();
+        let store = store.clone();
         let read = move |number| -> Request {
             Box::pin(cache.clone().read(store.clone(), Key::Data(writer, range.chain, number)))
         };
@@ -238,10 +263,13 @@ impl TailCache {
         if bytes == SEAL {
             return Ok(None);
         }
+
         let mut is_whole = !self.skips_damaged || bytes.len() < SUFFIX_BYTES;
         if !is_whole && TailObject::header_bytes(&bytes) > bytes.len() {
-            (bytes, is_whole) = (store.get_large(&name).await?, true);
+            bytes = store.get_large(&name).await?;
+            is_whole = true;
         }
+
         let decode = if self.skips_damaged { TailObject::decode_header } else { TailObject::decode };
         let mut object = decode(&bytes, key).map_err(|error| StoreError::damaged(key, error))?;
         let is_uniform = |piece: Piece| piece.is_uniform(&bytes.slice(piece.blob.byte_range()));
@@ -249,7 +277,10 @@ impl TailCache {
             self.cached.lock().mixed.insert(key);
         }
         self.insert(key, is_whole.then_some(bytes));
-        if let Some(image) = object.image.filter(|_| self.skips_damaged) {
+
+        if self.skips_damaged
+            && let Some(image) = object.image
+        {
             match self.read_blob(store, key.writer(), &image).await {
                 // The metadata before it then counts.
                 Err(error) if error.is_damage() => object.image = None,
@@ -277,10 +308,7 @@ async fn was_stored(store: &Store, missing: Key, later: &mut Reads) -> Result<bo
     for distance in 1..=PROBES {
         if matches!(later.take().await?, Read::Object(object) if object.is_last || distance >= UPLOADS_MAX) {
             // A running broker may have written both since the first was read.
-            return match store.size(&missing.to_string()).await {
-                Err(StoreError::NotFound { .. }) => Ok(true),
-                size => size.map(|_| false),
-            };
+            return Ok(!exists(store, missing).await?);
         }
     }
     Ok(false)

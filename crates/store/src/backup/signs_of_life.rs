@@ -10,13 +10,15 @@ use super::find::{manifest_keys, read_latest, read_manifest};
 use super::replay::{is_lost, read_heartbeat};
 use crate::{Created, Store, StoreError};
 
-/// A broker that writes faster than a restore can seal its chain learns of the restore from its next check of the claim.
+/// A broker that writes faster than a restore can seal its chain learns of the restore from its next check of the
+/// claim.
 const SEALS_MAX: usize = 64;
 
 /// Of every broker. They change in every period while one takes backups.
 pub type SignsOfLife = BTreeMap<Writer, SignOfLife>;
 
-/// What a broker writes while it takes backups. A store may refuse to replace an object and still take new ones, so both kinds count.
+/// What a broker writes while it takes backups. A store may refuse to replace an object and still take new ones, so
+/// both kinds count.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SignOfLife {
     /// Its last round.
@@ -24,16 +26,19 @@ pub struct SignOfLife {
     /// With a continuous backup.
     pub heartbeat: Option<Heartbeat>,
     newest: Option<BackupId>,
-    /// For the chains that its newest manifest and its heartbeat name: the last objects, among which there may be holes.
+    /// For the chains that its newest manifest and its heartbeat name: the last objects, among which there may be
+    /// holes.
     tail_ends: BTreeMap<BackupId, Range<u32>>,
 }
 
 /// Writes nothing.
 pub async fn signs_of_life(store: &Store) -> Result<SignsOfLife, StoreError> {
-    let (keys, mut signs) = (manifest_keys(store).await?, SignsOfLife::new());
+    let keys = manifest_keys(store).await?;
+    let mut signs = SignsOfLife::new();
     for (writer, latest) in read_latest(store, &keys).await? {
         signs.entry(writer).or_default().latest = Some(latest);
     }
+
     for key in keys {
         let sign = signs.entry(key.writer()).or_default();
         match key {
@@ -42,6 +47,7 @@ pub async fn signs_of_life(store: &Store) -> Result<SignsOfLife, StoreError> {
             Key::Latest(_) | Key::Data(..) => {}
         }
     }
+
     for (writer, sign) in &mut signs {
         let start = match sign.newest {
             Some(id) => match read_manifest(store, *writer, id).await {
@@ -50,6 +56,7 @@ pub async fn signs_of_life(store: &Store) -> Result<SignsOfLife, StoreError> {
             },
             None => None,
         };
+
         let known = start.map(|it| (it.chain, it.next)).into_iter().chain(sign.heartbeat.map(|it| (it.chain, it.next)));
         // Sorted, so that the higher number counts if both name the same chain.
         for (chain, from) in BTreeMap::from_iter(BTreeSet::from_iter(known)) {
@@ -77,24 +84,27 @@ async fn find_end(store: &Store, writer: Writer, chain: BackupId, from: u32) -> 
     Ok(end)
 }
 
-async fn exists(store: &Store, key: Key) -> Result<bool, StoreError> {
+pub(super) async fn exists(store: &Store, key: Key) -> Result<bool, StoreError> {
     match store.size(&key.to_string()).await {
         Err(StoreError::NotFound { .. }) => Ok(false),
         size => size.map(|_| true),
     }
 }
 
-/// Ends the chains of the generations from `generation` on, so that a broker that still runs stops with its next upload. Returns whether
-/// anything was written since `seen`.
+/// Ends the chains of the generations from `generation` on, so that a broker that still runs stops with its next
+/// upload. Returns whether anything was written since `seen`.
 pub async fn seal_tails(store: &Store, generation: u64, seen: &SignsOfLife) -> Result<bool, StoreError> {
     let signs = signs_of_life(store).await?;
     let mut has_changed = signs != *seen;
+
     for (writer, sign) in signs.iter().filter(|(writer, _)| writer.generation >= generation) {
         for (chain, last) in &sign.tail_ends {
             for number in (last.start..u32::MAX).take(SEALS_MAX) {
                 if seal(store, Key::Data(*writer, *chain, number)).await? {
                     break;
                 }
+
+                // This number was free when the end was found, so the broker has written since.
                 has_changed |= number >= last.end;
             }
         }
@@ -108,5 +118,6 @@ async fn seal(store: &Store, key: Key) -> Result<bool, StoreError> {
     if exists(store, key).await? || is_lost(store, key).await? {
         return Ok(false);
     }
+
     Ok(store.create(&key.to_string(), Bytes::from_static(SEAL)).await? == Created::Stored)
 }

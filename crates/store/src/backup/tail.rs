@@ -1,7 +1,8 @@
 //! The rounds of a continuous backup between its checkpoints, and its heartbeat.
 //!
-//! A round usually costs one request. It relies on the periodic check of the claim, because its object is safe in a store of any owner: only a
-//! manifest makes a chain part of a restore, and that renews the claim. A restore also seals the chain, which stops it at once.
+//! A round usually costs one request. It relies on the periodic check of the claim, because its object is safe in a
+//! store of any owner: only a manifest makes a chain part of a restore, and that renews the claim. A restore also seals
+//! the chain, which stops it at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,27 +41,38 @@ impl<H: Host> Chain<'_, H> {
     pub(super) async fn run(&self, interval: Duration) -> Option<()> {
         loop {
             // Before the cut, so that the reported age is never too low.
-            let (began, time) = (Instant::now(), self.host.now());
-            let (host, tail) = (Arc::clone(self.host), Arc::clone(&self.tail));
+            let began = Instant::now();
+            let time = self.host.now();
+
+            let host = Arc::clone(self.host);
+            let tail = Arc::clone(&self.tail);
             let is_object_due = self.has_heartbeat_failed.swap(false, Ordering::Relaxed);
             let cut = move || {
+                // The cut is taken under the lock, so it cannot fall between a checkpoint's cut and its place in the
+                // chain.
                 let mut tail = tail.lock();
-                is_object_due.then(|| tail.request_object());
+                if is_object_due {
+                    tail.request_object();
+                }
                 let cut = host.cut(Scope::Tail)?;
                 let others = cut.uncovered().into();
                 tail.begin(cut);
                 Ok(Covered { until: began, others })
             };
+
             let mut period = interval;
             match spawn_blocking(cut).await.ok()? {
                 Ok(covered) => {
                     if !Box::pin(self.upload_round()).await? {
                         return Some(());
                     }
+
+                    // Only now are all objects stored, so only now may the round count as covered.
                     let end = move |tail: &mut Tail| (next_round_after(tail, interval), tail.take_damage(), tail.end());
                     let (next_after, damage, coverage) = self.with_tail(end).await?;
                     period = next_after;
                     self.host.report_damage(damage);
+
                     match coverage {
                         Coverage::Complete => {
                             self.progress.lock().1 = Some(time);
@@ -72,6 +84,7 @@ impl<H: Host> Chain<'_, H> {
                 }
                 Err(reason) => self.store.failed(Task::Backup, SUBJECT, &StoreError::Other(reason)),
             }
+
             sleep_until(began + period).await;
         }
     }
@@ -80,6 +93,7 @@ impl<H: Host> Chain<'_, H> {
     async fn upload_round(&self) -> Option<bool> {
         // Release 0.7.0 takes every hole in a chain for damage.
         let in_flight_max = if self.host.may_leave_holes() { UPLOADS_MAX as usize } else { 1 };
+
         // The read that has not returned one of the round's earlier objects.
         let final_read = Mutex::new(None);
         let earlier = stream::unfold((), |()| async {
@@ -124,22 +138,32 @@ impl<H: Host> Chain<'_, H> {
         for count in 0.. {
             let began = Instant::now();
             let write = || async {
-                self.store.check_owner_recently().await?;
-                let (next, complete_at) = *self.progress.lock();
-                let heartbeat = Heartbeat { chain: self.id, next, complete_at, count, period_ms };
-                let written = self.put_if_current(Key::Heartbeat(self.writer), heartbeat.encode()).await;
-                written.inspect_err(|_| self.has_heartbeat_failed.store(true, Ordering::Relaxed))
+                let written = self.write_heartbeat(count, period_ms).await;
+                if matches!(written, Err(StoreError::OwnerMissing { .. })) {
+                    self.status.note_lost();
+                }
+                written
             };
-            let is_emptied = |error: &StoreError| matches!(error, StoreError::OwnerMissing { .. });
-            let write =
-                || async { write().await.inspect_err(|error| _ = is_emptied(error).then(|| self.status.note_lost())) };
             self.store.retry(Task::Backup, HEARTBEAT_SUBJECT, write).await;
+
             if count % 2 == 1 {
                 self.status.check_newest(self.store).await;
             }
             sleep_until(began + period).await;
         }
         None
+    }
+
+    async fn write_heartbeat(&self, count: u64, period_ms: u64) -> Result<(), StoreError> {
+        self.store.check_owner_recently().await?;
+
+        let (next, complete_at) = *self.progress.lock();
+        let heartbeat = Heartbeat { chain: self.id, next, complete_at, count, period_ms };
+        let written = self.put_if_current(Key::Heartbeat(self.writer), heartbeat.encode()).await;
+        if written.is_err() {
+            self.has_heartbeat_failed.store(true, Ordering::Relaxed);
+        }
+        written
     }
 
     async fn put_if_current(&self, key: Key, bytes: Bytes) -> Result<(), StoreError> {
@@ -155,11 +179,14 @@ impl<H: Host> Chain<'_, H> {
     async fn create(&self, TailUpload { key, bytes, .. }: TailUpload) -> Option<Key> {
         let attempt = || async {
             self.store.check_owner_recently().await?;
-            match self.host.writer() == self.writer {
-                true => self.store.create(&key.to_string(), bytes.clone()).await.map(Some),
-                false => Ok(None),
+            if self.host.writer() != self.writer {
+                return Ok(None);
             }
+
+            // A create never replaces an object, so it cannot overwrite the seal of a restore.
+            self.store.create(&key.to_string(), bytes.clone()).await.map(Some)
         };
+
         match Box::pin(self.store.retry(Task::Backup, SUBJECT, attempt)).await {
             Some(Created::Stored) => {
                 let mut state = self.status.0.lock();
@@ -168,7 +195,8 @@ impl<H: Host> Chain<'_, H> {
                 Some(key)
             }
             Some(Created::Exists(_)) => {
-                // A restore, or a twin of this process. The renewal fails and says which, unless this cluster still owns the store.
+                // A restore, or a twin of this process. The renewal fails and says which, unless this cluster still
+                // owns the store.
                 self.store.retry(Task::Backup, SUBJECT, || self.store.renew_claim()).await;
                 sleep(backoff(1)).await;
                 None

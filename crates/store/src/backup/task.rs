@@ -1,9 +1,11 @@
 //! The rounds of a broker's backup.
 //!
-//! Rounds begin at multiples of the interval on the wall clock, so that the brokers of a cluster cut their logs at nearly the same time.
+//! Rounds begin at multiples of the interval on the wall clock, so that the brokers of a cluster cut their logs at
+//! nearly the same time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -113,40 +115,52 @@ pub fn period(interval: Duration, is_continuous: bool) -> Duration {
 
 /// Backs up until it is dropped. `random` should differ between processes.
 pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: Schedule, random: u64) {
-    let (store, status, host) = (&store, &status, &Arc::new(host));
+    let store = &store;
+    let status = &status;
+    let host = &Arc::new(host);
+
     let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
     let period = period(schedule.interval, schedule.tail_interval.is_some());
     let mut limits = Limits::broker(millis(schedule.retention), millis(period).unsigned_abs());
     limits.tail_object_bytes = schedule.tail_object_bytes.unwrap_or(limits.tail_object_bytes);
+
     status.0.lock().started_at = Some(host.now());
     let mut id = BackupId::default();
     loop {
         let writer = host.writer();
-        // A later chain follows a takeover, or one that another process has written to. Leader epochs prove nothing about those.
+        // A later chain follows a takeover, or one that another process has written to. Leader epochs prove nothing
+        // about those.
         let resumes = id == BackupId::default();
+
         // Other low bits than the ids of this process's backups.
         id = id.next(host.now(), !(random as u16));
         let tail = Tail::new(writer, id, limits).with_buffers(store.buffers().clone());
-        let tail = schedule.tail_interval.map(|_| Arc::new(Mutex::new(tail)));
+        let tail = if schedule.tail_interval.is_some() { Some(Arc::new(Mutex::new(tail))) } else { None };
         let backup = Backup::new(writer, limits, random).with_buffers(store.buffers().clone());
 
         let requests = Requests::new(store, status, host, writer, tail.is_some());
         let pace = Pace::new(schedule.interval);
         let rounds = Rounds { store, status, host, writer, oldest_image: None, tail: tail.clone(), requests, pace };
         let checkpoints = Box::pin(rounds.run(backup, millis(schedule.interval).max(1), resumes));
+
         let continuous = Box::pin(async {
             let Some((tail, interval)) = tail.zip(schedule.tail_interval) else { return std::future::pending().await };
-            let (progress, has_heartbeat_failed) = (Mutex::new((1, None)), Default::default());
+            let progress = Mutex::new((1, None));
+            let has_heartbeat_failed = AtomicBool::new(false);
             let chain = Chain { store, status, host, writer, id, tail, progress, has_heartbeat_failed };
             tokio::select! {
                 ended = chain.run(interval) => ended,
                 ended = chain.beat(period) => ended,
             }
         });
+
+        // The checkpoints name the chain, so when either ends, both begin again with a new one.
         let has_chain_ended = tokio::select! {
             _ = checkpoints => false,
             ended = continuous => ended.is_some(),
         };
+
+        // Neither a takeover nor the end of the chain: the runtime is shutting down.
         if host.writer() == writer && !has_chain_ended {
             return;
         }
@@ -157,15 +171,21 @@ impl<H: Host> Rounds<'_, H> {
     /// Ends after a takeover, or with the runtime.
     async fn run(mut self, mut backup: Backup, interval_ms: i64, mut resumes: bool) -> Option<()> {
         let Rounds { store, status, host, .. } = self;
-        let (mut complete_at, mut incomplete_rounds) = (host.now(), 0);
+        let mut complete_at = host.now();
+        let mut incomplete_rounds = 0;
         let mut is_scheduled = false;
+
         loop {
             if incomplete_rounds == 0 {
                 store.set_pending_since(Task::Backup, Some(host.now()));
             }
+
             store.retry(Task::Backup, "", || store.check_owner()).await;
             status.delay_ended().await;
-            self.is_current().then_some(())?;
+            if !self.is_current() {
+                return None;
+            }
+
             // After the delay, in which a volume that went back gives up the claim.
             if std::mem::take(&mut resumes) && host.may_write_anchor() {
                 backup = Box::pin(self.resume(backup)).await?;
@@ -181,43 +201,62 @@ impl<H: Host> Rounds<'_, H> {
                 Ok(()) => store.succeeded(Task::Backup, OLDEST),
                 Err(error) => store.failed(Task::Backup, OLDEST, &error),
             }
+
             let now = host.now();
-            (complete_at, incomplete_rounds) = match outcome {
-                Outcome::Complete => (now, 0),
-                _ => (complete_at, incomplete_rounds + 1),
-            };
-            match outcome {
-                Outcome::Complete => store.succeeded(Task::Backup, "this broker"),
-                // The log may have changed only because the checkpoint was slow. The retry is not.
-                Outcome::Omitted(_) if was_paced => {}
-                Outcome::Omitted(_) if now.0.saturating_sub(complete_at.0) < OMISSION_REPORTED_MS => {}
-                Outcome::Omitted(reason) | Outcome::Failed(reason) => {
-                    store.failed(Task::Backup, "this broker", &StoreError::Other(reason));
-                }
+            if matches!(outcome, Outcome::Complete) {
+                complete_at = now;
+                incomplete_rounds = 0;
+            } else {
+                incomplete_rounds += 1;
             }
+
+            self.report(outcome, was_paced, now.0.saturating_sub(complete_at.0));
+
+            // The wait is at most one interval, also if the wall clock was set back.
             let due = (began.0 - began.0.rem_euclid(interval_ms)).saturating_add(interval_ms);
-            let wait = Duration::from_millis(due.saturating_sub(now.0).clamp(0, interval_ms).unsigned_abs());
-            let is_early = (1..=EARLY_RETRIES_MAX).contains(&incomplete_rounds);
+            let mut wait = Duration::from_millis(due.saturating_sub(now.0).clamp(0, interval_ms).unsigned_abs());
+            if (1..=EARLY_RETRIES_MAX).contains(&incomplete_rounds) {
+                wait = wait.min(backoff(incomplete_rounds));
+            }
             is_scheduled = tokio::select! {
-                () = sleep(if is_early { wait.min(backoff(incomplete_rounds)) } else { wait }) => incomplete_rounds == 0,
+                () = sleep(wait) => incomplete_rounds == 0,
                 () = status.1.notified() => false,
             };
+        }
+    }
+
+    /// Updates the store's status. `incomplete_ms` is the time since the last complete checkpoint.
+    fn report(&self, outcome: Outcome, was_paced: bool, incomplete_ms: i64) {
+        match outcome {
+            Outcome::Complete => self.store.succeeded(Task::Backup, "this broker"),
+            // The log may have changed only because the checkpoint was slow. The retry is not.
+            Outcome::Omitted(_) if was_paced => {}
+            Outcome::Omitted(_) if incomplete_ms < OMISSION_REPORTED_MS => {}
+            Outcome::Omitted(reason) | Outcome::Failed(reason) => {
+                self.store.failed(Task::Backup, "this broker", &StoreError::Other(reason));
+            }
         }
     }
 
     /// Takes a cut, and stores it. With `is_scheduled`, only the clock has asked for that.
     async fn checkpoint(&mut self, mut backup: Backup, is_scheduled: bool) -> Option<(Backup, Outcome)> {
         let status = self.status;
+
+        // Taken before the cut, so that the backup includes all that was committed when they requested it.
         let waiters = std::mem::take(&mut status.0.lock().waiters);
         let began = Instant::now();
+
         let host = Arc::clone(self.host);
         let tail = self.tail.clone();
+
         let cut = match spawn_blocking(move || cut(&*host, tail.as_deref())).await.ok()? {
             Ok(cut) => cut,
             Err(reason) => return Some((backup, Outcome::Failed(reason))),
         };
 
-        status.0.lock().damaged.keys().for_each(|key| backup.note_damaged(*key));
+        for key in status.0.lock().damaged.keys() {
+            backup.note_damaged(*key);
+        }
         if std::mem::take(&mut status.0.lock().is_listing_due) {
             backup.find_missing();
         }
@@ -247,6 +286,7 @@ impl<H: Host> Rounds<'_, H> {
         let replayed = replay(&self.store.with_retries(), previous).await;
         let host = Arc::clone(self.host);
         let chain = tail.lock().chain();
+
         let begin = move |backup: &mut Backup| {
             let (replayed, image) = replayed.map_err(|error| error.to_string())?;
             let partitions = host.partitions_in(&image)?;
@@ -255,6 +295,7 @@ impl<H: Host> Rounds<'_, H> {
             }
             Ok(partitions)
         };
+
         let (begun, backup) = spawn_blocking(move || (begin(&mut backup), backup)).await.ok()?;
         let partitions = match begun {
             Ok(partitions) => partitions,
@@ -285,7 +326,10 @@ impl<H: Host> Rounds<'_, H> {
 
             self.pace.admit(&request, self.status).await;
             let response = self.requests.send(request).await;
-            self.is_current().then_some(())?;
+            if !self.is_current() {
+                return None;
+            }
+
             failures = if response == Response::Failed { failures + 1 } else { 0 };
             if failures > 0 {
                 sleep(backoff(failures)).await;
@@ -300,6 +344,7 @@ impl<H: Host> Rounds<'_, H> {
         }
     }
 
+    /// Runs a checkpoint to its end. The waiters get their response when it is stored, before the deletions.
     async fn round(
         &mut self,
         mut backup: Backup,
@@ -314,24 +359,34 @@ impl<H: Host> Rounds<'_, H> {
                 Action::Request(_) => unreachable!("all requests are sent"),
                 Action::Completed { time, omitted } => {
                     let newest = Arc::new(backup.newest().expect("a backup is complete").clone());
-                    let (host, tail, manifest) = (Arc::clone(self.host), self.tail.clone(), Arc::clone(&newest));
+                    let host = Arc::clone(self.host);
+                    let tail = self.tail.clone();
+                    let manifest = Arc::clone(&newest);
                     let note = move || {
-                        tail.iter().for_each(|tail| tail.lock().complete_checkpoint(&manifest));
+                        if let Some(tail) = &tail {
+                            tail.lock().complete_checkpoint(&manifest);
+                        }
                         host.checkpoint_stored(&manifest);
                     };
                     spawn_blocking(note).await.ok()?;
+
                     // The previous one, whose objects this backup reuses.
                     self.status.check_newest(self.store).await;
                     if omitted.is_none() {
                         self.status.note_covered(covered.clone(), true);
                     }
+
                     let mut state = self.status.0.lock();
                     state.checkpoint_bytes = 0;
                     state.completed += 1;
                     state.newest = Some(newest);
                     state.interrupted.clone_from(backup.interrupted());
+
                     // A waiter may have given up.
-                    waiters.drain(..).for_each(|waiter| drop(waiter.send(omitted.clone().map_or(Ok(time), Err))));
+                    for waiter in waiters.drain(..) {
+                        let _ = waiter.send(omitted.clone().map_or(Ok(time), Err));
+                    }
+
                     match omitted {
                         Some(reason) => outcome = Outcome::Omitted(reason),
                         None => {
@@ -351,11 +406,18 @@ impl<H: Host> Rounds<'_, H> {
     }
 
     async fn pass_oldest_image(&mut self, oldest: Option<Blob>) -> Result<(), StoreError> {
-        let Some(blob) = oldest.filter(|_| oldest != self.oldest_image) else { return Ok(()) };
-        let (bytes, host) = (read_blob(self.store, self.writer, &blob).await?, Arc::clone(self.host));
+        let Some(blob) = oldest else { return Ok(()) };
+        if oldest == self.oldest_image {
+            return Ok(());
+        }
+
+        let bytes = read_blob(self.store, self.writer, &blob).await?;
+        let host = Arc::clone(self.host);
         if let Ok(Err(reason)) = spawn_blocking(move || host.set_oldest_image(&bytes)).await {
             return Err(StoreError::damaged(blob.key(self.writer), reason));
         }
+
+        // Set last, so that the next round retries after a failure.
         self.oldest_image = oldest;
         Ok(())
     }
@@ -377,6 +439,8 @@ async fn replay(store: &Store, mut manifest: Manifest) -> Result<(Manifest, byte
 fn cut(host: &impl Host, tail: Option<&Mutex<Tail>>) -> Result<Cut, String> {
     let mut tail = tail.map(Mutex::lock);
     let mut cut = host.cut(Scope::Checkpoint)?;
-    tail.iter_mut().for_each(|tail| tail.begin_checkpoint(&mut cut));
+    if let Some(tail) = &mut tail {
+        tail.begin_checkpoint(&mut cut);
+    }
     Ok(cut)
 }

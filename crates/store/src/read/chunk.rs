@@ -52,13 +52,17 @@ impl Chunk {
         Chunk { end, bytes: Bytes::new(), ends: Vec::new(), aborted: Vec::new(), is_after_loss: false }
     }
 
-    /// Keeps the batches from the one with offset `from`. The chunk ends before the first damaged batch; it is an error only if no
-    /// batch is left.
+    /// Keeps the batches from the one with offset `from`. The chunk ends before the first damaged batch; it is an error
+    /// only if no batch is left.
     pub(crate) fn verify(bytes: &Bytes, span: &Span, from: Offset) -> Result<Chunk, String> {
         let mut chunk = Chunk::empty(span.offsets.end);
-        let (mut start, mut position, mut expected) = (0, 0, span.offsets.start);
+        let mut start = 0;
+        let mut position = 0;
+        let mut expected = span.offsets.start;
         // A gap is believed only after a batch whose checksum is right.
-        let (mut follows_gap, mut may_skip) = (false, false);
+        let mut follows_gap = false;
+        let mut may_skip = false;
+
         while expected < span.offsets.end && (position < bytes.len() || !may_skip) {
             let batch = match check(&bytes.slice(position..), span, expected, from, may_skip) {
                 Ok(Some((batch, is_intact))) => {
@@ -75,14 +79,19 @@ impl Chunk {
                     break;
                 }
             };
+
             follows_gap = batch.header().base_offset > expected;
-            (position, expected) = (position + batch.bytes().len(), batch.header().next_offset());
+            position += batch.bytes().len();
+            expected = batch.header().next_offset();
+
+            // A span begins at an index entry, so its first batches may lie below the requested offset.
             if expected <= from {
                 start = position;
             } else {
                 chunk.ends.push(BatchEnd { offset: expected, position: position - start });
             }
         }
+
         chunk.bytes = bytes.slice(start..start + chunk.ends.last().map_or(0, |end| end.position));
         chunk.ends.shrink_to_fit();
         Ok(chunk)
@@ -98,13 +107,15 @@ impl Chunk {
         self.ends[..self.ends.partition_point(|end| end.offset <= offset)].last().map_or(0, |end| end.position)
     }
 
-    /// Whole batches within `offsets`, from the one that holds their start. With `min_one` the first may exceed `bytes_max`.
+    /// Whole batches within `offsets`, from the one that holds their start. With `min_one` the first may exceed
+    /// `bytes_max`.
     pub(super) fn take(&self, offsets: Range<Offset>, bytes_max: usize, min_one: bool) -> Taken {
         let (before, rest) = self.ends.split_at(self.ends.partition_point(|end| end.offset <= offsets.start));
         let start = before.last().map_or(0, |end| end.position);
         let allowed = &rest[..rest.partition_point(|end| end.offset <= offsets.end)];
         let fitting = allowed.partition_point(|end| end.position - start <= bytes_max);
         let taken = &allowed[..fitting.max(min_one.into()).min(allowed.len())];
+
         let is_full = taken.len() < allowed.len();
         let next = if is_full {
             taken.last().map_or(offsets.start, |end| end.offset)
@@ -122,8 +133,9 @@ impl Chunk {
     }
 }
 
-/// The batch at the start of `bytes`, which must not begin below `expected`, and whether its checksum is right; `None` if it
-/// begins at the span's end. A wrong checksum is no error below `from`, so that a consumer can seek past the batch.
+/// The batch at the start of `bytes`, which must not begin below `expected`, and whether its checksum is right; `None`
+/// if it begins at the span's end. A wrong checksum is no error below `from`, so that a consumer can seek past the
+/// batch.
 fn check(
     bytes: &Bytes,
     span: &Span,
@@ -134,18 +146,24 @@ fn check(
     let offsets = expected..span.offsets.end;
     let batch = Batch::parse(bytes).map_err(|error| error.to_string())?;
     let header = batch.header();
-    let (base, delta) = (header.base_offset, i64::from(header.last_offset_delta));
+    let base = header.base_offset;
+    let delta = i64::from(header.last_offset_delta);
+
     if base == offsets.end && may_skip {
         return Ok(None);
     }
+
+    // The checksum covers neither the base offset nor the leader epoch, so both are compared with the index.
     let fits = offsets.contains(&base) && (0..offsets.end.get() - base.get()).contains(&delta);
     if !fits || (base != offsets.start && !may_skip) {
         return Err(format!("its base offset {base} and last offset delta {delta} do not match the index"));
     }
+
     let epoch = span.epochs[..span.epochs.partition_point(|epoch| epoch.start_offset <= base)].last();
     if header.next_offset() > from && epoch.is_some_and(|epoch| epoch.epoch != header.partition_leader_epoch) {
         return Err(format!("its leader epoch {} does not match the index", header.partition_leader_epoch.get()));
     }
+
     match Batch::parse_checked(bytes) {
         Err(error) if header.next_offset() > from => Err(error.to_string()),
         checked => Ok(Some((batch, checked.is_ok()))),

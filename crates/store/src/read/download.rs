@@ -35,10 +35,12 @@ impl RemoteReader {
         partition: PartitionKey,
         segment: &RemoteSegment,
     ) -> Result<Arc<SegmentIndex>, StoreError> {
-        let (cache_key, began) = ((partition, segment.id), Instant::now());
+        let cache_key = (partition, segment.id);
+        let began = Instant::now();
         if let Some(index) = self.0.state.lock().indexes.get(&cache_key, began) {
             return Ok(index);
         }
+
         let key = partition.index(&segment.id);
         let index = self.0.store.get(&key).await.and_then(|bytes| {
             self.count(began, bytes.len());
@@ -47,8 +49,10 @@ impl RemoteReader {
         if index.as_ref().is_err_and(StoreError::is_damage) {
             self.0.scrub.suspect(partition, segment.end.plus(-1));
         }
+
         let index = Arc::new(index?);
-        let (charge, bytes_max) = (self.0.memory.charge(index_bytes(&index)), self.index_bytes_max());
+        let charge = self.0.memory.charge(index_bytes(&index));
+        let bytes_max = self.index_bytes_max();
         self.0.state.lock().indexes.insert(cache_key, Arc::clone(&index), charge, bytes_max);
         self.start_expiry();
         Ok(index)
@@ -62,10 +66,14 @@ impl RemoteReader {
         span: &Span,
         from: Offset,
     ) -> Result<Chunk, StoreError> {
-        let (key, began) = (partition.log(&segment.id), Instant::now());
+        let key = partition.log(&segment.id);
+        let began = Instant::now();
+
+        // Charged before the request, so that downloads in flight count against the memory limit.
         let charge = self.0.memory.charge((span.positions.end - span.positions.start) as usize);
         let bytes = self.0.store.get_range(&key, span.positions.clone()).await?;
         self.count(began, bytes.len());
+
         Chunk::verify(&Bytes::from_owner(Charged { bytes, _charge: charge }), span, from)
             .map_err(|reason| StoreError::Damaged { key, reason })
     }
@@ -96,6 +104,8 @@ pub(crate) fn span(
             epochs: index.epochs.clone(),
         }
     });
+
+    // The index is from the store, so it is validated. A span that ended at or below `from` would make no progress.
     let is_valid = |span: &Span| {
         let Span { positions, offsets, .. } = span;
         let bytes = positions.end.saturating_sub(positions.start);

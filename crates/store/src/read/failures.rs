@@ -42,6 +42,7 @@ impl RemoteReader {
         if !is_tiered(source, offset) {
             return;
         }
+
         let is_of_object = error.url().is_none();
         let failure = Failure { offset: is_of_object.then_some(offset), at: Instant::now() };
         self.0.state.lock().failures.0.insert(source.key, failure);
@@ -55,6 +56,7 @@ impl RemoteReader {
         let is_over = |failure: &Failure| {
             failure.offset.is_none_or(|offset| offsets.contains(&offset) || offset < source.log.log_start())
         };
+
         if state.failures.0.get(&source.key).is_some_and(is_over) {
             state.failures.0.remove(&source.key);
             drop(state);

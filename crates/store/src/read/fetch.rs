@@ -81,7 +81,9 @@ impl RemoteReader {
     /// # Errors
     /// When the first batch is not cached. Its download is started or retried.
     pub fn read(&self, source: &Source, request: ReadRequest) -> Result<RemoteRead, Unavailable> {
+        // Read before the cache, so that `loaded` notices a download that ends during this call.
         let generation = self.0.generation.load(Ordering::Acquire);
+
         if request.offset >= request.bound || (request.bytes_max == 0 && !request.min_one) {
             return Ok(RemoteRead::Records(RemoteRecords::default()));
         }
@@ -90,6 +92,7 @@ impl RemoteReader {
             let error = StoreError::Other(format!("offset {} of {} is not tiered", request.offset, source.name));
             return Err(Unavailable { error: Some(error), is_loading: false, generation });
         }
+
         let end = request.bound.min(source.range.end).min(source.log.local_start());
         let now = Instant::now();
         let (speed, has_advanced) = self.0.state.lock().chunks.advance_to(key(source, request.offset), now);
@@ -102,12 +105,17 @@ impl RemoteReader {
             let wanted = (READ_AHEAD_SECONDS * speed.bytes).max(if has_advanced { READ_AHEAD_BYTES_MIN } else { 0 });
             let ahead =
                 self.0.state.lock().chunks.keep_ahead(key(source, request.offset), READ_AHEAD_CHUNKS, speed, now);
+
             // One download for each read: the next one begins where the index says that this one ends.
-            if let Some((next, _)) = ahead.filter(|(next, bytes)| *next < end && *bytes < wanted) {
+            if let Some((next, bytes)) = ahead
+                && next < end
+                && bytes < wanted
+            {
                 self.start_load(source, load(next, Purpose::ReadAhead), now);
             }
             return Ok(RemoteRead::Records(cached.records));
         }
+
         if cached.next >= request.bound {
             return Ok(RemoteRead::Records(cached.records));
         }
@@ -132,6 +140,7 @@ impl RemoteReader {
 
     /// Waits until it is worth reading again after [`Unavailable`].
     pub async fn loaded(&self, generation: u64) {
+        // Created before the check. A download then either shows in the generation or wakes this future.
         let loaded = self.0.loaded.notified();
         if self.0.generation.load(Ordering::Acquire) == generation {
             let _ = tokio::time::timeout(POLL_INTERVAL, loaded).await;
@@ -171,14 +180,20 @@ impl RemoteReader {
             return;
         }
         self.start_expiry();
-        let (reader, source) = (self.clone(), source.clone());
+
+        let reader = self.clone();
+        let source = source.clone();
         self.0.store.spawn(async move {
+            // Freed here, outside the cache's lock and off the thread of the Fetch.
             drop(evicted);
+
             let result = reader.load(&source, key, size).await;
             match &result {
                 Ok(chunk) => reader.report_success(&source, key.offset..chunk.end),
                 Err(error) => reader.report_failure(&source, key.offset, error),
             }
+
+            // The cache is updated first, so that a reader that wakes up finds the result.
             reader.0.state.lock().chunks.finish_load(key, result, Instant::now());
             reader.0.generation.fetch_add(1, Ordering::Release);
             reader.0.loaded.notify_waiters();
@@ -195,10 +210,12 @@ impl RemoteReader {
         let stop = index.entries.get(index.entries.partition_point(|entry| entry.offset < cached));
         let uncached = stop.map_or(segment.size, |stop| stop.position).saturating_sub(index.position_of(key.offset));
         let span = span(source.key, segment, &index, key.offset, size.min(uncached as usize))?;
+
         let bytes = span.positions.end - span.positions.start;
         self.0.state.lock().chunks.plan_load(key, span.offsets.end, bytes as usize);
         self.0.rate.admit(bytes).await;
         let mut chunk = self.download(source.key, segment, &span, key.offset).await?;
+
         let overlapping = index.aborted.iter().filter(|aborted| overlaps(aborted, key.offset, chunk.end));
         chunk.aborted = overlapping.copied().collect();
         chunk.is_after_loss = key.offset < segment.id.base;
@@ -225,18 +242,23 @@ fn read_cached(chunks: &mut ChunkCache, source: &Source, request: ReadRequest, e
             break;
         }
 
-        let (chunk, records) = (Arc::clone(chunk), &mut cached.records);
+        let chunk = Arc::clone(chunk);
+        let records = &mut cached.records;
         let room = request.bytes_max.saturating_sub(records.len);
         let taken = chunk.take(cached.next..end, room, request.min_one && records.len == 0);
         let is_done = taken.next >= chunk.end.min(end);
         entry.note_read(now, is_done);
+
         if !taken.bytes.is_empty() {
             records.aborted.extend(chunk.aborted.iter().filter(|aborted| overlaps(aborted, cached.next, taken.next)));
             records.len += taken.bytes.len();
             records.parts.push(taken.bytes);
         }
-        (cached.next, cached.is_full) = (taken.next, taken.is_full);
+        cached.next = taken.next;
+        cached.is_full = taken.is_full;
     }
+
+    // A transaction that spans several chunks is listed in each.
     cached.records.aborted.sort_by_key(|aborted| aborted.first_offset);
     cached.records.aborted.dedup_by_key(|aborted| aborted.first_offset);
     cached

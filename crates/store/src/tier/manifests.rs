@@ -35,19 +35,26 @@ impl Manifests {
         Manifests { store, next_rebuilds: Arc::default(), cache: Arc::default() }
     }
 
-    /// The manifest of a committed range. Only its root and new pages are read. A lost one is rebuilt if that is possible.
+    /// The manifest of a committed range. Only its root and new pages are read. A lost one is rebuilt if that is
+    /// possible.
     pub async fn get(&self, key: PartitionKey, range: TieredRange) -> Result<Arc<Manifest>, StoreError> {
         let previous = self.cache.lock().get_mut(&key).map(|cached| {
             cached.used = Instant::now();
             Arc::clone(&cached.manifest)
         });
-        if let Some(manifest) = previous.as_ref().filter(|manifest| manifest.id() == range.manifest) {
+        if let Some(manifest) = &previous
+            && manifest.id() == range.manifest
+        {
             return Ok(Arc::clone(manifest));
         }
+
         let mut loader = ManifestLoader::new(key, range, previous.as_deref());
         let mut rebuilt = Vec::new();
         while let Err(error) = self.load(&mut loader).await {
-            let Some(lost) = loader.next_key().filter(|_| error.is_damage()) else { return Err(error) };
+            if !error.is_damage() {
+                return Err(error);
+            }
+            let Some(lost) = loader.next_key() else { return Err(error) };
             let Some(object) = Box::pin(self.rebuild(key, &lost, range)).await? else { return Err(error) };
             loader.accept(&object).map_err(|error| StoreError::damaged(&lost, error))?;
             rebuilt.push((lost, object, error));
@@ -65,6 +72,8 @@ impl Manifests {
         let manifest = Arc::new(manifest);
         let mut cache = self.cache.lock();
         cache.retain(|_, cached| cached.used.elapsed() < IDLE_MAX);
+
+        // A concurrent call may have cached a newer manifest meanwhile.
         if cache.get(&key).is_none_or(|cached| cached.manifest.id() < range.manifest) {
             cache.insert(key, Cached { manifest: Arc::clone(&manifest), used: Instant::now() });
         }
@@ -79,6 +88,8 @@ impl Manifests {
                 let store = self.store.clone();
                 async move { store.get(&key).await }
             };
+
+            // The results come in the order of the keys, which is the order that the loader needs.
             let mut objects = Concurrent::new(keys.clone().into_iter().map(get));
             for key in keys {
                 loader.accept(&objects.take().await?).map_err(|error| StoreError::damaged(key, error))?;

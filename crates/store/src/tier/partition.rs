@@ -24,6 +24,7 @@ pub(super) async fn run<H: TierHost>(context: Arc<Context<H>>, led: LedPartition
     let uploader = Uploader::new(led.key, led.leader_epoch, PAGE_SEGMENTS).in_generation(led.generation);
     let manifests = Manifests::new(context.store.clone());
     let mut task = PartitionTask { context, subject: led.name.to_string(), led, uploader, manifests };
+
     let mut failed_rounds = 0u32;
     loop {
         failed_rounds = if task.round().await { 0 } else { failed_rounds.saturating_add(1) };
@@ -39,26 +40,30 @@ impl<H: TierHost> PartitionTask<H> {
     async fn round(&mut self) -> bool {
         let mut is_healthy = true;
         loop {
-            // Asked before and after, because one change can set both the hold and the retention of the view.
+            // Checked before and after, because one change can set both the hold and the retention of the view.
             let was_held = self.context.host.is_held(&self.led);
             let Some((log, mut view)) = self.observe().await else { return false };
             if was_held || self.context.host.is_held(&self.led) {
                 self.apply_hold(&mut view).await;
             }
+
             let Some(action) = self.uploader.next(self.context.host.now(), &view) else { break };
             let is_commit = matches!(action, Action::Commit(_));
             let outcome = self.perform(log, action).await.unwrap_or_else(|error| {
                 self.context.store.failed(Task::Tier, &self.subject, &error);
                 Outcome::Failed
             });
+
             is_healthy &= !matches!(outcome, Outcome::Failed | Outcome::Refused);
             if is_commit && is_healthy {
                 // The round after an outage can take long.
                 self.context.store.succeeded(Task::Tier, &self.subject);
             }
+
             self.uploader.complete(self.context.host.now(), outcome);
             self.share_manifest();
         }
+
         let error = match self.uploader.problem().cloned() {
             Some(TierProblem::Damaged { key, source }) => StoreError::Damaged { key, reason: source.to_string() },
             Some(problem) => StoreError::Other(problem.to_string()),
@@ -95,7 +100,8 @@ impl<H: TierHost> PartitionTask<H> {
     }
 
     async fn apply_hold(&mut self, view: &mut PartitionView) {
-        let (context, key) = (Arc::clone(&self.context), self.led.key);
+        let context = Arc::clone(&self.context);
+        let key = self.led.key;
         let expired = self.uploader.expired(context.host.now().wall, view);
         self.uploader.hold_from(view, blocking(move || context.host.held_from(key, expired)).await);
     }
@@ -110,6 +116,7 @@ impl<H: TierHost> PartitionTask<H> {
                 self.observe().await;
             }
         });
+
         tokio::select! {
             outcome = performing => outcome,
             never = observing => never,

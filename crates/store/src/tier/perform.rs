@@ -34,7 +34,8 @@ pub(super) struct Context<H> {
 
 impl<H: TierHost> Context<H> {
     pub(super) fn new(host: H, store: Store, status: TierStatus, interval: Duration) -> Context<H> {
-        let (copies, requests) = (Semaphore::new(COPIES_MAX), Semaphore::new(REQUESTS_MAX));
+        let copies = Semaphore::new(COPIES_MAX);
+        let requests = Semaphore::new(REQUESTS_MAX);
         Context { host, store, status, interval, copies, requests, throttle: Throttle::new() }
     }
 
@@ -68,12 +69,16 @@ impl<H: TierHost> Context<H> {
         // Before the permit, so that any number of partitions share one renewal.
         match &action {
             Action::Put(key, _) => self.store.check_write(key).await?,
-            // A sweep follows each commit. With backups, the claim of the next one covers that commit before anything is deleted.
+            // A sweep follows each commit. With backups, the claim of the next one covers that commit before anything
+            // is deleted.
             Action::List(_) if self.host.backups().is_none() => self.store.renew_claim().await?,
             _ => {}
         }
+
+        // The owner is checked after the wait for a permit, during which another cluster may have taken the store.
         let _permit = self.requests.acquire().await;
         self.store.check_owner().await?;
+
         match action {
             Action::Get(key) => self.store.get(&key).await.map(Outcome::Object),
             Action::Put(key, object) => self.store.put(&key, object).await.map(|()| Outcome::Done),
@@ -92,6 +97,7 @@ impl<H: TierHost> Context<H> {
     async fn copy(&self, key: PartitionKey, log: Arc<LogReader>, id: SegmentId) -> Result<Outcome, StoreError> {
         let _permit = self.copies.acquire().await;
         self.store.check_owner().await?;
+
         let mut upload = self.store.upload(&key.log(&id));
         let mut copy = SegmentCopy::new(log, id);
         let mut part = self.store.buffers().take();
@@ -105,6 +111,7 @@ impl<H: TierHost> Context<H> {
                 Ok(read) => read,
                 Err(error) => return copy_failed(error),
             };
+
             let rate = || upload_rate(self.host.copy_bytes_per_second(), self.status.backlog_bytes());
             self.throttle.acquire(part.bytes.len() - filled, rate).await;
 
@@ -118,11 +125,13 @@ impl<H: TierHost> Context<H> {
         }
         upload.write(part.freeze()).await?;
 
+        // Before the upload is finished: if the log has changed, the upload is dropped and no object appears.
         let now = self.host.now().wall;
         let copied = match blocking(move || copy.finish(now)).await {
             Ok(copied) => copied,
             Err(error) => return copy_failed(error),
         };
+
         // An upload can outlast a takeover.
         self.store.check_owner().await?;
         upload.finish().await?;

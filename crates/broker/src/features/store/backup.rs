@@ -27,7 +27,10 @@ use crate::tasks;
 /// Two rounds of the tail (milliseconds).
 const SHORTFALL_MIN_MS: i64 = 2_000;
 
-struct BrokerHost(Arc<StoreState>, EncodedImage);
+struct BrokerHost {
+    state: Arc<StoreState>,
+    encoded_image: EncodedImage,
+}
 
 /// The last image, and its records. The tail takes a cut every second, and the metadata rarely changes.
 #[derive(Default)]
@@ -42,8 +45,11 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
         retention: config.backup_retention,
         tail_object_bytes: config.backup_tail_object_bytes,
     };
-    let host = BrokerHost(Arc::clone(state), EncodedImage::default());
+
+    let host = BrokerHost { state: Arc::clone(state), encoded_image: EncodedImage::default() };
     let task = run(store.clone(), state.backups.clone(), host, schedule, clock::random_u64());
+
+    // Not stopped with the other tasks, so that a shutdown can still take a last backup.
     store.spawn(tasks::until_stopped(&state.backups_end, task));
 }
 
@@ -85,6 +91,7 @@ pub(crate) fn is_only_backed_up(context: &Context, image: &MetadataImage, partit
     let config = &context.config;
     let assigned = || image.topics().by_id(partition.topic_id)?.partition(partition.id.partition);
     let is_continuous = config.backup_tail_interval.is_some();
+
     config.store.is_some()
         && config.backup_interval.is_some()
         && !image.is_clone()
@@ -102,19 +109,25 @@ pub(crate) fn empty_topics(image: &MetadataImage, config: &StaticConfig, is_cont
 pub fn ambiguity(at: WallMillis, AmbiguousTime(first, second): AmbiguousTime) -> String {
     let [at, first, second] = [at, first, second].map(|time| format_moment(time.0));
     format!(
-        "--at {at} is ambiguous, because a broker's clock was set back: give {first} for the backup before that, or {second} for the \
-         one after it"
+        "--at {at} is ambiguous, because a broker's clock was set back: give {first} for the backup before that, or \
+         {second} for the one after it"
     )
 }
 
-/// Why a restore has less than `--at` asked for, if it has. It cannot tell an idle broker from one whose uploads failed.
+/// Why a restore has less than `--at` asked for, if it has. It cannot tell an idle broker from one whose uploads
+/// failed.
 pub fn shortfall(at: WallMillis, reached: WallMillis, next: Option<WallMillis>) -> Option<String> {
-    let missing_ms = Some(at.0.saturating_sub(reached.0)).filter(|millis| *millis >= SHORTFALL_MIN_MS)?;
+    let missing_ms = at.0.saturating_sub(reached.0);
+    if missing_ms < SHORTFALL_MIN_MS {
+        return None;
+    }
+
     let next = next.map_or("the store has no later point".to_owned(), |next| {
         format!("the next point is {}", format_moment(next.0))
     });
     Some(format!(
-        "this is the state of {}, {} before the time that --at names, so any records of that period are missing; {next}",
+        "this is the state of {}, {} before the time that --at names, so any records of that period are missing; \
+         {next}",
         format_moment(reached.0),
         age_text(missing_ms)
     ))
@@ -132,15 +145,22 @@ pub(crate) struct BackupLag {
 impl BackupLag {
     /// That of all partitions.
     pub(crate) fn known(&self) -> Option<Duration> {
-        self.of_others.filter(|_| self.unprotected.is_empty())
+        if self.unprotected.is_empty() { self.of_others } else { None }
     }
 }
 
 impl StoreState {
-    /// What this broker's continuous backup is known to have. Nothing in a store of another owner: a restore need not use that.
+    /// What this broker's continuous backup is known to have. Nothing in a store of another owner: a restore need not
+    /// use that.
     pub(crate) fn backup_lag(&self) -> BackupLag {
-        let covered = self.backups.covered().filter(|_| !self.client.as_ref().is_some_and(Store::has_other_owner));
-        let (image, mut unprotected) = (self.context.image(), self.context.partitions.all());
+        let mut covered = self.backups.covered();
+        if self.client.as_ref().is_some_and(Store::has_other_owner) {
+            covered = None;
+        }
+
+        let image = self.context.image();
+        let mut unprotected = self.context.partitions.all();
+
         unprotected.retain(|partition| {
             let id = PartitionId { topic_id: partition.topic_id, index: partition.id.partition };
             let assigned = image.topics().by_id(id.topic_id).and_then(|topic| topic.partition(id.index));
@@ -148,6 +168,7 @@ impl StoreState {
                 && !covered.as_ref().is_some_and(|covered| covered.includes(id))
                 && self.contents(&image, &partition.id.topic) != Contents::Bounds
         });
+
         BackupLag { of_others: covered.map(|covered| covered.lag()), unprotected }
     }
 
@@ -163,10 +184,13 @@ impl EncodedImage {
         if let Some((_, records)) = last.as_ref().filter(|(last, _)| Arc::ptr_eq(last, image)) {
             return Ok(records.clone());
         }
+
         let mut records = image.to_records();
-        // Otherwise each backup would be a change for the next one: it renews the claim, which its term counts. A restore drops both.
+        // Otherwise each backup would be a change for the next one: it renews the claim, which its term counts. A
+        // restore drops both.
         records.retain(|record| !matches!(record, MetadataRecord::StoreClaim(_) | MetadataRecord::ControllerTerm(_)));
         let records = encode_entry(&records).map_err(|error| format!("cannot encode the metadata: {error}"))?;
+
         *last = Some((Arc::clone(image), records.clone()));
         Ok(records)
     }
@@ -184,23 +208,24 @@ pub fn age_text(millis: i64) -> String {
 
 impl Host for BrokerHost {
     fn now(&self) -> WallMillis {
-        self.0.context.clock.wall()
+        self.state.context.clock.wall()
     }
 
     fn writer(&self) -> Writer {
-        Writer { generation: self.0.context.image().store_generation(), node: self.0.context.node_id() }
+        Writer { generation: self.state.context.image().store_generation(), node: self.state.context.node_id() }
     }
 
     fn may_write_anchor(&self) -> bool {
-        has_version_4(&self.0.context.image())
+        has_version_4(&self.state.context.image())
     }
 
     fn may_leave_holes(&self) -> bool {
-        has_version_5(&self.0.context.image())
+        has_version_5(&self.state.context.image())
     }
 
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String> {
-        let image = decode_image(self.0.context.image().cluster_id(), blob)?;
+        let image = decode_image(self.state.context.image().cluster_id(), blob)?;
+
         let mut partitions = BTreeSet::new();
         for topic in image.topics().iter() {
             partitions.extend(topic.partitions.keys().map(|index| PartitionId { topic_id: topic.id, index: *index }));
@@ -210,43 +235,53 @@ impl Host for BrokerHost {
 
     fn report_damage(&self, damage: Vec<LogDamage>) {
         for LogDamage { id, reason } in damage {
-            if let Some(partition) = self.0.context.partitions.get(id.topic_id, id.index) {
+            if let Some(partition) = self.state.context.partitions.get(id.topic_id, id.index) {
                 partition.found_damaged(&reason);
             }
         }
     }
 
     fn is_deletion_suspended(&self) -> bool {
-        self.0.context.image().is_store_deletion_suspended()
+        self.state.context.image().is_store_deletion_suspended()
     }
 
     fn set_oldest_image(&self, blob: &[u8]) -> Result<(), String> {
-        decode_image(self.0.context.image().cluster_id(), blob).map(|image| self.0.oldest_backup.set(&image))
+        decode_image(self.state.context.image().cluster_id(), blob).map(|image| self.state.oldest_backup.set(&image))
     }
 
     fn checkpoint_stored(&self, manifest: &Manifest) {
-        self.0.release_undos(manifest);
+        self.state.release_undos(manifest);
     }
 
     fn cut(&self, scope: Scope) -> Result<Cut, String> {
-        let state = &self.0;
+        let state = &self.state;
+        let time = self.now();
+
         // The offset is published after its image, so the image is at least this new.
-        let (time, offset, image) = (self.now(), state.context.metadata.offset(), state.context.image());
-        let metadata = Metadata { cluster_id: image.cluster_id().to_owned(), offset, image: self.1.of(&image)? };
+        let offset = state.context.metadata.offset();
+        let image = state.context.image();
+        let metadata =
+            Metadata { cluster_id: image.cluster_id().to_owned(), offset, image: self.encoded_image.of(&image)? };
+
         let mut sources = Vec::new();
         for topic in image.topics().iter() {
             let of_topic = state.contents(&image, &topic.name);
             let is_tiered = image.is_tiered(&topic.name);
             for (index, partition) in &topic.partitions {
                 let id = PartitionId { topic_id: topic.id, index: *index };
-                let contents = image
-                    .tiered(topic.id, *index)
-                    .filter(|_| of_topic != Contents::Bounds)
-                    .map_or(of_topic, |range| Contents::Records(range.end));
+
+                // The store has the tiered records already, so the backup begins where they end.
+                let contents = match image.tiered(topic.id, *index) {
+                    Some(range) if of_topic != Contents::Bounds => Contents::Records(range.end),
+                    _ => of_topic,
+                };
+
                 let name = TopicPartition::new(&*topic.name, *index);
                 sources.push(Source { id, name, contents, is_tiered, leader: leader(state, id, partition) });
             }
         }
+
+        // The high watermarks are read after the image, so no tiered range ends above them.
         let mut cut = Cut::take(time, metadata, sources);
         cut.add_append_times(state.context.clock.monotonic());
         if scope == Scope::Checkpoint {
@@ -262,6 +297,7 @@ fn leader(state: &StoreState, id: PartitionId, assigned: &PartitionImage) -> Lea
         None if !assigned.replicas.contains(&state.context.node_id()) => return Leader::Other(None),
         _ => {}
     }
+
     let partition = state.context.partitions.get(id.topic_id, id.index);
     // The high watermark of a new leader may be below that of its predecessor, until it is settled.
     let leading =

@@ -1,6 +1,7 @@
 //! Connects the broker to the object store: starts the tasks of `stream_store`, and gives them what they need.
 //!
-//! All of them run on the store's runtime. A start does not wait for the store, and a stop only briefly, for its last backup.
+//! All of them run on the store's runtime. A start does not wait for the store, and a stop only briefly, for its last
+//! backup.
 
 mod archive;
 mod archive_group;
@@ -85,45 +86,57 @@ impl StoreState {
         let client = context.config.store.clone().map(Store::for_broker);
         let scrub = Scrub::default();
         let remote_reads = RemoteReads::new(client.as_ref(), &scrub, memory, &context.static_config);
-        let (tiering, archive, backups, backups_end, oldest_backup, undos) = Default::default();
+
         StoreState {
             context,
             groups,
             retention_groups,
             client,
             remote_reads,
-            tiering,
+            tiering: TierStatus::default(),
             scrub,
-            archive,
-            backups,
-            backups_end,
-            oldest_backup,
+            archive: ArchiveStatus::default(),
+            backups: BackupStatus::default(),
+            backups_end: Stopping::default(),
+            oldest_backup: OldestImage::default(),
             last_restore: OnceLock::new(),
             catalog: Default::default(),
             shared_backups: Mutex::default(),
-            undos,
+            undos: undo::PendingUndos::default(),
             disk,
         }
     }
 
     /// Starts the work on the store, if there is one. The broker is registered, so its metadata is current.
     pub(crate) async fn start(self: &Arc<Self>, remote_starts: Option<&RemoteStarts>) {
-        let (context, state) = (&self.context, Arc::clone(self));
+        let context = &self.context;
+        let state = Arc::clone(self);
+
         // Before clients can delete anything, and before the first backup. It ends early only with the runtime.
         let load = move || {
             state.load_undos();
-            LastRestore::read(&*state.disk, &state.context.config.log_dirs).map(|it| state.last_restore.set(it))
+            if let Some(last_restore) = LastRestore::read(&*state.disk, &state.context.config.log_dirs) {
+                let _ = state.last_restore.set(last_restore);
+            }
         };
         let _ = tokio::task::spawn_blocking(load).await;
-        let Some(store) = self.client.as_ref().filter(|_| context.config.roles.broker) else { return };
+
+        let Some(store) = &self.client else { return };
+        if !context.config.roles.broker {
+            return;
+        }
+
+        // These two start before the check below, because a clone reads tiered records too.
         if let Some(remote_starts) = remote_starts {
             followers::start(context, store, remote_starts);
         }
         scrub::start(self, store);
+
         if context.image().is_clone() {
             tracing::info!("this cluster is a clone: it reads the object store {}, and never changes it", store.url());
             return;
         }
+
         claims::start(context, store);
         tier::start(self, store);
         archive::start(self, store);

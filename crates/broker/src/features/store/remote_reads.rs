@@ -44,6 +44,8 @@ impl RemoteReads {
         let reader =
             store.map(|store| RemoteReader::new(store.clone(), scrub.clone(), Arc::new(Budget(Arc::clone(memory)))));
         let reads = RemoteReads { reader, ..RemoteReads::default() };
+
+        // The static values apply until there is a metadata image.
         reads.configure(config, &MetadataImage::empty(""));
         reads
     }
@@ -54,14 +56,17 @@ impl RemoteReads {
         let number = |key| config.effective_number(image, key).map_or(0, i64::unsigned_abs);
         self.fetch_wait_ms.store(number("remote.fetch.max.wait.ms"), Ordering::Relaxed);
         self.lookup_timeout_ms.store(number("remote.list.offsets.request.timeout.ms"), Ordering::Relaxed);
+
         let rate = number("remote.log.manager.fetch.max.bytes.per.second");
-        reader.set_rate(Some(rate).filter(|rate| *rate < i64::MAX.unsigned_abs()));
+        let is_limited = rate < i64::MAX.unsigned_abs();
+        reader.set_rate(is_limited.then_some(rate));
     }
 
     /// `None` if the partition has no committed segments, or its log is not open.
     pub(crate) fn source(&self, image: &MetadataImage, partition: &Partition) -> Option<(&RemoteReader, Source)> {
         let key = PartitionKey { topic_id: partition.topic_id, partition: partition.id.partition };
-        let (reader, range) = (self.reader.as_ref()?, image.tiered(key.topic_id, key.partition)?);
+        let reader = self.reader.as_ref()?;
+        let range = image.tiered(key.topic_id, key.partition)?;
         Some((reader, Source { key, range, name: partition.id.to_string(), log: Arc::clone(partition.reader()?) }))
     }
 

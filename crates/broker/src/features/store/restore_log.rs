@@ -24,8 +24,8 @@ pub enum RestoreError {
     Write(String),
 }
 
-/// Appends the batches of a piece that are not tiered, and that begin below `until`. Absent offsets become an empty batch. `false` if
-/// the log has to end at those. The transactions that are open there are added to `aborted`.
+/// Appends the batches of a piece that are not tiered, and that begin below `until`. Absent offsets become an empty
+/// batch. `false` if the log has to end at those. The transactions that are open there are added to `aborted`.
 pub fn append_piece(
     log: &mut Log,
     name: &TopicPartition,
@@ -39,11 +39,13 @@ pub fn append_piece(
         batches.take_while(|batch| batch.header().base_offset < offset).map(|batch| batch.bytes().len()).sum()
     };
     let append_below = |log: &mut Log, end: Offset| {
+        // A piece may begin below the log end, where the records are tiered or appended already.
         let skipped = size_below(log.reader().log_end());
         let batches = piece.bytes.slice(skipped..size_below(end).max(skipped));
         let raised = raise_epochs(&batches, log.reader().latest_epoch().unwrap_or(LeaderEpoch::NONE));
         append(log, name, &raised.map_or(batches, |(bytes, _)| bytes), now)
     };
+
     for absent in &piece.absent {
         append_below(log, absent.start)?;
         if !skip_absent(log, name, absent.end, now, aborted)? {
@@ -53,8 +55,8 @@ pub fn append_piece(
     append_below(log, until).map(|()| true)
 }
 
-/// Continues the log at `end`. Open transactions are aborted first: their markers may be absent, and their producers' next ones would
-/// decide them. `false` if the offsets are too few for that, or the tier has decided one.
+/// Continues the log at `end`. Open transactions are aborted first: their markers may be absent, and their producers'
+/// next ones would decide them. `false` if the offsets are too few for that, or the tier has decided one.
 fn skip_absent(
     log: &mut Log,
     name: &TopicPartition,
@@ -66,6 +68,7 @@ fn skip_absent(
     if reader.log_end() >= end {
         return Ok(true);
     }
+
     while let Some(open) = reader.oldest_open_transaction() {
         if reader.log_end() == end || open.first_offset < reader.local_start() {
             return Ok(false);
@@ -73,7 +76,9 @@ fn skip_absent(
         append_marker(log, name, &open, false, now)?;
         aborted.push(open);
     }
+
     if reader.log_end() < end {
+        // The last offset delta has 32 bits. Of a longer range, the batch covers only the end.
         let start = reader.log_end().max(end.plus(-i64::from(i32::MAX)));
         let empty = BatchBuilder::new().last_offset_delta((end.get() - start.get() - 1) as i32).build();
         append_at(log, name, &empty.map_err(|error| RestoreError::Write(error.to_string()))?, start, now)?;
@@ -83,8 +88,8 @@ fn skip_absent(
 
 /// How the transactions ended that were open at the end of the tiered records.
 ///
-/// Only stable records are tiered, and reads take their outcome from the tiered index. A restored marker has to agree with that, or a
-/// record would be committed for one Fetch and aborted for another that reaches the marker too.
+/// Only stable records are tiered, and reads take their outcome from the tiered index. A restored marker has to agree
+/// with that, or a record would be committed for one Fetch and aborted for another that reaches the marker too.
 #[derive(Clone, Debug, Default)]
 pub struct TieredOutcomes {
     end: Offset,
@@ -103,14 +108,15 @@ impl TieredOutcomes {
     }
 
     fn outcome(&self, open: &OpenTransaction) -> Option<Outcome> {
-        let is_it =
+        let is_same =
             |aborted: &AbortedTransaction| aborted.producer_id == open.producer_id && aborted.last_offset >= self.end;
-        let outcome = if self.aborted.iter().any(is_it) { Outcome::Abort } else { Outcome::Commit };
+        let outcome = if self.aborted.iter().any(is_same) { Outcome::Abort } else { Outcome::Commit };
         (open.first_offset < self.end).then_some(outcome)
     }
 }
 
-/// Appends a marker for each open transaction that has an outcome, and returns those. `decide` is asked where the tier does not know.
+/// Appends a marker for each open transaction that has an outcome, and returns those. `decide` is called where the tier
+/// does not know.
 pub fn end_open_transactions(
     log: &mut Log,
     name: &TopicPartition,
@@ -164,7 +170,8 @@ fn append(log: &mut Log, name: &TopicPartition, batches: &Bytes, now: Now) -> Re
     Ok(())
 }
 
-/// The state of a log after its tiered records. If only the state object is damaged, that error comes with a substitute.
+/// The state of a log after its tiered records. If only the state object is damaged, that error comes with a
+/// substitute.
 pub async fn tiered_state(
     tiered: Manifests,
     key: PartitionKey,
@@ -185,6 +192,7 @@ pub async fn state_after(
     let range = manifest.range();
     let last = manifest.segments().next_back().filter(|last| last.id.end == range.end);
     let Some(last) = last else { return Ok(last_epoch_only(range)) };
+
     let stored = tiered.state(key, &last.id).await?;
     Ok(LogState { offset: range.end, epochs: stored.epochs, producers: stored.producers })
 }
@@ -192,6 +200,6 @@ pub async fn state_after(
 /// What the metadata alone says about the state after the tiered records.
 pub fn last_epoch_only(range: TieredRange) -> LogState {
     let last_epoch = EpochStart { epoch: range.last_epoch, start_offset: range.end.plus(-1) };
-    let epochs = [last_epoch].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
+    let epochs = if range.last_epoch == LeaderEpoch::NONE { Vec::new() } else { vec![last_epoch] };
     LogState { offset: range.end, epochs, ..LogState::default() }
 }

@@ -28,6 +28,7 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
     if !state.context.static_config.has_tiered_storage() {
         return;
     }
+
     let host = Host(Arc::clone(state));
     let interval = Duration::from_millis(host.number("remote.log.manager.task.interval.ms"));
     super::spawn(&state.context, store, tier::run(host, store.clone(), state.tiering.clone(), interval));
@@ -39,6 +40,7 @@ impl StoreState {
         let PartitionKey { topic_id, partition } = key;
         let command = CommitManifest { broker_id: self.context.node_id(), topic_id, partition, range };
         match self.context.controller.submit(Command::CommitManifest(command)).await {
+            // Only the controller's own refusal is final. After any other failure the commit may still take effect.
             Ok(Reply::CommitManifest(reply)) => reply.map_err(|error| CommitError::Refused(error.message)),
             Ok(_) => Err(CommitError::Unknown("it answered another command".to_owned())),
             Err(code) => Err(CommitError::Unknown(code.to_string())),
@@ -58,6 +60,7 @@ impl Host {
         let Some((reader, source)) = self.0.remote_reads.source(&self.0.context.image(), partition) else {
             return offset;
         };
+
         match reader.backlogs(&[(source, offset)], LOOKUP_WAIT_MAX).pop().flatten() {
             Some(RemoteBacklog::Record { base_offset: next, .. } | RemoteBacklog::EmptyUntil(next)) => next.max(offset),
             None => offset,
@@ -81,6 +84,7 @@ impl TierHost for Host {
         for topic in image.topics().iter() {
             let is_tiered = image.is_tiered(&topic.name);
             for (index, partition) in &topic.partitions {
+                // A partition whose tiering was disabled still needs its task, which deletes the objects.
                 let has_objects = is_tiered || image.tiered_sequence(topic.id, *index) > 0;
                 if has_objects && partition.leader == Some(self.0.context.node_id()) {
                     led.push(LedPartition {
@@ -96,33 +100,50 @@ impl TierHost for Host {
     }
 
     fn partition(&self, led: &LedPartition) -> Option<(Arc<LogReader>, TierPolicy)> {
-        let (image, PartitionKey { topic_id, partition: index }) = (self.0.context.image(), led.key);
-        let topic = image.topics().by_id(topic_id).filter(|_| image.store_generation() == led.generation)?;
+        let image = self.0.context.image();
+        if image.store_generation() != led.generation {
+            return None;
+        }
+
+        // The metadata and the replica change one after the other, and both must be in the task's leader epoch.
+        let PartitionKey { topic_id, partition: index } = led.key;
+        let topic = image.topics().by_id(topic_id)?;
         let replica = self.0.context.partitions.get(topic_id, index)?;
         if topic.partition(index)?.leader_epoch != led.leader_epoch || replica.leader_epoch() != led.leader_epoch {
             return None;
         }
-        // An upload would pass for complete.
-        replica.online_reader().ok().filter(|reader| reader.missing_offsets().is_none())?;
+
+        // The upload of a log with missing offsets would pass for complete.
+        if replica.online_reader().ok()?.missing_offsets().is_some() {
+            return None;
+        }
+
         let config = effective_topic_config(&image, &self.0.context.static_config, &topic.name);
         // A mirror deletes only below its source's log start.
-        let retention = |limit: i64| {
-            Some(limit).filter(|limit| *limit >= 0 && config.cleanup_policy.delete && !image.is_mirror(&topic.name))
-        };
+        let has_retention = config.cleanup_policy.delete && !image.is_mirror(&topic.name);
+        let retention = |limit: i64| (has_retention && limit >= 0).then_some(limit);
+
+        // A clock that runs ahead would expire segments early.
+        let mut retention_ms = retention(config.retention_ms);
+        if retention_ms.is_some() && self.0.context.clock_check() != ClockCheck::Agrees {
+            retention_ms = None;
+        }
+
         let policy = TierPolicy {
             committed: image.tiered(topic_id, index),
             sequence: image.tiered_sequence(topic_id, index),
             is_copy_enabled: config.tiering.is_some_and(|tiering| !tiering.is_copy_disabled),
             copy_lag_ms: config.tiering.map(|tiering| tiering.copy_lag_ms).filter(|lag| *lag >= 0),
             copy_lag_bytes: config.tiering.and_then(|tiering| u64::try_from(tiering.copy_lag_bytes).ok()),
-            retention_ms: retention(config.retention_ms).filter(|_| self.0.context.clock_check() == ClockCheck::Agrees),
+            retention_ms,
             retention_bytes: retention(config.retention_bytes).map(i64::cast_unsigned),
             archive_limit: image.archive_limit(&topic.name, index),
             backups: self.backups(),
-            oldest_backup: match image.is_store_deletion_suspended() {
+            oldest_backup: if image.is_store_deletion_suspended() {
                 // It spares every object.
-                true => Some(OldestBackup::default()),
-                false => self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key)),
+                Some(OldestBackup::default())
+            } else {
+                self.keeps_backups().then(|| self.0.oldest_backup.partition(led.generation, led.key))
             },
         };
         Some((Arc::clone(replica.online_reader().ok()?), policy))
@@ -147,6 +168,7 @@ impl TierHost for Host {
         if image.is_store_deletion_suspended() {
             return Vec::new();
         }
+
         let is_responsible = image.unfenced_brokers().next().is_some_and(|first| first.id == self.0.context.node_id());
         let is_expired = |id| !self.keeps_backups() || self.0.oldest_backup.was_deleted(image.store_generation(), id);
         image.deleted_tiered_topics().filter(|id| is_responsible && is_expired(*id)).collect()

@@ -33,12 +33,15 @@ impl Downloads {
         pieces: Vec<(PartitionId, Writer, Piece)>,
     ) -> Downloads {
         let total_bytes = pieces.iter().map(|(.., piece)| u64::from(piece.blob.size)).sum();
-        let (reader, clock) = (reader.clone(), Clock::start());
+        let reader = reader.clone();
+        let clock = Clock::start();
+
         let requests: Box<dyn Iterator<Item = Download>> =
             Box::new(pieces.into_iter().map(move |(id, writer, piece)| -> Download {
                 let reader = reader.clone();
                 Box::pin(async move { Ok((piece.blob.size, reader.read(id, writer, &piece).await?)) })
             }));
+
         Downloads {
             requests: Concurrent::new(requests),
             verb,
@@ -53,7 +56,10 @@ impl Downloads {
     pub(super) async fn take(&mut self) -> Result<StoredPiece, StoreError> {
         let (size, piece) = self.requests.take().await?;
         self.done_bytes += u64::from(size);
-        let (verb, done, total) = (self.verb, self.done_bytes, self.total_bytes);
+
+        let verb = self.verb;
+        let done = self.done_bytes;
+        let total = self.total_bytes;
         if self.clock.has_passed(self.next_line) || (done == total && total >= SHOWN_BYTES_MIN) {
             self.next_line = self.clock.deadline(PROGRESS_INTERVAL);
             print_progress(&format!("{verb} {done} of {total} bytes ({}%)", done * 100 / total));

@@ -1,7 +1,7 @@
 //! Writes the logs of a restore, and ends the transactions that are open in them.
 //!
-//! The coordinator would end those that it knows. But in a cluster its backup may be older or newer than a partition's, and a
-//! transaction that it does not know would stay open for ever.
+//! The coordinator would end those that it knows. But in a cluster its backup may be older or newer than a partition's,
+//! and a transaction that it does not know would stay open for ever.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -69,32 +69,41 @@ pub(super) fn write_all(
     let static_config = StaticConfig::new(config.node_id, config.static_config());
     let now = Now { wall: WallMillis(clock::wall_millis()), ..Now::default() };
     let mut written = vec![Written::default(); data_dir.log_dirs.len()];
-    let (mut directories, mut transactions) = (Directories::new(), Transactions::default());
+    let mut directories = Directories::new();
+    let mut transactions = Transactions::default();
+
+    // The transaction state comes first, because it decides how the open transactions of the other logs end.
     let (states, others): (Vec<_>, Vec<_>) = plan.partitions.iter().partition(|one| is_state(&one.name));
     let pieces = states.iter().chain(&others).flat_map(|partition| partition.downloads());
     let mut downloads = Downloads::new(&plan.reader, "downloaded", pieces.collect());
+
     for partition in states.into_iter().chain(others) {
         let emptiest = data_dir.log_dirs.iter().zip(&mut written).min_by_key(|(_, written)| written.load);
         let (dir, written) = emptiest.expect("a node has a log directory");
+
         let settings = TopicSettings::of(config, &static_config, &plan.image, &partition.name.topic);
         let log_config = LogConfig { tail_cache_bytes_max: 0, ..settings.log };
         let mut log = create(disk, &log_dir::partition_dir(&dir.path, &partition.name), partition, log_config, now)?;
         fill(store, &mut downloads, &mut log, partition, plan.skips_damaged, now)?;
         log.restore_append_times(now, &partition.records.append_times).map_err(OfflineError::write)?;
+
         let outcomes = tiered_outcomes(store, plan, partition, &log)?;
         transactions.end_open(&mut log, partition, &outcomes, now)?;
         if is_state(&partition.name) {
             transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
         }
+
         written.load = (written.load.0 + partition.records.piece_bytes(), written.load.1 + 1);
         written.starts.insert(partition.name.clone(), partition.records.log_start.max(log.reader().log_start()));
         written.ends.insert(partition.name.clone(), log.close()?);
         directories.insert((partition.id.topic_id, partition.id.index), dir.id);
     }
+
     for (dir, written) in data_dir.log_dirs.iter().zip(&written) {
         checkpoint::write(&**disk, &dir.path, LOG_START, &written.starts)?;
         checkpoint::write(&**disk, &dir.path, RECOVERY_POINT, &written.ends)?;
     }
+
     let committed = transactions.ended.iter().filter(|(_, is_commit)| *is_commit).count();
     Ok((directories, Ended { committed, aborted: transactions.ended.len() - committed }))
 }
@@ -106,8 +115,12 @@ fn tiered_outcomes(
     partition: &PartitionPlan,
     log: &Log,
 ) -> Result<TieredOutcomes, OfflineError> {
+    if partition.remote.is_none() {
+        return Ok(TieredOutcomes::default());
+    }
+
     let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
-    let range = plan.image.tiered(key.topic_id, key.partition).filter(|_| partition.remote.is_some());
+    let range = plan.image.tiered(key.topic_id, key.partition);
     match (range, log.reader().oldest_open_transaction()) {
         (Some(range), Some(open)) if open.first_offset < range.end => {
             Ok(store.block_on(TieredOutcomes::load(Manifests::new(store.clone()), key, range))?)
@@ -127,7 +140,8 @@ fn create(
     config: LogConfig,
     now: Now,
 ) -> Result<Log, OfflineError> {
-    let (disk, topic_id) = (Arc::clone(disk), partition.id.topic_id);
+    let disk = Arc::clone(disk);
+    let topic_id = partition.id.topic_id;
     Ok(match (&partition.remote, partition.records.pieces.first()) {
         (Some(state), _) => {
             Log::create_tiered(disk, dir, topic_id, config, partition.records.log_start, state, now.wall)?
@@ -146,29 +160,34 @@ fn fill(
     skips_damaged: bool,
     now: Now,
 ) -> Result<(), OfflineError> {
-    let (reader, name) = (log.reader(), &partition.name);
+    let reader = log.reader();
+    let name = &partition.name;
     let mut can_continue = true;
     for (_, piece) in &partition.records.pieces {
+        // Taken even if it is not appended: all partitions share one ordered queue of downloads.
         let stored = store.block_on(downloads.take())?;
         let stored = if skips_damaged { stored } else { stored.complete()? };
         if !can_continue {
             continue;
         }
+
         let mut aborted = Vec::new();
         can_continue = append_piece(log, name, &stored, piece.end, now, &mut aborted)?;
         for OpenTransaction { producer_id, first_offset, .. } in aborted {
             print_line(&format!(
-                "warning: in {name}, the transaction of producer {producer_id} from offset {first_offset} may have lost its marker, \
-                 and is aborted although it may have been committed"
+                "warning: in {name}, the transaction of producer {producer_id} from offset {first_offset} may have \
+                 lost its marker, and is aborted although it may have been committed"
             ));
         }
         if !can_continue {
             print_line(&format!(
-                "warning: {name} lacks all its records from offset {}, because the damage may have taken the marker of a transaction",
+                "warning: {name} lacks all its records from offset {}, because the damage may have taken the marker of \
+                 a transaction",
                 reader.log_end()
             ));
         }
     }
+
     if reader.log_end() < partition.log_end() {
         let empty = BatchBuilder::new().last_offset_delta(0).build().map_err(OfflineError::write)?;
         append_at(log, &partition.name, &empty, partition.log_end().plus(-1), now)?;

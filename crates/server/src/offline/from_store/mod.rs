@@ -1,9 +1,9 @@
 //! `hanzo-stream restore`: fills empty directories for one node from the backups in the object store.
 //!
-//! 1. Every object is read and verified. A checkpoint that lacks records is replaced by the previous one, and a damaged tail ends early.
-//!    The store is watched for the backups of a running cluster. Nothing has changed so far.
-//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes' uploads. If they wrote
-//!    anything meanwhile, the backup is read again. A clone leaves the store alone.
+//! 1. Every object is read and verified. A checkpoint that lacks records is replaced by the previous one, and a damaged
+//!    tail ends early. The store is watched for the backups of a running cluster. Nothing has changed so far.
+//! 2. The directories are marked as incomplete, and the store gets a new generation, which stops the old nodes'
+//!    uploads. If they wrote anything meanwhile, the backup is read again. A clone leaves the store alone.
 //! 3. The logs and the metadata are written, and prepared for running clients as by `restore --in-place`.
 //! 4. The new generation gets its first backup, and the mark is removed.
 
@@ -46,7 +46,7 @@ pub(super) use later::follow_tiering;
 use logs::Ended;
 use plan::Plan;
 use space::SpaceCheck;
-use target::Target;
+use target::{Marked, Target};
 use watch::Watch;
 
 /// The flags of `restore`.
@@ -73,7 +73,8 @@ pub struct RestoreOptions {
 pub fn list_backups(config: &ServerConfig) -> Result<serde_json::Value, OfflineError> {
     let settings =
         config.store.clone().ok_or_else(|| OfflineError::Refused("hanzo.store.url is not set".to_owned()))?;
-    let (store, static_config) = (Store::open(settings), StaticConfig::new(config.node_id, config.static_config()));
+    let store = Store::open(settings);
+    let static_config = StaticConfig::new(config.node_id, config.static_config());
     Ok(store.block_on(stream_broker::offline::list_backups(&store, &static_config))?)
 }
 
@@ -85,26 +86,36 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     if options.if_empty && !if_empty::is_needed(config)? {
         return Ok(());
     }
+
     let store = open_store(config)?;
     let target = Target::inspect(config)?;
     let space = SpaceCheck::new(config, target.available_bytes());
     let spool = if options.dry_run { Spool::default() } else { target.spool() };
+
+    // The watch begins before the backup is read, so that the time of the download counts towards it.
     let seen = store.block_on(signs_of_life(&store))?;
-    let watch = (!(options.clone || options.force)).then(|| Watch::begin(seen.clone()));
+    let watch = if options.clone || options.force { None } else { Some(Watch::begin(seen.clone())) };
     let mut plan = read_plan(config, &store, options, &spool, &space)?;
     if options.dry_run {
         return report_dry_run(config, &store, plan);
     }
+
     if let Some(watch) = watch {
         store.block_on(watch.finish(&store, watch::two_intervals(config)))?;
     }
+
+    // The first change. From here on, an interruption leaves directories on which no broker starts.
     let marked = target.begin(options.if_empty)?;
     if options.clone {
         plan.image = as_clone(&plan.image)?;
     } else {
-        let (cluster_id, generation) = (plan.image.cluster_id().to_owned(), plan.generation);
+        // The owner is written before the seals, so that a broker that meets a seal finds the store taken.
+        let cluster_id = plan.image.cluster_id().to_owned();
+        let generation = plan.generation;
         store.block_on(store.write_owner(&Owner { cluster_id, generation }))?;
         let sealed = store.block_on(seal_tails(&store, plan.image.store_generation(), &seen));
+
+        // The old brokers may have uploaded more since the plan was made. If sealing fails, that is assumed.
         let has_changed = sealed.inspect_err(warn_of_failed_seal).unwrap_or(true);
         if has_changed && options.at.is_none() {
             let read = read_plan(config, &store, options, &spool, &space).map_err(OfflineError::after_takeover)?;
@@ -112,42 +123,62 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
         }
         store.block_on(later::keep_unused(&store, &mut plan));
     }
+
     // Again, because an old node may have been archiving until now.
     follow_archive(config, &store, &mut plan, options)?;
+
+    // The spool is only a cache, so it gives way if the logs need its space.
     let bytes: u64 = plan.partitions.iter().map(|partition| partition.records.piece_bytes()).sum();
     if target.free_bytes().is_some_and(|free| free < bytes + bytes / 8 + config.disk_reserve_bytes) {
         spool.close();
     }
-    let Ended { committed, aborted } = write_node(config, &store, &plan)?;
+    let ended = write_node(config, &store, &plan)?;
+    finish_restore(config, &store, &plan, options, marked, ended)
+}
 
-    let (node, now) = (StoppedNode::open(config)?, WallMillis(clock::wall_millis()));
+/// Prepares the written node for running clients, lets a broker start on it, and prints the report.
+fn finish_restore(
+    config: &ServerConfig,
+    store: &Store,
+    plan: &Plan,
+    options: RestoreOptions,
+    marked: Marked,
+    Ended { committed, aborted }: Ended,
+) -> Result<(), OfflineError> {
+    let node = StoppedNode::open(config)?;
+    let now = WallMillis(clock::wall_millis());
     let image = skip_ahead(&node.image, now, clock::random_u64())?;
     let (lowered, fenced) = restore_logs(&node, now)?;
     let last_restore = LastRestore { time: now, backup_time: plan.backup_time() };
     last_restore.write(&FileDisk, &config.log_dirs[0]).map_err(OfflineError::write)?;
     node.replace_metadata(&image)?;
+
     if !options.clone {
-        write_first_backup(config, &store, &plan, &image)?;
+        write_first_backup(config, store, plan, &image)?;
     }
+
+    // After every write, because a broker may start as soon as the mark is gone.
     marked.finish()?;
+
     let facts = [
         ("next producer id", format!("{} (was {})", image.next_producer_id(), plan.image.next_producer_id())),
         ("committed offsets", format!("{lowered} lowered to the log end")),
         ("transactions", format!("{committed} completed, {aborted} aborted, {} ids fenced", fenced.ids)),
     ];
-    report::print(config, &plan, &facts);
-    print_line(match options.clone {
-        true => "restored as a clone, which never changes the object store; start the broker",
-        false => "restored; start the broker",
-    });
+    report::print(config, plan, &facts);
+    if options.clone {
+        print_line("restored as a clone, which never changes the object store; start the broker");
+    } else {
+        print_line("restored; start the broker");
+    }
     Ok(())
 }
 
 /// No reason to fail: without the seals an old node stops at its next check of the store, within seconds.
 fn warn_of_failed_seal(error: &StoreError) {
     print_line(&format!(
-        "warning: cannot seal the old cluster's backup: {error}; make sure that its brokers are stopped, because what they still \
-         upload is not restored"
+        "warning: cannot seal the old cluster's backup: {error}; make sure that its brokers are stopped, because what \
+         they still upload is not restored"
     ));
 }
 
@@ -163,6 +194,7 @@ fn read_plan(
         OfflineError::NoIntactBackup { damage, .. } if options.if_empty => OfflineError::Incomplete(damage.to_string()),
         error => error,
     })?;
+
     let cluster_id = plan.image.cluster_id();
     if let Some(configured) = config.cluster_id.as_ref().filter(|id| *id != cluster_id) {
         return Err(OfflineError::Refused(format!(
@@ -170,9 +202,11 @@ fn read_plan(
             store.url()
         )));
     }
+
     if options.if_empty {
         if_empty::check(&plan)?;
     }
+
     if options.at.is_none() {
         store.block_on(later::add(store, &mut plan, watch::two_intervals(config)))?;
     }
@@ -185,6 +219,7 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
     let unreadable = store.block_on(segments::check(store, &plan))?;
     plan.warnings.extend(unreadable);
     report::print(config, &plan, &[]);
+
     let state = if !plan.warnings.is_empty() {
         "is damaged (see the warnings)"
     } else if plan.partitions.iter().any(|partition| !partition.has_backup) {
@@ -194,6 +229,7 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
     } else {
         "is intact"
     };
+
     print_line(&format!(
         "this was a dry run, and nothing was changed: the backup {state}; tiered segments were listed, not read"
     ));
@@ -210,6 +246,7 @@ fn write_first_backup(
     if !has_version_4(image) || plan.has_damaged_piece {
         return Ok(());
     }
+
     let partitions = plan.partitions.iter().filter(|one| one.has_backup);
     let restored = Restored {
         writer: Writer { generation: plan.generation, node: config.node_id },
@@ -224,6 +261,8 @@ fn write_first_backup(
         is_continuous: plan.is_continuous,
         period_ms: period(watch::two_intervals(config) / 2, plan.is_continuous).as_millis() as u64,
     };
+
+    // One at a time, because each object names the one before it.
     for (key, content) in restored.objects(clock::random_u64()) {
         store.block_on(store.put(&key.to_string(), content))?;
     }
@@ -232,29 +271,34 @@ fn write_first_backup(
 
 fn open_store(config: &ServerConfig) -> Result<Store, OfflineError> {
     let Some(settings) = config.store.clone() else {
-        let reason = "hanzo.store.url is not set: give the broker's configuration with --config or --set; for a backup that was \
-                      copied into the data directories, use --in-place";
+        let reason = "hanzo.store.url is not set: give the broker's configuration with --config or --set; for a backup \
+                      that was copied into the data directories, use --in-place";
         return Err(OfflineError::Refused(reason.to_owned()));
     };
     if !config.roles.broker || !config.roles.controller {
-        let reason = "the restored node is the whole cluster, and needs process.roles=broker,controller: docs/backup.md has the \
-                      procedure for dedicated controllers";
+        let reason = "the restored node is the whole cluster, and needs process.roles=broker,controller: \
+                      docs/backup.md has the procedure for dedicated controllers";
         return Err(OfflineError::Refused(reason.to_owned()));
     }
     Ok(Store::open(settings))
 }
 
-/// Lets every partition continue after its last archived record, so that no offset in the archive gets a second record. Returns
-/// warnings about archives that were skipped.
+/// Lets every partition continue after its last archived record, so that no offset in the archive gets a second record.
+/// Returns warnings about archives that were skipped.
 fn follow_archive(
     config: &ServerConfig,
     store: &Store,
     plan: &mut Plan,
     options: RestoreOptions,
 ) -> Result<Vec<String>, OfflineError> {
-    let Some(url) = config.archive_url.as_ref().filter(|_| !options.clone) else { return Ok(Vec::new()) };
+    let Some(url) = &config.archive_url else { return Ok(Vec::new()) };
+    if options.clone {
+        return Ok(Vec::new());
+    }
+
     let archive = store.at(url);
-    let (mut ends, mut warnings) = (BTreeMap::new(), Vec::new());
+    let mut ends = BTreeMap::new();
+    let mut warnings = Vec::new();
     for topic in plan.image.topics().iter().filter(|topic| !topic.is_internal()) {
         // Any topic, because its archive may have been turned on after the backup.
         let committed = |index| plan.image.archive_progress(topic.id, index).offset;
@@ -266,14 +310,18 @@ fn follow_archive(
             Err(error) => return Err(error.into()),
         }
     }
+
     for partition in &mut plan.partitions {
-        let (topic_id, index) = (partition.id.topic_id, partition.id.index);
+        let topic_id = partition.id.topic_id;
+        let index = partition.id.index;
         partition.archived_end = partition.archived_end.max(plan.image.archive_progress(topic_id, index).offset);
         let Some(end) = ends.get(&topic_id).and_then(|ends| ends.get(&index)) else { continue };
         advance_archive(&mut plan.image, topic_id, index, end.archived)?;
         partition.archived_end = partition.archived_end.max(end.unused);
+
         if let Some(error) = &end.unreadable {
-            let (name, next) = (&partition.name, partition.log_end());
+            let name = &partition.name;
+            let next = partition.log_end();
             warnings.push(format!(
                 "{error}; {name} continues at offset {next}, and may archive that object's records again"
             ));
@@ -288,9 +336,11 @@ fn write_node(config: &ServerConfig, store: &Store, plan: &Plan) -> Result<Ended
     let cluster_id = plan.image.cluster_id().to_owned();
     let data_dir = data_dir::format(&*stream_broker::linux_host(), config, Some(cluster_id.clone()))
         .map_err(OfflineError::write)?;
+
     let (directories, ended) = logs::write_all(config, store, &disk, &data_dir, plan)?;
     let directory = |topic_id, index| directories.get(&(topic_id, index)).copied().unwrap_or_default();
     let image = as_single_node(&plan.image, config.node_id, plan.generation, directory)?;
+
     let node = NodeConfig {
         node_id: config.node_id,
         directory_id: data_dir.directory_id,

@@ -1,5 +1,5 @@
-//! Chooses the backups to restore, and verifies every object that the restore needs. Of tiered data that is one manifest and one
-//! state object for each partition.
+//! Chooses the backups to restore, and verifies every object that the restore needs. Of tiered data that is one
+//! manifest and one state object for each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,7 +11,9 @@ use stream_broker::offline::{ambiguity, read_image, shortfall};
 use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
-use stream_remote::backup::{Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Writer, raise_epochs, select};
+use stream_remote::backup::{
+    Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Selection, Writer, raise_epochs, select,
+};
 use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, Catalog, Found, PieceReader, Spool, signs_of_life};
 use stream_store::tier::Manifests;
@@ -112,6 +114,7 @@ impl Plan {
                 plan => return plan,
             }
         }
+
         Box::pin(Plan::attempt(store, options, spool, space)).await
     }
 
@@ -129,19 +132,26 @@ impl Plan {
             }
             None => None,
         };
+
         let mut backups = Backups::find_for_restore(store, point.as_ref(), skips_damaged, spool).await?;
         if let Some(owner) = &owner {
             backups.forget_abandoned(owner.generation);
         }
+
         let tiered = Manifests::new(store.clone());
         let mut verifier =
             Verifier { store, space, tiered, skips_damaged, verified: BTreeSet::new(), activity: Activity::default() };
+
+        // Each rejection replaces a backup by an older one or by none, so the loop ends.
         let mut plan = loop {
             let lost = backups.rejected().find(|(.., previous)| previous.is_none());
             let has_others = backups.found().next().is_some();
-            if let Some((writer, damage, _)) = lost.filter(|_| !skips_damaged || !has_others) {
+            if let Some((writer, damage, _)) = lost
+                && (!skips_damaged || !has_others)
+            {
                 return Err(OfflineError::NoIntactBackup { node: writer.node, damage: damage.clone(), skips_damaged });
             }
+
             match verifier.verify(&backups).await {
                 Ok(Some(plan)) => break plan,
                 Ok(None) => return Err(no_backup(store, options.at)),
@@ -149,6 +159,7 @@ impl Plan {
                 Err(Failure(_, error)) => return Err(error.into()),
             }
         };
+
         if let Some(owner) = owner.as_ref().filter(|owner| owner.cluster_id != plan.image.cluster_id()) {
             return Err(OfflineError::Refused(format!(
                 "the object store {} belongs to cluster {}, but its backup is that of cluster {}",
@@ -157,8 +168,11 @@ impl Plan {
                 plan.image.cluster_id()
             )));
         }
+
+        // Above every generation that the store knows, so that the new cluster's keys are its own.
         let highest = owner.map(|owner| owner.generation).max(store.used_generation().await?);
         plan.generation = highest.unwrap_or(0).saturating_add(1);
+
         for (Writer { node, .. }, damage, previous) in backups.rejected() {
             plan.losses.push(damage.to_string());
             plan.warnings.push(match previous {
@@ -166,9 +180,38 @@ impl Plan {
                 None => format!("{damage}; no backup of broker {node} is used"),
             });
         }
-        let (asked, reached) = (options.at.map(|at| at.min(WallMillis(clock::wall_millis()))), plan.backup_time());
-        plan.shortfall = asked.and_then(|at| shortfall(at, reached, backups.next_point()));
+
+        let requested = options.at.map(|at| at.min(WallMillis(clock::wall_millis())));
+        let reached = plan.backup_time();
+        plan.shortfall = requested.and_then(|at| shortfall(at, reached, backups.next_point()));
         Ok(plan)
+    }
+
+    /// Adds every partition of the image. Returns the brokers whose backups are used.
+    fn add_partitions(&mut self, selection: &Selection<'_>) -> BTreeSet<Writer> {
+        let metadata = selection.metadata.writer;
+        let mut writers = BTreeSet::from([metadata]);
+
+        for topic in self.image.topics().iter() {
+            for index in topic.partitions.keys().copied() {
+                let id = PartitionId { topic_id: topic.id, index };
+                let name = TopicPartition::new(&*topic.name, index);
+                let chosen = selection.partitions.get(&id).map(|(manifest, entry)| (manifest.writer, *entry));
+                writers.extend(chosen.map(|(writer, _)| writer));
+
+                if let Some((Writer { generation, .. }, entry)) = chosen
+                    && generation != metadata.generation
+                    && topic.partition(index).is_some_and(|assigned| assigned.leader_epoch < entry.leader_epoch)
+                {
+                    self.warnings.push(format!(
+                        "{name} comes from generation {generation}, which another copy of the cluster wrote; `--at` \
+                         selects an earlier backup"
+                    ));
+                }
+                self.partitions.push(unverified(id, name, chosen));
+            }
+        }
+        writers
     }
 
     /// The time of the oldest backup that is used.
@@ -199,8 +242,9 @@ impl Verifier<'_> {
         let Some(selection) = select(&manifests) else { return Ok(None) };
         let metadata = selection.metadata.writer;
         let image = read_image(self.store, selection.metadata).await.map_err(|error| Failure(metadata, error))?;
+
         let mut plan = Plan {
-            image: image.clone(),
+            image,
             generation: 0,
             partitions: Vec::new(),
             backups: Vec::new(),
@@ -218,23 +262,10 @@ impl Verifier<'_> {
             unused: Vec::new(),
             unused_logs: Vec::new(),
         };
-        let mut writers = BTreeSet::from([metadata]);
-        for topic in image.topics().iter() {
-            for index in topic.partitions.keys().copied() {
-                let (id, name) = (PartitionId { topic_id: topic.id, index }, TopicPartition::new(&*topic.name, index));
-                let chosen = selection.partitions.get(&id).map(|(manifest, entry)| (manifest.writer, *entry));
-                writers.extend(chosen.map(|(writer, _)| writer));
-                if let Some((Writer { generation, .. }, entry)) = chosen
-                    && generation != metadata.generation
-                    && topic.partition(index).is_some_and(|assigned| assigned.leader_epoch < entry.leader_epoch)
-                {
-                    plan.warnings.push(format!(
-                        "{name} comes from generation {generation}, which another copy of the cluster wrote; `--at` selects an earlier backup"
-                    ));
-                }
-                plan.partitions.push(unverified(id, name, chosen));
-            }
-        }
+
+        let writers = plan.add_partitions(&selection);
+
+        // Before the pieces are measured and verified, because this drops those whose records are tiered.
         self.add_remote(&mut plan).await.map_err(|error| Failure(metadata, error))?;
         self.space.warn(&plan);
 
@@ -246,19 +277,24 @@ impl Verifier<'_> {
 
         plan.backups = used.iter().map(|found| (found.manifest.writer.node, found.time)).collect();
         for Found { manifest, time, tail_damage, .. } in &used {
-            plan.losses.extend(tail_damage.iter().map(ToString::to_string));
-            let (node, time) = (manifest.writer.node, format_moment(time.0));
-            plan.warnings.extend(tail_damage.iter().map(|damage| match self.skips_damaged {
-                true => format!("{damage}; the backup of broker {node} lacks what is in it"),
-                false => format!("{damage}; the backup of broker {node} ends before it, at {time}"),
-            }));
+            let Some(damage) = tail_damage else { continue };
+            plan.losses.push(damage.to_string());
+
+            let node = manifest.writer.node;
+            let time = format_moment(time.0);
+            plan.warnings.push(if self.skips_damaged {
+                format!("{damage}; the backup of broker {node} lacks what is in it")
+            } else {
+                format!("{damage}; the backup of broker {node} ends before it, at {time}")
+            });
         }
         Ok(Some(plan))
     }
 
     /// Lets the logs continue after their tiered records.
     async fn add_remote(&self, plan: &mut Plan) -> Result<(), StoreError> {
-        let (mut tiered, mut requests) = (Vec::new(), Vec::new());
+        let mut tiered = Vec::new();
+        let mut requests = Vec::new();
         for partition in &mut plan.partitions {
             let key = PartitionKey { topic_id: partition.id.topic_id, partition: partition.id.index };
             let Some(range) = plan.image.tiered(key.topic_id, key.partition) else { continue };
@@ -268,6 +304,7 @@ impl Verifier<'_> {
                 requests.push((self.tiered.clone(), key, range));
             }
         }
+
         let mut states =
             Concurrent::new(requests.into_iter().map(|(tiered, key, range)| tiered_state(tiered, key, range)));
         for (partition, range) in tiered {
@@ -294,16 +331,17 @@ impl Verifier<'_> {
     }
 
     async fn verify_pieces(&mut self, plan: &mut Plan) -> Result<(), Failure> {
-        let place = |writer: Writer, piece: &Piece| (piece.blob.key(writer), piece.blob.range().start);
+        let location = |writer: Writer, piece: &Piece| (piece.blob.key(writer), piece.blob.range().start);
         let needs_activity = plan.may_split_transactions && plan.image.topic(TRANSACTIONS_TOPIC).is_some();
         let mut unread = Vec::new();
         for partition in &plan.partitions {
             let is_unread = |(_, writer, piece): &(PartitionId, Writer, Piece)| {
                 let is_verified_tail = plan.reader.is_verified(piece.blob.key(*writer));
-                !self.verified.contains(&place(*writer, piece)) && (needs_activity || !is_verified_tail)
+                !self.verified.contains(&location(*writer, piece)) && (needs_activity || !is_verified_tail)
             };
             unread.extend(partition.downloads().filter(is_unread).map(|download| (&partition.name, download)));
         }
+
         let mut downloads = Downloads::new(&plan.reader, "verified", unread.iter().map(|(_, it)| *it).collect());
         let mut last_epochs = BTreeMap::new();
         for (name, (id, writer, piece)) in unread {
@@ -319,16 +357,20 @@ impl Verifier<'_> {
             if let Some(offset) = wrong_epoch {
                 plan.has_damaged_piece = true;
                 plan.warnings.push(format!(
-                    "the batch at offset {offset} of {name} has a wrong leader epoch in the object {}; it gets that of its \
-                     neighbours, so no record is lost",
+                    "the batch at offset {offset} of {name} has a wrong leader epoch in the object {}; it gets that of \
+                     its neighbours, so no record is lost",
                     piece.blob.key(writer)
                 ));
             }
 
             let Some(error) = stored.damage else {
-                self.verified.extend(wrong_epoch.is_none().then(|| place(writer, &piece)));
+                // A piece with a warning is not remembered, so that the next attempt warns of it too.
+                if wrong_epoch.is_none() {
+                    self.verified.insert(location(writer, &piece));
+                }
                 continue;
             };
+
             plan.has_damaged_piece = true;
             let lacks = |absent: &Range<Offset>| {
                 format!("{error}; {name} lacks its records from offset {} to {}", absent.start, absent.end.plus(-1))
@@ -338,6 +380,7 @@ impl Verifier<'_> {
                 plan.warnings.push(format!("{error}; other objects have the same records of {name}, so none is lost"));
             }
         }
+
         plan.activity = self.activity.clone();
         Ok(())
     }
@@ -362,14 +405,16 @@ fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &En
 
 fn no_backup(store: &Store, at: Option<WallMillis>) -> OfflineError {
     if let Some(at) = at {
-        let (url, at) = (store.url(), format_moment(at.0));
+        let url = store.url();
+        let at = format_moment(at.0);
         return OfflineError::Refused(format!(
             "the object store {url} has no backup up to {at}: see `hanzo-stream backup list`"
         ));
     }
+
     OfflineError::Refused(format!(
-        "the object store {} has no backup: brokers write backups with hanzo.backup.continuous=true or remote.log.storage.system.enable=true, unless \
-         hanzo.backup.interval.ms is 0",
+        "the object store {} has no backup: brokers write backups with hanzo.backup.continuous=true or \
+         remote.log.storage.system.enable=true, unless hanzo.backup.interval.ms is 0",
         store.url()
     ))
 }

@@ -1,7 +1,8 @@
 //! The directories that a restore fills.
 //!
-//! From before the first write until after the last, the first of them has a file that lists them all. No broker starts on it, and the
-//! next restore removes its files from those that it lists. A last line says if `--if-empty` has written it.
+//! From before the first write until after the last, the first of them has a file that lists them all. No broker starts
+//! on it, and the next restore removes its files from those that it lists. A last line says if `--if-empty` has written
+//! it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -67,6 +68,7 @@ impl Target {
         let target = Target::of(config)?;
         // The broker's own check, so that it never finds a node empty that was said to have data.
         let is_empty = data_dir::is_new(&*stream_broker::linux_host(), config);
+
         Ok(match fs::read_to_string(target.marker()) {
             Err(error) if error.kind() == ErrorKind::NotFound && is_empty => Content::Nothing,
             Err(error) if error.kind() == ErrorKind::NotFound => Content::Data,
@@ -115,9 +117,12 @@ impl Target {
     /// Marks the directories, and removes what an interrupted restore has left.
     pub(super) fn begin(&self, is_unattended: bool) -> Result<Marked, OfflineError> {
         let _locks = lock_all(&FileDisk, &self.dirs)?;
-        let (first, marker) = (&self.dirs[0], self.marker());
+        let first = &self.dirs[0];
+        let marker = self.marker();
+
         // Again, because reading the backup took a while.
         let leftovers = self.leftovers()?;
+
         stream_log::disk::create_dir_durably(&FileDisk, first).map_err(failed(first))?;
         let lock = FileDisk.lock(&marker).map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => {
@@ -125,15 +130,23 @@ impl Target {
             }
             _ => failed(&marker)(error),
         })?;
+
+        // Removed before the list is rewritten, so that the old list still covers what an interruption leaves.
         for path in &leftovers {
             let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
             removed.map_err(failed(path))?;
         }
-        let dirs = self.dirs.iter().map(|dir| format!("{}\n", dir.display()));
-        let listed: String = dirs.chain(is_unattended.then(|| format!("{UNATTENDED}\n"))).collect();
+
+        let mut listed: String = self.dirs.iter().map(|dir| format!("{}\n", dir.display())).collect();
+        if is_unattended {
+            listed += &format!("{UNATTENDED}\n");
+        }
+
+        // Durable before the first log is written. Otherwise a crash could leave a partial restore without its mark.
         let mut file = fs::File::create(&marker).map_err(failed(&marker))?;
-        let synced = file.write_all(listed.as_bytes()).and_then(|()| file.sync_all());
-        synced.and_then(|()| FileDisk.sync_dir(first)).map_err(failed(&marker))?;
+        file.write_all(listed.as_bytes()).map_err(failed(&marker))?;
+        file.sync_all().map_err(failed(&marker))?;
+        FileDisk.sync_dir(first).map_err(failed(&marker))?;
         Ok(Marked { marker, _lock: lock, _file: file })
     }
 
@@ -147,17 +160,19 @@ impl Target {
         let mut leftovers = Vec::new();
         for (index, dir) in self.dirs.iter().enumerate() {
             let entries = entries(dir)?;
+
             // The first directory holds the list, and may be mounted elsewhere by now.
             let is_listed = (index == 0 && self.marker().exists()) || listed.lines().any(|line| Path::new(line) == dir);
             let foreign = entries.iter().filter(|entry| !(is_listed && is_written_by_restore(entry)));
             if let Some(name) = foreign.map(|entry| &entry.name).min() {
                 return Err(OfflineError::Refused(format!(
-                    "data directory {} is not empty (it has {}): restore needs empty directories; move its content away, or name \
-                     another with --data-dir",
+                    "data directory {} is not empty (it has {}): restore needs empty directories; move its content \
+                     away, or name another with --data-dir",
                     dir.display(),
                     name.escape_debug()
                 )));
             }
+
             leftovers.extend(entries.iter().map(|entry| dir.join(&entry.name)));
         }
         Ok(leftovers)

@@ -13,7 +13,8 @@ use super::downloads::print_progress;
 use crate::offline::error::OfflineError;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A broker whose last round is this much older than the newest of all has left the cluster, whatever its period (milliseconds).
+/// A broker whose last round is this much older than the newest of all has left the cluster, whatever its period
+/// (milliseconds).
 const GONE_MS: i64 = 600_000;
 
 #[derive(Debug)]
@@ -39,6 +40,7 @@ impl Watch {
         let generation = self.seen.keys().next_back().map(|writer| writer.generation);
         let signs = self.seen.iter().filter(|(writer, _)| Some(writer.generation) == generation).map(|(_, sign)| sign);
         let newest = signs.clone().filter_map(|sign| Some(sign.latest?.time.0)).max().unwrap_or(0);
+
         let periods = signs.filter_map(|sign| {
             let period_ms =
                 sign.latest.map_or(sign.heartbeat.map(|heartbeat| heartbeat.period_ms), |latest| latest.period_ms);
@@ -57,18 +59,20 @@ impl Watch {
             let seconds = remaining().as_secs();
             print_progress(&format!("watching for {seconds} s that no broker still takes backups; --force skips this"));
         }
+
         loop {
+            // Taken before the store is read, so that the last read begins after the whole period.
             let left = remaining();
-            if let Some((writer, _)) =
-                signs_of_life(store).await?.iter().find(|(writer, latest)| self.seen.get(writer) != Some(latest))
-            {
+            let signs = signs_of_life(store).await?;
+            if let Some((writer, _)) = signs.iter().find(|(writer, sign)| self.seen.get(writer) != Some(sign)) {
                 return Err(OfflineError::Refused(format!(
-                    "the cluster is running: broker {} has just written a backup to {}. Stop it first, rehearse with --clone, or take \
-                     the store from it with --force",
+                    "the cluster is running: broker {} has just written a backup to {}. Stop it first, rehearse with \
+                     --clone, or take the store from it with --force",
                     writer.node,
                     store.url()
                 )));
             }
+
             if left.is_zero() {
                 return Ok(());
             }
