@@ -12,6 +12,7 @@ mod problem_kind;
 mod store_claim;
 mod tiered;
 mod time;
+mod tls;
 mod uuid;
 
 pub mod cow_map;
@@ -35,4 +36,5 @@ pub use problem_kind::{ProblemKind, Severity};
 pub use store_claim::StoreClaim;
 pub use tiered::{ManifestId, TieredRange};
 pub use time::{Monotonic, Now, WallMillis};
+pub use tls::IGNORED_TLS_VERSIONS;
 pub use uuid::Uuid;

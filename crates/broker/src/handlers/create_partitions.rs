@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{CreatePartitions, NewPartitions};
+use stream_metadata::controller::{ApiError, CreatePartitions, NewPartitions};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
@@ -34,8 +34,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let mut topics = body.topics;
     let mut denied = Vec::new();
     for name in remove_duplicates(&mut topics, |topic| topic.name.clone()) {
-        let message = format!("topic {name} is in the request more than once");
-        denied.push(result(name, ErrorCode::InvalidRequest, Some(message)));
+        let error = ApiError::duplicate_topic(&name);
+        denied.push(result(name, error.code, Some(error.message)));
     }
 
     let mut asked = Vec::new();

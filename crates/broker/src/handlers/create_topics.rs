@@ -41,8 +41,8 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let mut topics = body.topics;
     let mut rejected = Vec::new();
     for name in remove_duplicates(&mut topics, |topic| topic.name.clone()) {
-        let message = format!("topic {name} is in the request more than once");
-        rejected.push(error_with_message(&name, ErrorCode::InvalidRequest, message.into()));
+        let error = ApiError::duplicate_topic(&name);
+        rejected.push(error_with_message(&name, error.code, error.message.into()));
     }
 
     // Checked before the quota, so that a topic that is rejected here does not count against it.

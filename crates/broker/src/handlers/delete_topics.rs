@@ -72,12 +72,8 @@ fn authorize(
     let mut topics: Vec<TopicSelector> = topics.collect();
     let mut denied = Vec::new();
     for topic in remove_duplicates(&mut topics, TopicSelector::clone) {
-        let message = match &topic {
-            TopicSelector::Name(name) => format!("topic {name} is in the request more than once"),
-            TopicSelector::Id(id) => format!("the topic id {id} is in the request more than once"),
-        };
-        let result = refused(topic, ErrorCode::InvalidRequest);
-        denied.push(DeletableTopicResult { error_message: Some(message.into()), ..result });
+        let error = topic.duplicate_error();
+        denied.push(DeletableTopicResult { error_message: Some(error.message.into()), ..refused(topic, error.code) });
     }
 
     // For this client, `Broker::change` first looks for the ids that this broker does not know yet.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use stream_codec::Str;
 use stream_metadata::config_def::{self, ConfigEntry, ConfigSource};
-use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage};
+use stream_metadata::{ApiError, ConfigResource, ConfigResourceType, MetadataImage};
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;
 use stream_wire::describe_configs::{
@@ -91,7 +91,8 @@ fn find<'a>(
     match kind {
         ConfigResourceType::Topic if image.topic(name).is_none() => {
             stream_metadata::controller::check_topic_name(name).map_err(|error| (error.code, error.message))?;
-            return Err((ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")));
+            let error = ApiError::unknown_topic(name);
+            return Err((error.code, error.message));
         }
         ConfigResourceType::Broker if name.is_empty() => {}
         ConfigResourceType::Broker | ConfigResourceType::BrokerLogger => {

@@ -13,6 +13,7 @@ use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureSc
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use stream_security::Secret;
 use stream_security::key_store::{self, KeyMaterial, StoreType};
+use stream_types::IGNORED_TLS_VERSIONS;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -158,8 +159,7 @@ fn versions(keys: &Keys<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, S
         match name {
             "TLSv1.3" => versions.push(&rustls::version::TLS13),
             "TLSv1.2" => versions.push(&rustls::version::TLS12),
-            // Kafka's old defaults list them beside newer ones; they are never spoken.
-            "TLSv1.1" | "TLSv1" | "SSLv3" | "SSLv2Hello" => {}
+            _ if IGNORED_TLS_VERSIONS.contains(&name) => {}
             other => return Err(SecurityError::new(PROTOCOLS, format!("'{other}' is neither TLSv1.3 nor TLSv1.2"))),
         }
     }

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use stream_types::parse_iso_duration;
+use stream_types::{IGNORED_TLS_VERSIONS, parse_iso_duration};
 
 use super::key::{Check, ConfigKey, ConfigType};
 use super::validate::is_duration;
@@ -20,9 +20,6 @@ const NAME_LISTS: &[&str] = &[
     "ssl.cipher.suites",
     "ssl.enabled.protocols",
 ];
-
-/// Java accepts these in `ssl.enabled.protocols`, and never negotiates them. Kafka's old default had the first two.
-const DISABLED_PROTOCOLS: &[&str] = &["TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"];
 
 /// The standard spelling of a value of one of Kafka's keys. Anything else is returned as it is, also an invalid value.
 pub fn normalize<'a>(key: Option<&ConfigKey>, value: &'a str) -> Cow<'a, str> {
@@ -56,7 +53,7 @@ fn standard_spelling(key: &ConfigKey, value: &str) -> Option<String> {
 
 /// The list without the entries that Kafka ignores, if it has any.
 fn shortened_list(key: &ConfigKey, value: &str) -> Option<String> {
-    let ignored: &[&str] = if key.name == "ssl.enabled.protocols" { DISABLED_PROTOCOLS } else { &[] };
+    let ignored: &[&str] = if key.name == "ssl.enabled.protocols" { IGNORED_TLS_VERSIONS } else { &[] };
     let mut entries: Vec<&str> = value.split(',').map(str::trim).collect();
     let count = entries.len();
 

@@ -199,9 +199,7 @@ impl Controller {
                 ErrorCode::InvalidRequest,
                 "the topic name is empty; defaults for topics are broker keys",
             )),
-            ConfigResourceType::Topic if self.image.topic(name).is_none() => {
-                Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")))
-            }
+            ConfigResourceType::Topic if self.image.topic(name).is_none() => Err(ApiError::unknown_topic(name)),
             ConfigResourceType::Broker if !name.is_empty() => {
                 let Ok(id) = name.parse::<i32>() else {
                     return Err(ApiError::new(

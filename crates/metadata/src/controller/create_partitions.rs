@@ -59,8 +59,7 @@ impl Controller {
                 continue;
             }
             let outcome = if counts[topic.name.as_str()] > 1 {
-                let message = format!("topic {} is in the request more than once", topic.name);
-                Err(ApiError::new(ErrorCode::InvalidRequest, message))
+                Err(ApiError::duplicate_topic(&topic.name))
             } else if self.image.is_read_only(&topic.name) {
                 let message =
                     format!("topic {} is a mirror or is demoted: add partitions in the primary cluster", topic.name);
@@ -87,7 +86,7 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, ApiError> {
         let name = &wanted.name;
         let Some(topic) = self.image.topic(name) else {
-            return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist")));
+            return Err(ApiError::unknown_topic(name));
         };
         let have = topic.partition_count();
         let Some(added) = usize::try_from(wanted.count).ok().and_then(|count| count.checked_sub(have)) else {

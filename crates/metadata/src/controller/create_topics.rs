@@ -92,8 +92,7 @@ impl Controller {
             // Removed, so that a repeated name gets only one result.
             let Some(count) = occurrences.remove(topic.name.as_str()) else { continue };
             if count > 1 {
-                let message = format!("topic {} is in the request more than once", topic.name);
-                results.push((topic.name.clone(), Err(ApiError::new(ErrorCode::InvalidRequest, message))));
+                results.push((topic.name.clone(), Err(ApiError::duplicate_topic(&topic.name))));
                 continue;
             }
 

@@ -69,12 +69,12 @@ impl Controller {
                 (None, TopicSelector::Id(id)) => (None, *id),
             };
             let error = match topic {
-                None if is_named_twice => Some(named_twice(selector)),
+                None if is_named_twice => Some(selector.duplicate_error()),
                 _ if !enabled => {
                     let message = "topics cannot be deleted here: delete.topic.enable is false";
                     Some(ApiError::new(ErrorCode::TopicDeletionDisabled, message))
                 }
-                None => Some(unknown_topic(selector)),
+                None => Some(selector.unknown_error()),
                 Some(topic) if &*topic.name == SCHEMAS_TOPIC && !self.image.is_only_read_only_topic(SCHEMAS_TOPIC) => {
                     let message = format!(
                         "{SCHEMAS_TOPIC} cannot be deleted: the schema registry would reuse ids that records still name; delete subjects instead"
@@ -84,10 +84,7 @@ impl Controller {
                 Some(topic) if self.image.is_deletion_protected(&topic.name) => {
                     Some(ApiError::new(ErrorCode::PolicyViolation, deletion_protection::refusal(&topic.name)))
                 }
-                Some(topic) if repeated.contains(&topic.id) => {
-                    let message = format!("topic {} is in the request more than once", topic.name);
-                    Some(ApiError::new(ErrorCode::InvalidRequest, message))
-                }
+                Some(topic) if repeated.contains(&topic.id) => Some(ApiError::duplicate_topic(&topic.name)),
                 Some(topic) => {
                     records.push(RemoveTopicRecord { topic_id: topic.id }.into());
                     None
@@ -114,20 +111,22 @@ impl Controller {
     }
 }
 
-/// As Kafka, which looks at this before it looks whether there is such a topic.
-fn named_twice(selector: &TopicSelector) -> ApiError {
-    let message = match selector {
-        TopicSelector::Name(name) => format!("topic {name} is in the request more than once"),
-        TopicSelector::Id(id) => format!("the topic id {id} is in the request more than once"),
-    };
-    ApiError::new(ErrorCode::InvalidRequest, message)
-}
-
-fn unknown_topic(selector: &TopicSelector) -> ApiError {
-    match selector {
-        TopicSelector::Name(name) => {
-            ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist"))
+impl TopicSelector {
+    /// The error if a request has it more than once. As in Kafka, this is checked before the topic is looked up.
+    pub fn duplicate_error(&self) -> ApiError {
+        match self {
+            TopicSelector::Name(name) => ApiError::duplicate_topic(name),
+            TopicSelector::Id(id) => {
+                ApiError::new(ErrorCode::InvalidRequest, format!("the topic id {id} is in the request more than once"))
+            }
         }
-        TopicSelector::Id(id) => ApiError::new(ErrorCode::UnknownTopicId, format!("no topic has the id {id}")),
+    }
+
+    /// The error if there is no such topic.
+    pub fn unknown_error(&self) -> ApiError {
+        match self {
+            TopicSelector::Name(name) => ApiError::unknown_topic(name),
+            TopicSelector::Id(id) => ApiError::new(ErrorCode::UnknownTopicId, format!("no topic has the id {id}")),
+        }
     }
 }

@@ -117,6 +117,16 @@ impl ApiError {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         ApiError { code, message: message.into() }
     }
+
+    /// No topic has this name.
+    pub fn unknown_topic(name: &str) -> Self {
+        ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist"))
+    }
+
+    /// A request names this topic more than once.
+    pub fn duplicate_topic(name: &str) -> Self {
+        ApiError::new(ErrorCode::InvalidRequest, format!("topic {name} is in the request more than once"))
+    }
 }
 
 impl fmt::Display for ApiError {

@@ -36,10 +36,7 @@ impl Broker {
             TopicSelector::Id(id) => match image.topics().by_id(*id) {
                 Some(found) => (&*found.name, *id),
                 // The controller may know a new topic that this broker does not, and would delete it.
-                None => {
-                    let error = ApiError::new(ErrorCode::UnknownTopicId, format!("no topic has the id {id}"));
-                    return Err(DeletedTopic { name: None, topic_id: *id, error: Some(error) });
-                }
+                None => return Err(DeletedTopic { name: None, topic_id: *id, error: Some(topic.unknown_error()) }),
             },
         };
 
@@ -51,7 +48,7 @@ impl Broker {
         }
 
         let error = if may_describe && image.topic(name).is_none() {
-            ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist"))
+            ApiError::unknown_topic(name)
         } else {
             self.audit.denied(session, Operation::Delete, ResourceType::Topic, name);
             denial()
