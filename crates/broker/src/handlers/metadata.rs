@@ -7,6 +7,7 @@
 //! - A partition without a leader is LEADER_NOT_AVAILABLE with leader -1 and its last epoch. Replicas are offline on a broker
 //!   that is gone, in a log directory that has failed (KIP-112), and where the log cannot be opened: here the broker says so of
 //!   its own partitions.
+//! - A broker that is cut off from the controller disconnects a client that waits for the new leaders.
 //! - A topic that is being restored is LEADER_NOT_AVAILABLE without partitions, and is not among all topics. So no consumer is assigned
 //!   to it before its commits are back.
 //! - Needs Describe: a named topic without it is TOPIC_AUTHORIZATION_FAILED, whether it exists or not; of all topics those
@@ -15,6 +16,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_codec::Str;
 use stream_metadata::controller::{CreateTopics, NewTopic, check_topic_name};
@@ -32,13 +34,15 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::coordinators::internal_topics::InternalTopic;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-use crate::net::{Pending, Session};
+use crate::net::{Pending, ResponseAction, Session};
 
 /// The first version that may ask for topics by id (the field is there from 10 on).
 const ID_VERSION: i16 = 12;
 /// What a topic and a partition take while the answer is built and encoded (bytes).
 const TOPIC_BYTES: usize = 256;
 const PARTITION_BYTES: usize = 256;
+/// A new connection gets stale metadata for this long, so that its client learns of the other brokers.
+const STALE_CONNECTION_MAX: Duration = Duration::from_secs(3);
 
 /// Describes brokers and topics.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -50,6 +54,11 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     if request.version() < ID_VERSION && names_by_id(&body) {
         return request.ready(&refuse(body));
     }
+    if broker.is_isolated() && waits_for_new_leaders(broker, &request.session, &body) {
+        let reason = "this broker is cut off from the controller, and cannot name the client's leaders";
+        return Pending::Ready(ResponseAction::Close(reason.to_owned()));
+    }
+
     let missing = topics_to_create(broker, &request.session, request.version(), &body);
     let client = (&request.session, request.client_id.as_deref());
     let missing = broker.quotas.granted_changes(client, missing, |topic: &NewTopic| {
@@ -69,6 +78,28 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         let _ = tokio::spawn(isolated(create(Arc::clone(&broker), session.clone(), missing))).await;
         responder.respond(&describe(&broker, &session, responder.version, &body))
     })
+}
+
+/// Whether this broker has led partitions of the named topics, and can lead none of them now. Clients refresh their
+/// metadata on a connection that is open, so such a client would never ask a broker that knows the new leaders.
+fn waits_for_new_leaders(broker: &Broker, session: &Session, body: &MetadataRequest) -> bool {
+    if broker.clock.monotonic().since(session.opened) < STALE_CONNECTION_MAX {
+        return false;
+    }
+
+    let image = broker.image();
+    let named = body
+        .topics
+        .iter()
+        .flatten()
+        .filter_map(|topic| image.topics().by_id(topic.topic_id).or_else(|| image.topic(topic.name.as_deref()?)));
+    let visible =
+        named.filter(|topic| broker.would_let(session, Operation::Describe, ResourceType::Topic, &topic.name));
+    let led = visible.flat_map(|topic| {
+        let own = topic.partitions.iter().filter(|(_, partition)| partition.leader == Some(broker.node_id()));
+        own.map(|(index, _)| broker.cannot_lead(topic.id, *index))
+    });
+    led.reduce(|all, is_lost| all && is_lost).unwrap_or(false)
 }
 
 /// Each topic is answered once, as by Kafka.
