@@ -84,6 +84,14 @@ fn check_directories(disk: &dyn Disk, dir: &Path) {
     assert!(entries[0].is_dir && entries[0].name == "b");
     disk.rename(&dir.join("a"), &dir.join("c")).expect("renames a directory");
     assert_eq!(disk.file_len(&dir.join("c").join("b").join("x")).expect("moved along"), 0);
+
+    disk.create_dir(&deep).expect("creates");
+    let refusal = |from: &str, to: &str| disk.rename(&dir.join(from), &dir.join(to)).expect_err("refused").kind();
+    assert!(matches!(refusal("a", "c"), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::AlreadyExists));
+    assert_eq!(refusal("a", "c/b/x"), io::ErrorKind::NotADirectory);
+    assert_eq!(refusal("c/b/x", "a/b"), io::ErrorKind::IsADirectory);
+    disk.remove_dir_all(&dir.join("a")).expect("removes");
+
     disk.remove_dir_all(&dir.join("c")).expect("removes");
     assert_eq!(disk.list(&dir.join("c")).expect_err("gone").kind(), io::ErrorKind::NotFound);
     disk.volume(dir).expect("opens").sync_all().expect("syncs");

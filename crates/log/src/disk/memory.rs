@@ -373,9 +373,20 @@ impl Disk for MemoryDisk {
         let mut world = self.world.lock();
         world.begin_whole()?;
         world.check_parent(to)?;
-        if !world.names.contains_key(from) {
-            return Err(io::ErrorKind::NotFound.into());
+
+        // As rename(2): a file replaces only a file, and a directory only an empty directory.
+        let is_dir = |path| world.names.get::<Path>(path).map(Option::is_none);
+        match (is_dir(from), is_dir(to)) {
+            (None, _) => return Err(io::ErrorKind::NotFound.into()),
+            _ if from == to => return Ok(()),
+            (Some(false), Some(true)) => return Err(io::ErrorKind::IsADirectory.into()),
+            (Some(true), Some(false)) => return Err(io::ErrorKind::NotADirectory.into()),
+            (Some(true), Some(true)) if world.names.keys().any(|path| path.parent() == Some(to)) => {
+                return Err(io::ErrorKind::DirectoryNotEmpty.into());
+            }
+            _ => {}
         }
+
         world.change_name(NameChange::Rename { from: from.to_owned(), to: to.to_owned() });
         Ok(())
     }
