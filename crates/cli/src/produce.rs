@@ -217,8 +217,8 @@ impl Stored {
         Some(match self.unconfirmed {
             0 => format!("{stored} of {total} records were stored; {others}{more}"),
             count => format!(
-                "{stored} of {total} records were acknowledged; {others}{more}; {count} may be stored too, so read \
-                 the topic before you send them again"
+                "{stored} of {total} records were acknowledged; {others}{more}; {count} got no confirmation and \
+                 may be stored, so read the topic before you send them again"
             ),
         })
     }

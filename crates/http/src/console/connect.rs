@@ -18,7 +18,7 @@ pub(crate) fn connect(address: &Address, is_known: bool) -> Markup {
     html! {
         section.connect {
             h2 { "Connect a client" }
-            p { "Bootstrap server" @if !address.other_brokers.is_empty() { "s" } ": " code { (servers(address)) } "."
+            p.address { "Bootstrap server" @if !address.other_brokers.is_empty() { "s" } ": " code { (servers(address)) } "."
                 @if address.tls { " The listener uses TLS; " code { "ca.pem" } " is the certificate of the CA that signed the broker's." }
                 @if address.client_certificate { " Clients need a certificate (mTLS); " code { "client.pem" } " holds it and its private key." }
                 @if let Some(mechanism) = &address.mechanism { " Clients authenticate with SASL " (mechanism) "."

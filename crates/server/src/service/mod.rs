@@ -66,12 +66,7 @@ impl Service {
         } else if dirs.iter().any(|dir| !is_lasting(dir)) {
             Some(format!("the service needs absolute paths outside /tmp and /var/tmp; the data is in {state}"))
         } else if !has_moved && self.state.content() == Content::InUse {
-            Some(format!(
-                "{state} holds this broker's data; to move it, run: systemctl stop hanzo-stream && mkdir -p {first} \
-                 && find {state}/ -mindepth 1 -maxdepth 1 ! -name lost+found -exec mv -n -t {first} {{}} + && \
-                 systemctl start hanzo-stream",
-                first = dirs[0].display()
-            ))
+            Some(format!("{state} holds this broker's data; {}", self.steps_to_move(dirs)))
         } else {
             return Ok(Resolved { loaded, warning: None });
         };
@@ -79,6 +74,22 @@ impl Service {
         let warning = reason.map(|reason| format!("log.dirs={} is not used, because {reason}", joined(dirs)));
         let in_state = Arguments { data_dir: Some(self.state.path().to_owned()), ..arguments.clone() };
         Ok(Resolved { loaded: load(&in_state)?, warning })
+    }
+
+    fn steps_to_move(&self, dirs: &[PathBuf]) -> String {
+        let state = self.state.path().display();
+        if let Some(other) = record::cluster_id(dirs) {
+            return format!(
+                "log.dirs has data too, of cluster {other}: stop the service, and move the content of the one that \
+                 you do not want elsewhere"
+            );
+        }
+
+        let first = dirs[0].display();
+        format!(
+            "to move it, run: systemctl stop hanzo-stream && mkdir -p {first} && find {state}/ -mindepth 1 -maxdepth 1 \
+             ! -name lost+found -exec mv -n -t {first} {{}} + && systemctl start hanzo-stream"
+        )
     }
 
     /// Compares the directories with the record. Changes no file.

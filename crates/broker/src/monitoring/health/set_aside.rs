@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use stream_client::Finding;
-use stream_log::set_aside::{self, Kept};
+use stream_log::set_aside::{self, Kept, SetAsideReason};
 use stream_metadata::MetadataImage;
 use stream_types::ProblemKind;
 
@@ -23,12 +23,15 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
         let named = kept.iter().take(NAMED_MAX).map(|kept| format!("{} ({} bytes)", kept.entry.name(), kept.bytes));
         let more = (kept.len() > NAMED_MAX).then(|| format!("{} more", kept.len() - NAMED_MAX));
         let meaning = if is_problem { "were committed and are in no log" } else { "may be their only copy" };
-        let message = format!(
+        let mut message = format!(
             "broker {node} has set {bytes} bytes of records aside in {}, which {meaning}: {}; read the .log files with \
              `hanzo-stream dump --records`, and produce only those that the topic lacks (docs/storage.md); then run `hanzo-stream cluster set-aside --broker {node} --delete-all`",
             log_dir.join(set_aside::DIR).display(),
             named.chain(more).collect::<Vec<_>>().join(", ")
         );
+        if kept.iter().any(|kept| kept.entry.reason == SetAsideReason::MissedTombstones) {
+            message += "; a missed-tombstones copy has deleted keys, which producing it would bring back";
+        }
         Finding::new(ProblemKind::RecordsSetAside, format!("{node}:{}", log_dir.display()), message)
             .problem_if(is_problem)
     };

@@ -130,7 +130,7 @@ pub(super) fn warning(config: &ServerConfig, plan: &Plan) -> Option<String> {
         text += &format!(
             "\n  --at {from} narrows that time to about one upload interval, but discards what any broker has stored \
              in those {seconds:.1} s: the records of every topic, committed offsets, and changes of topics, users and \
-             ACLs"
+             ACLs; it gains nothing if the broker with the oldest backup was only idle"
         );
     }
     Some(text)

@@ -79,7 +79,7 @@ impl Reporter<'_> {
         if let Some(topics) = self.topics_where(image, |it| min_isr(it) >= Some(fewest_replicas(it).max(ADVISED))) {
             found.push(Verdict::warning(format!("every replica must be in sync in {topics}, {TOO_HIGH}"), OF_TOPIC));
         }
-        or_ok(found, "min.insync.replicas requires two copies, and lets one of three replicas fail")
+        or_ok(found, "with three replicas, min.insync.replicas requires two copies, and lets one fail")
     }
 
     pub(super) fn check_racks(self, image: &MetadataImage) -> Verdict {
