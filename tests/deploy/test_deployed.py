@@ -200,7 +200,7 @@ def test_the_secured_overlays(network, authority, tmp_path, overlay):
     assert network.curl("https://localhost:8080/api/v1/cluster", "--insecure", pod=0)[0] == 401
     # Through a port-forward too, the console names the listener for other pods.
     page = network.curl("https://localhost:8080/", "--insecure", "--user", admin, pod=0)[1]
-    assert re.search(r"Bootstrap server: <code>insights-kafka-0\.\S+:9093<", page) and "SASL SCRAM-SHA-512" in page, page
+    assert re.search(r"Bootstrap servers?: <code>insights-kafka-0\.\S+:9093<", page) and "SASL SCRAM-SHA-512" in page, page
     assert re.search(r"https://insights-kafka-0\.\S+:8081<", page), page
 
 

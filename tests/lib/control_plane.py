@@ -33,6 +33,7 @@ class ControlPlane(Sandbox):
             --etcd-servers=http://127.0.0.1:2379 --advertise-address={ADDRESS} --cert-dir=/run/certificates --token-auth-file=/run/tokens
             --service-account-key-file=/run/key --service-account-signing-key-file=/run/key --service-account-issuer={SERVER}
             --service-cluster-ip-range=10.96.0.0/16 --disable-admission-plugins=TaintNodesByCondition --enable-priority-and-fairness=false
+            --feature-gates=PodTopologyLabelsAdmission=true
         """
         server = self.start("api-server", "kube-apiserver", *flags.split())
         probe = f"curl -q --fail --insecure --max-time 30 --oauth2-bearer {TOKEN} {SERVER}/readyz"

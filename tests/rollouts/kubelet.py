@@ -3,12 +3,13 @@
     python -m rollouts.kubelet DIRECTORY
 
 DIRECTORY has the image as `root` and `image.json`. A pod gets the free address that has been unused longest, out of four.
-Not done: liveness probes, resource limits, seccomp, and volumes other than claims.
+Not done: liveness probes, resource limits, seccomp, and volumes other than claims, Secrets and ConfigMaps.
 """
 
 import base64
 import json
 import os
+import re
 import ssl
 import subprocess
 import sys
@@ -79,7 +80,27 @@ class Pod(threading.Thread):
         if key := variable["valueFrom"].get("secretKeyRef"):
             return base64.b64decode(api(f"namespaces/{self.namespace}/secrets/{key['name']}")["data"][key["key"]]).decode()
         fields = {f"metadata.labels['{label}']": text for label, text in self.metadata["labels"].items()}
+        fields["metadata.name"] = self.name
         return fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+
+    def environment(self) -> dict[str, str]:
+        variables: dict[str, str] = {}
+        for variable in self.container["env"]:
+            variables[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda found: variables.get(found[1], found[0]), self.value(variable))
+        return variables
+
+    def project(self, volume: dict) -> Path:
+        """The keys of a Secret or a ConfigMap as files."""
+        if "secret" in volume:
+            encoded = api(f"namespaces/{self.namespace}/secrets/{volume['secret']['secretName']}")["data"]
+            files = {name: base64.b64decode(content).decode() for name, content in encoded.items()}
+        else:
+            files = api(f"namespaces/{self.namespace}/configmaps/{volume['configMap']['name']}")["data"]
+        directory = self.bundle / volume["name"]
+        directory.mkdir()
+        for name, content in files.items():
+            (directory / name).write_text(content)
+        return directory
 
     def mounts(self) -> list[dict]:
         domain = f"{self.namespace}.svc.cluster.local"
@@ -88,9 +109,12 @@ class Pod(threading.Thread):
         search = f"{domain} svc.cluster.local cluster.local"
         (self.bundle / "resolv.conf").write_text(f"nameserver {ADDRESS}\nsearch {search}\noptions ndots:5\n")
         sources = {f"/etc/{name}": self.bundle / name for name in ("hosts", "resolv.conf")}
-        claims = {volume["name"]: volume["persistentVolumeClaim"]["claimName"] for volume in self.spec.get("volumes", [])}
+        volumes = {volume["name"]: volume for volume in self.spec.get("volumes", [])}
         for mount in self.container.get("volumeMounts", []):
-            sources[mount["mountPath"]] = volume = self.directory / f"{self.namespace}-{claims[mount['name']]}"
+            if not (claim := volumes[mount["name"]].get("persistentVolumeClaim")):
+                sources[mount["mountPath"]] = self.project(volumes[mount["name"]])
+                continue
+            sources[mount["mountPath"]] = volume = self.directory / f"{self.namespace}-{claim['claimName']}"
             volume.mkdir(exist_ok=True)
             os.chown(volume, 0, self.spec["securityContext"]["fsGroup"])
             volume.chmod(0o2775)
@@ -100,14 +124,15 @@ class Pod(threading.Thread):
     def write_bundle(self) -> None:
         self.bundle.mkdir()
         image, ids = json.loads((self.directory / "image.json").read_text()), self.spec["securityContext"]
+        default_arguments = [] if "command" in self.container else image["Cmd"]
         namespaces = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]
         config = {
             "ociVersion": "1.0.2",
             "hostname": self.name,
             "root": {"path": str(self.directory / "root"), "readonly": self.container["securityContext"]["readOnlyRootFilesystem"]},
             "process": {
-                "args": image["Entrypoint"] + self.container.get("args", image["Cmd"]),
-                "env": image["Env"] + [f"{variable['name']}={self.value(variable)}" for variable in self.container["env"]],
+                "args": self.container.get("command", image["Entrypoint"]) + self.container.get("args", default_arguments),
+                "env": image["Env"] + [f"{name}={value}" for name, value in self.environment().items()],
                 "cwd": image["WorkingDir"],
                 "user": {"uid": ids["runAsUser"], "gid": ids["runAsGroup"], "additionalGids": [ids.get("fsGroup", 0)]},
                 "noNewPrivileges": True,
@@ -123,7 +148,7 @@ class Pod(threading.Thread):
         with (self.directory / f"{self.namespace}-{self.name}.log").open("ab") as log:
             command = [*RUNC, "run", "--no-new-keyring", "--bundle", self.bundle, self.name]
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        probe, is_ready, failures = self.container["readinessProbe"], False, 0
+        probe, is_ready, failures = self.container.get("readinessProbe", {"periodSeconds": 1, "failureThreshold": 1}), False, 0
         self.report(is_ready)
         while not self.deleted.wait(probe["periodSeconds"] if is_ready else 1) and process.poll() is None:
             failures = 0 if self.passes(probe) else failures + 1
@@ -135,9 +160,11 @@ class Pod(threading.Thread):
         self.report(False)
 
     def passes(self, probe: dict) -> bool:
+        if "httpGet" not in probe:
+            return True
         [port] = [port["containerPort"] for port in self.container["ports"] if port["name"] == probe["httpGet"]["port"]]
-        url = f"http://{self.address}:{port}{probe['httpGet']['path']}"
-        with suppress(OSError), urllib.request.urlopen(url, timeout=probe["timeoutSeconds"]):
+        url = f"{probe['httpGet']['scheme'].lower()}://{self.address}:{port}{probe['httpGet']['path']}"
+        with suppress(OSError), urllib.request.urlopen(url, timeout=probe["timeoutSeconds"], context=_tls):
             return True
         return False
 
