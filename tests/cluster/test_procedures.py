@@ -1,6 +1,7 @@
 """The routine procedures of the operator's pages in docs/, with their commands, under load and with the history checker."""
 
 import json
+import re
 import shlex
 import shutil
 from collections import Counter
@@ -9,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from lib import strace
+from lib import released, strace
 from lib.batch import Batch
 from lib.broker import REPOSITORY, wait_for
 from lib.cluster import Cluster
@@ -109,14 +110,11 @@ def test_restart_lag_and_replay(cluster, under_load):
 
 def test_one_broker_grows_to_three_while_acks_all_continues(nodes, under_load):
     cluster = nodes(3)
-    for broker in cluster.brokers.values():
-        del broker.settings["min.insync.replicas"]
     first, grown = cluster.brokers[1], dict(cluster.brokers[1].settings)
     first.settings |= {"controller.quorum.voters": grown["controller.quorum.voters"].split(",")[0], "default.replication.factor": "1"}
     # These producers do not bootstrap again, so they must learn of the new brokers before the first is killed.
     workload = under_load(cluster, 1, producer_settings={"topic.metadata.refresh.interval.ms": 200})
     cluster.create_topic("large", 1, replicas=1, config={"leader.replication.throttled.replicas": "*"})
-    cluster.create_topic("strict", 1, replicas=1, config={"min.insync.replicas": "2"})
     cluster.command("perf", "produce", "large", "--records", "8000", "--record-size", "1000")
 
     assert grown["hanzo.cluster.id"] in follow(cluster, "cluster status")
@@ -127,7 +125,7 @@ def test_one_broker_grows_to_three_while_acks_all_continues(nodes, under_load):
     wait_for(lambda: len(cluster.admin().list_topics(timeout=20).brokers) == 3, 60, "three brokers")
     cluster.command("configs", "alter", "--broker", "1", "--set", "leader.replication.throttled.rate=1000")
     started = cluster.run("cluster", "reassign", "--replication-factor", "3", "--no-wait", broker=1)
-    assert started.returncode == 0 and started.stderr.count("NOT_ENOUGH_REPLICAS") == 1 and "'strict'" in started.stderr, started.stderr
+    assert started.returncode == 0 and "NOT_ENOUGH_REPLICAS" not in started.stderr, started.stderr
     workload.wait_for_progress()
     with Connection(first.bootstrap, timeout=30) as connection:
         assert produce(connection, "large", Batch([b"during the copy"]).encode()).error_code == 0
@@ -136,12 +134,40 @@ def test_one_broker_grows_to_three_while_acks_all_continues(nodes, under_load):
     cluster.command("configs", "alter", "--broker", "1", "--delete", "leader.replication.throttled.rate")
     follow(cluster, "cluster reassign --replication-factor 3")
     assert "no reassignment in progress" in cluster.command("cluster", "reassign", "--cancel", "--dry-run")
-    follow(cluster, "configs alter --all-brokers --set min.insync.replicas=2")
     cluster.wait_for_quorum(1, 2, 3)
     first.kill()
     workload.wait_for_progress()
     first.start()
     finish(workload)
+
+
+def test_growth_before_cluster_upgrade_needs_a_lower_min_isr(own_cluster):
+    cluster = own_cluster(settings=released.SETTINGS | {"min.insync.replicas": "2", "broker.session.timeout.ms": "60000"})
+    first = cluster.brokers[1]
+    released.unpack(released.RELEASES / "7283db2", first.data)
+    [cluster_id] = re.findall(r"^cluster\.id=(.*)$", (first.data / "meta.properties").read_text(), re.MULTILINE)
+    for broker in cluster.brokers.values():
+        broker.settings["hanzo.cluster.id"] = cluster_id
+    cluster.start()
+
+    throttled = "leader.replication.throttled.replicas=*"
+    cluster.command("kafka-topics", "--create", "--topic", "large", "--replica-assignment", "1", "--config", throttled)
+    cluster.command("perf", "produce", "large", "--records", "8000", "--record-size", "1000")
+    cluster.command("configs", "alter", "--broker", "1", "--set", "leader.replication.throttled.rate=1000")
+    started = cluster.run("cluster", "reassign", "--topic", "large", "--replication-factor", "3", "--no-wait")
+    assert "NOT_ENOUGH_REPLICAS" in started.stderr
+
+    def is_accepted() -> bool:
+        with Connection(first.bootstrap, timeout=30) as connection:
+            return produce(connection, "large", Batch([b"during the copy"]).encode()).error_code == 0
+
+    assert not is_accepted()
+    follow(cluster, "configs alter --all-brokers --set min.insync.replicas=1")
+    assert is_accepted()
+    follow(cluster, "configs alter --all-brokers --delete min.insync.replicas")
+    assert not is_accepted()
+    cluster.command("cluster", "upgrade")
+    assert is_accepted()
 
 
 def test_add_a_broker_and_decommission_it(nodes, under_load, tmp_path):

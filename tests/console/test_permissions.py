@@ -46,7 +46,8 @@ def test_pages_link_only_to_actions_that_the_user_may_take(production):
 
 def test_the_command_line_example_works_as_shown(production, tmp_path):
     text = html.unescape(page(production, "/"))
-    assert f"Bootstrap server: <code>{production.brokers[1].bootstrap}</code>" in text and "SASL SCRAM-SHA-512" in text, text
+    servers = ",".join(production.brokers[number].bootstrap for number in (1, 2, 3))
+    assert f"Bootstrap servers: <code>{servers}</code>" in text and "SASL SCRAM-SHA-512" in text, text
     created = production.run("users", "create", "me", "--password-file", "-", stdin="secret-of-me-2041\n")
     assert created.returncode == 0, created.stderr
     production.allow("me", "--operation", "describe", "--cluster")

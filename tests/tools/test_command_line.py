@@ -101,6 +101,7 @@ COMMANDS = [
     "schemas get --id 1",
     "schemas delete usage-value --permanent",
     "cluster status",
+    "cluster check --skip logins,tls,acls,replicas,backup,retention,disk-forecast,metrics",
     "cluster brokers",
     "cluster quorum",
     "cluster upgrade",

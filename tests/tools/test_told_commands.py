@@ -22,6 +22,7 @@ DOCUMENTS = [f"docs/{page}.md" for page in PAGES]
 # What is not run here, and why. Each has to be told somewhere.
 LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
+    "hanzo-stream cluster check": "fails for an open broker: cluster/test_check.py",
     "hanzo-stream backup": "needs an object store: the suite store",
     "hanzo-stream store": "needs an object store: store/test_store_check.py",
     "hanzo-stream topics restore": "needs an object store: the suite store",

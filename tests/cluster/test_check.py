@@ -1,0 +1,111 @@
+"""`cluster check` on an open cluster, a secured one and a single broker."""
+
+import json
+import subprocess
+
+from lib.broker import release_binary, wait_for
+from lib.certificates import Certificates
+from lib.cluster import Cluster
+from lib.health import http_get
+from lib.object_store import Directory
+from lib.process import properties
+
+
+def check(cluster: Cluster, *flags: str, **options) -> dict[str, dict]:
+    done = cluster.run("cluster", "check", "--output", "json", *flags, **options)
+    report = json.loads(done.stdout)
+    assert done.returncode == (0 if report["passed"] else 1), done.stderr
+    return {item["name"]: item for item in report["items"]}
+
+
+def having(state: str, items: dict[str, dict]) -> set[str]:
+    """Without the forecast, which depends on what else fills this machine's disk."""
+    return {name for name, item in items.items() if item["state"] == state} - {"disk-forecast"}
+
+
+def test_an_open_cluster_gets_a_remedy_for_each_warning(own_cluster):
+    cluster = own_cluster()
+    cluster.start()
+    cluster.create_topic("billing", 1, replicas=1, config={"retention.bytes": str(1 << 60)})
+
+    items = check(cluster)
+    warned = having("warning", items)
+    assert warned == {"logins", "tls", "acls", "replicas", "min-isr", "racks", "backup", "retention", "metrics"}
+    assert all(finding["remedy"] for name in warned for finding in items[name]["findings"])
+    assert "CONTROLLER" in str(items["logins"])
+    assert "default.replication.factor is 1" in str(items["replicas"])
+    assert "topic billing" in str(items["replicas"])
+    cluster.command("cluster", "status", "--wait")
+
+    cluster.command(*items["min-isr"]["findings"][0]["remedy"].split()[1:])
+    assert check(cluster)["min-isr"]["state"] == "ok"
+
+    skip = f"--skip={','.join(warned)},disk-forecast"
+    assert "skipped  racks\n" in cluster.command("cluster", "check", skip)
+    assert "possible values: logins" in cluster.run("cluster", "check", "--skip", "rack").stderr
+
+    cluster.kill(3)
+    done = cluster.run("cluster", "check", skip)
+    assert done.returncode == 1
+    assert "unknown  certificates   broker 3: " in done.stdout
+
+
+def test_a_secured_cluster_passes_and_names_only_what_the_caller_may_describe(own_production, tmp_path):
+    cluster = own_production({**Directory(tmp_path / "store").settings(), "hanzo.backup.continuous": "true"})
+    for number, broker in cluster.brokers.items():
+        broker.settings["broker.rack"] = f"zone-{number}"
+    cluster.start()
+    cluster.create_topic("orders", 4)
+    cluster.scrape()
+    cluster.command("cluster", "check", "--wait", "90s", "--skip", "disk-forecast,certificates")
+
+    cluster.create_topic("payroll", replicas=1, config={"min.insync.replicas": "1", "retention.bytes": str(1 << 60)})
+    cluster.create_topic("strict", config={"min.insync.replicas": "3"})
+    user = cluster.new_user()
+    cluster.allow(user, "--cluster", "--operation", "Describe")
+    for item in check(cluster, user=user).values():
+        assert item["findings"] == [{"state": "unknown", "message": "this needs DescribeConfigs on the cluster", "remedy": None}]
+
+    cluster.allow(user, "--cluster", "--operation", "DescribeConfigs")
+    cluster.allow(user, "--topic", "strict", "--operation", "Describe")
+    items = check(cluster, "--skip", "certificates", user=user)
+    assert having("warning", items) == {"replicas", "min-isr", "retention"}
+    assert "every replica must be in sync in topic strict" in str(items)
+    assert "payroll" not in str(items)
+
+
+def test_a_secured_single_broker_with_a_backup_passes_until_its_certificate_nearly_expires(own_broker, tmp_path):
+    certificates = Certificates(tmp_path / "certificates")
+    key_store = tmp_path / "node.pem"
+    key_store.write_bytes(certificates.authority.issue("long", hosts=["127.0.0.1"], days=(-1, 90)).pem_file.read_bytes())
+    tls = {"ssl.keystore.type": "PEM", "ssl.keystore.location": key_store, "ssl.truststore.type": "PEM"}
+    tls["ssl.truststore.location"] = certificates.authority.pem_file
+    settings = {
+        **tls,
+        **Directory(tmp_path / "store").settings(),
+        "hanzo.backup.continuous": "true",
+        "listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT",
+        "ssl.client.auth": "required",
+        "ssl.principal.mapping.rules": "RULE:^.+$/admin/",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:admin",
+        "hanzo.http.metrics.auth": "open",
+    }
+    broker = own_broker(settings)
+    broker.expect_complaint("certificate|can be read by")
+    broker.launch()
+    client = properties(tmp_path / "client.properties", {**tls, "security.protocol": "SSL", "bootstrap.servers": broker.bootstrap})
+
+    def run(*flags: str) -> subprocess.CompletedProcess[str]:
+        command = [release_binary(), "cluster", "check", "--command-config", client, *flags]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120)
+
+    wait_for(lambda: http_get(broker, "/metrics")[0] == 200, 60, broker.log_tail)
+    passed = run("--wait")
+    assert passed.returncode == 0, passed.stdout + passed.stderr
+    assert "unknown  disk-forecast  there is not enough history yet" in passed.stdout
+
+    broker.stop()
+    key_store.write_bytes(certificates.authority.issue("short", hosts=["127.0.0.1"], days=(-1, 20)).pem_file.read_bytes())
+    broker.launch()
+    wait_for(lambda: "warning  certificates   the certificate of listener" in run().stdout, 60, broker.log_tail)
