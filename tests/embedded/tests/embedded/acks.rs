@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_client::{OffsetSpec, Target};
+use stream_client::{NewReplicas, OffsetSpec, Target};
 use stream_embedded::{Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record};
 use stream_log::disk::memory::Loss;
 use stream_types::ErrorCode;
@@ -225,5 +225,37 @@ fn a_log_directory_with_new_parents_survives_a_power_loss() {
         cluster.lose_power_on(&[1], Loss::Everything).await;
         cluster.start(&[1]).await;
         assert_eq!(cluster.read("orders", 0).await[&0], "acknowledged");
+    });
+}
+
+#[test]
+fn a_new_replica_counts_for_min_isr_only_once_it_has_been_in_sync() {
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1], "min.insync.replicas=2").await;
+        let produce = async |value| {
+            let request = produce_request("orders", 0, &record(None, Some(value)));
+            cluster.try_to_produce(1, 9, &request).await.map_err(|error| error.code())
+        };
+        let wait_for = async |replicas: usize, in_sync: usize| {
+            eventually("the leader has the change", async || {
+                let partition = metadata_on(&cluster, 1, "orders").await;
+                (partition.replica_nodes.len(), partition.isr_nodes.len()) == (replicas, in_sync)
+            })
+            .await;
+        };
+
+        cluster.cut(&[2, 3], &[1]);
+        let target = NewReplicas { topic: "orders".to_owned(), partition: 0, replicas: Some(vec![1, 2, 3]) };
+        cluster.client.reassign(&[target], true).await.expect("the reassignment begins");
+        wait_for(3, 1).await;
+        assert_eq!(produce("during the copy").await, Ok(1));
+
+        cluster.heal(&[2], &[1]);
+        wait_for(3, 2).await;
+        assert_eq!(produce("on two replicas").await, Ok(2));
+
+        cluster.stop(&[2]).await;
+        wait_for(3, 1).await;
+        assert_eq!(produce("on fewer than before").await, Err(Some(ErrorCode::NotEnoughReplicas)));
     });
 }

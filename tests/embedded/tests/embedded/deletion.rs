@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use stream_client::{OffsetSpec, Target};
+use stream_client::{ConfigResource, OffsetSpec, Target};
 use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry};
-use stream_mirror::api::{Change, StartOptions};
+use stream_mirror::api::{Change, StartOptions, Status};
 use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use tokio::time::sleep;
 
@@ -149,6 +149,30 @@ fn a_mirror_starts_over_if_a_tombstone_comes_and_goes_while_its_first_copy_is_in
         delete_without_trace(&source, 1).await;
         target.start(&[1]).await;
         assert_key_stays_deleted(&target).await;
+    });
+}
+
+#[test]
+fn a_slow_copy_names_the_retention_of_tombstones_until_its_promotion() {
+    on_virtual_host(async || {
+        const REMEDY: &str = "hanzo-stream configs alter --topic orders --set delete.retention.ms=86400000";
+        let (scratch, source) = (Scratch::create(), one_node("").await);
+        write_keys(&source, &[1]).await;
+
+        let target = start_slow_mirror(&scratch, &source).await;
+        let is_reviewed = |status: &Status| status.differences.iter().any(|it| it.message.ends_with(REMEDY));
+        target.wait_for_mirrors("the review names the setting", is_reviewed).await;
+
+        delete_without_trace(&source, 1).await;
+        assert!(target.wait_for_line("copies the partition again").await.contains(REMEDY));
+        assert!(target.wait_for_mirror_problem("mirror-incomplete").await.ends_with(REMEDY));
+        target.catch_up().await;
+
+        // Too late for the copy that was made.
+        source.alter_config(&ConfigResource::topic("orders"), "delete.retention.ms=86400000").await;
+        target.catch_up().await;
+        let warnings = target.change_mirrors(Change::Force).await.warnings;
+        assert!(warnings.iter().any(|warning| warning.contains("mirror verify")), "{warnings:?}");
     });
 }
 
