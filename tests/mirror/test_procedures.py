@@ -64,18 +64,23 @@ class Writes:
     with `retries=0`, and reports only the last error."""
 
     def __init__(self, cluster: OneNode):
-        self.acknowledged: list[str] = []
+        self._offsets: dict[str, int] = {}
         self.not_leader: list[str] = []
         self._numbers = itertools.count()
         self._cluster = cluster
 
+    @property
+    def acknowledged(self) -> list[str]:
+        """In the order of their offsets. Two threads send, and may see their responses in another."""
+        return sorted(self._offsets, key=self._offsets.get)
+
     def send(self) -> None:
         value = f"record-{next(self._numbers)}"
         with self._cluster.connect() as connection:
-            error = produce(connection, "orders", Batch([value.encode()]).encode()).error_code
-        if not error:
-            self.acknowledged.append(value)
-        elif error == NOT_LEADER_OR_FOLLOWER:
+            response = produce(connection, "orders", Batch([value.encode()]).encode())
+        if not response.error_code:
+            self._offsets[value] = response.base_offset
+        elif response.error_code == NOT_LEADER_OR_FOLLOWER:
             self.not_leader.append(value)
 
     @contextmanager
