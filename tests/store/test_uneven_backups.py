@@ -44,8 +44,9 @@ def cluster(tmp_path, bucket, link):
     with deployed(Deployment(tmp_path, 3, SETTINGS | bucket.settings(), WithVariables)) as cluster:
         cluster.brokers[3].settings |= link.settings()
         cluster.start()
-        for topic in ("usage", "billing"):
-            cluster.create_topic(topic, PARTITIONS, replicas=3)
+        # A record and its copy have different leaders. With the same one, a backup that is behind lacks both.
+        for topic, replicas in {"usage": "1:2:3,2:3:1,3:1:2", "billing": "2:3:1,3:1:2,1:2:3"}.items():
+            cluster.command("kafka-topics", "--create", "--topic", topic, "--replica-assignment", f"{replicas},{replicas}")
         wait_for_tail(cluster)
         yield cluster
 
