@@ -33,7 +33,7 @@ def test_the_page_runs_as_written(package, tmp_path_factory):
                 ip address add {ADDRESS}{guest.number}/24 dev eth0; ip link set eth0 up
                 echo '{HOSTS}' >/etc/hosts; hostname kafka-{guest.number}
                 echo '/dev/vdb /var/lib/hanzo-stream ext4 defaults 0 0' >/etc/fstab; mount --mkdir /var/lib/hanzo-stream
-                mkdir -p /root/.ssh; echo '{key}' >/root/.ssh/authorized_keys; systemctl start ssh
+                mkdir -p ~/.ssh; echo '{key}' >~/.ssh/authorized_keys; systemctl start ssh
             """)
 
         after = {

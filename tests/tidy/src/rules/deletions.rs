@@ -20,7 +20,7 @@ const CALLS: [&str; 9] = [
 ];
 
 /// Where they may stand, and why no segment is at stake there.
-const EXEMPT: [(&str, &str); 12] = [
+const EXEMPT: [(&str, &str); 14] = [
     ("crates/broker/src/features/share/handover/file.rs", "that file"),
     ("crates/log/src/delete/", "the module itself"),
     ("crates/log/src/disk/", "implements the calls"),
@@ -33,6 +33,8 @@ const EXEMPT: [(&str, &str); 12] = [
     ("crates/server/src/adopt/", "metadata logs and checkpoints"),
     ("crates/server/src/ephemeral.rs", "the temporary directory of --ephemeral"),
     ("crates/server/src/offline/from_store/target.rs", "what an unfinished restore has written"),
+    ("crates/server/src/service/record.rs", "the record of the cluster in use, and meta.properties"),
+    ("crates/server/src/service/state_dir.rs", "meta.properties, and a dangling link"),
 ];
 
 /// Calls that overwrite a file, or empty one that exists.

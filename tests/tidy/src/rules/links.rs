@@ -1,16 +1,15 @@
-//! Links between documents lead somewhere, and the manual's index lists every page.
+//! Links between documents lead somewhere, and the manual's sidebar lists every page.
 
 use std::path::Path;
 
 use crate::repository::{File, Offence, Repository, root};
 
-const INDEX: &str = "docs/README.md";
-/// mdBook's sidebar, which is not a page itself. `tests/manual` checks that it is complete.
+/// mdBook's sidebar, which is not a page itself.
 pub(super) const SIDEBAR: &str = "docs/SUMMARY.md";
 
 /// Broken links, and pages that the index lacks.
 pub fn check(repository: &Repository) -> Vec<Offence> {
-    let index = repository.file(INDEX).map_or("", |file| &file.text);
+    let index = repository.file(SIDEBAR).map_or("", |file| &file.text);
     let mut offences = Vec::new();
     for file in repository.files.iter().filter(|file| file.path.ends_with(".md")) {
         for (number, line) in prose(file) {
@@ -19,12 +18,9 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
             offences.extend(broken.map(|target| Offence::new(&file.path, number, format!("broken link to {target}"))));
         }
         let is_manual = |page: &str| !page.contains('/') || page.starts_with("reference/");
-        let page = file
-            .path
-            .strip_prefix("docs/")
-            .filter(|page| is_manual(page) && file.path != INDEX && file.path != SIDEBAR);
+        let page = file.path.strip_prefix("docs/").filter(|page| is_manual(page) && file.path != SIDEBAR);
         if page.is_some_and(|page| !index.contains(&format!("]({page})"))) {
-            offences.push(Offence::new(INDEX, 0, format!("{} is not listed", file.path)));
+            offences.push(Offence::new(SIDEBAR, 0, format!("{} is not listed", file.path)));
         }
     }
     offences
@@ -70,7 +66,7 @@ mod tests {
     #[test]
     fn missing_pages_headings_and_index_entries_are_found() {
         let page = ("docs/a.md", "# A\n## Kafka's `x.y`\n```\n# comment\n```");
-        let offences = |index| check(&Repository::of(&[(INDEX, index), page])).len();
+        let offences = |index| check(&Repository::of(&[(SIDEBAR, index), page])).len();
         assert_eq!(offences("[a](a.md) [a](../docs/a.md#kafkas-xy) [b](https://example.org)"), 0);
         assert_eq!(offences("[a](a.md) [a](a.md#comment) [b](b.md) [c](#c)"), 3);
         assert_eq!(offences("# Manual"), 1);
