@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
-use stream_embedded::{Cluster, Scratch, eventually, never, on_virtual_host, retry};
+use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, retry};
+use stream_log::disk::Disk;
+use stream_log::disk::memory::Loss;
 use stream_mirror::api::{Change, ChangeRequest, StartOptions};
 
 use crate::standby::{
@@ -310,5 +312,43 @@ fn a_held_standby_that_may_have_missed_a_marker_fails_and_can_be_copied_again() 
         assert_eq!(b.logged("copies the partition again"), [""; 0]);
         copy_again(&b).await;
         assert!(is_on_disk(&b, LOG, "third") && b.stored(1, LOG).into_values().any(|value| value == "y"));
+    });
+}
+
+#[test]
+fn a_standby_copies_again_what_a_power_loss_has_torn_and_logs_no_error() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "", "").await;
+        write(&a, "a").await;
+        b.catch_up().await;
+
+        // The standby gets the backlog in one response, and writes it before its first fsync.
+        b.stop(&[1]).await;
+        for _ in 0..8 {
+            a.produce(ORDERS, 0, &"b".repeat(2000)).await;
+        }
+        let mut is_written = false;
+        b.launch(&[1]);
+        let pause = b.pause_disk(1, move |operation, path, _| {
+            let is_segment = path.ends_with("orders-0/00000000000000000000.log");
+            let was_written = is_written;
+            is_written |= is_segment && operation == Operation::Write;
+            was_written && (operation == Operation::Sync || path.to_string_lossy().contains("journal"))
+        });
+        pause.reached().await;
+        b.lose_power_on(&[1], Loss::Nothing).await;
+
+        // A disk writes unsynced sectors in any order, so intact batches can follow one that it has missed.
+        let segment = b.disk(1).open(&b.segments(1, LOG)[0]).expect("opens");
+        segment.write_at(&[0; 512], 1024).expect("writes");
+        b.start(&[1]).await;
+
+        b.catch_up().await;
+        assert_eq!(read(&b).await, read(&a).await);
+        b.wait_until_healthy().await;
+        let line = b.wait_for_line("are set aside").await;
+        assert!(line.contains("WARN"), "{line}");
+        assert!(line.contains("the mirror copies them again"), "{line}");
     });
 }

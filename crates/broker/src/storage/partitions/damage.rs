@@ -168,6 +168,18 @@ impl Partition {
         let Some(log) = log else { return false };
         let mut has_committed = false;
         for set_aside in log.take_set_aside() {
+            // A mirror has a long unsynced tail while it catches up, and has acknowledged none of it to a producer.
+            // The copy stays all the same, because the source may have been lost too.
+            if set_aside.reason == SetAsideReason::Recovery && set_aside.offset >= committed_end && self.is_mirror() {
+                tracing::warn!(
+                    partition = %self.id,
+                    "after a crash, the records from offset {} on are set aside in {}; the mirror copies them again",
+                    set_aside.offset,
+                    set_aside.dir.display()
+                );
+                continue;
+            }
+
             tracing::error!(partition = %self.id, "{set_aside}");
             let is_lost = matches!(set_aside.reason, SetAsideReason::Committed | SetAsideReason::Recovery);
             if is_lost && set_aside.offset < committed_end {
