@@ -2,6 +2,7 @@
 
 A README.md becomes its directory's index page. A file or directory outside docs/ that a page links to becomes a page under
 repository/, so the book works offline and shows the files of the commit that it was built from.
+The design decisions come from their index, so that they are listed only once.
 """
 
 import json
@@ -15,6 +16,7 @@ from typing import Any
 DOCS = Path(__file__).resolve().parent
 REPOSITORY = DOCS.parent
 APPENDIX = "Linked files"
+DECISIONS = DOCS / "contributors/adr/README.md"
 # A fenced code block, which stays as it is, or the path of a relative link or image.
 LINK = re.compile(r'^ *```.*?^ *```|(?P<start>\]\(|\b(?:src|href)=")(?P<path>[^\s:#)"]+)(?=[#)"])', re.MULTILINE | re.DOTALL)
 
@@ -29,6 +31,8 @@ def main() -> None:
     linked: set[Path] = set()
     for chapter in chapters(book["items"]):
         source = DOCS / chapter["path"]
+        if source == DECISIONS:
+            chapter["sub_items"] = decisions(chapter)
         chapter["path"] = str(book_path(source))
         chapter["content"] = rewrite_links(chapter["content"], source, linked)
 
@@ -42,6 +46,14 @@ def chapters(items: list[Any]) -> Iterator[Json]:
             if item["Chapter"]["path"]:
                 yield item["Chapter"]
             yield from chapters(item["Chapter"]["sub_items"])
+
+
+def decisions(index: Json) -> list[Json]:
+    children = []
+    for number, (title, name) in enumerate(re.findall(r"^- \[(.+)\]\((.+\.md)\)$", index["content"], re.MULTILINE), start=1):
+        source = DECISIONS.with_name(name)
+        children.append(new_chapter(title, book_path(source), source.read_text(encoding="utf-8"), [*index["number"], number], []))
+    return children
 
 
 def book_path(source: Path) -> Path:
