@@ -94,6 +94,11 @@ def test_the_installations_own_cluster_yields_to_log_dirs_and_stays(service):
     service.configure()
     assert "in /media/disk/kafka: mount that disk, or correct log.dirs" in service.failure()
 
+    assert "in /media/disk/kafka: correct log.dirs" in service.refusal(f"hanzo-stream replay-journal --config {CONFIG}")
+    assert "cannot be trusted" in service.refusal(f"hanzo-stream server --data-dir {STATE}")
+    service.output(f"rm {RECORD}; hanzo-stream replay-journal --config {CONFIG}")
+    service.up()
+
 
 def test_a_state_directory_in_use_wins_until_it_is_moved(service):
     service.output(f"cp config/server.properties {CONFIG}")

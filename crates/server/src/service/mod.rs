@@ -103,7 +103,7 @@ impl Service {
 
         let record = Record::read(&self.own_dir)?;
         let found = record::cluster_id(&config.log_dirs);
-        let has_yielded = self.state.is_among(&config.log_dirs) && self.state.content() == Content::Yielded;
+        let has_yielded = self.state.is_among(&config.log_dirs) && self.state.has_yielded();
         let is_empty = has_yielded || data_dir::is_new(&*stream_broker::linux_host(), config);
 
         match (record, found) {
@@ -164,11 +164,26 @@ impl Service {
     fn prepare_log_dirs(&self, owner: Owner, config: &ServerConfig) -> Result<(), String> {
         // Before any record is stored elsewhere.
         if self.state.is_among(&config.log_dirs) {
-            self.state.unmark()?;
+            self.reclaim_state_dir()?;
         } else if !has_flag_for_dirs(config) {
             self.state.mark_as_yielded(&joined(&config.log_dirs))?;
         }
         owner.take_log_dirs(&config.log_dirs)
+    }
+
+    /// Removes the mark, unless the record says that the data is elsewhere: `log.dirs` may be missing by mistake.
+    fn reclaim_state_dir(&self) -> Result<(), String> {
+        if self.state.has_yielded()
+            && let Some(Record { cluster_id, log_dirs }) = Record::read(&self.own_dir)?
+        {
+            return Err(format!(
+                "this service has run cluster {cluster_id} in {log_dirs}: correct log.dirs; to use {} instead, \
+                 delete {}",
+                self.state.path().display(),
+                Record::path(&self.own_dir).display()
+            ));
+        }
+        self.state.unmark()
     }
 
     /// Whether the cluster is recorded only once it is in use. Until then, an operator may still give the

@@ -55,10 +55,15 @@ impl StateDir {
         device(&self.0) != self.0.parent().and_then(device)
     }
 
+    /// Cheaper than [`Self::content`], which may replay the metadata log.
+    pub(super) fn has_yielded(&self) -> bool {
+        fs::read_to_string(self.0.join(META_PROPERTIES)).is_ok_and(|text| text.starts_with(MARK))
+    }
+
     pub(super) fn content(&self) -> Content {
         let meta = self.0.join(META_PROPERTIES);
         let metadata_log = self.0.join(METADATA_DIR);
-        if fs::read_to_string(&meta).is_ok_and(|text| text.starts_with(MARK)) {
+        if self.has_yielded() {
             return Content::Yielded;
         }
 
@@ -94,7 +99,7 @@ impl StateDir {
     }
 
     pub(super) fn unmark(&self) -> Result<(), String> {
-        if self.content() != Content::Yielded {
+        if !self.has_yielded() {
             return Ok(());
         }
 
