@@ -57,6 +57,7 @@ def test_the_manual_rehearses_with_a_clone_that_changes_nothing(node_on, directo
         before = digests(directory.path)
         output = follow_manual("Rehearse", node, clone)
         assert "this cluster is a clone" in output and values[0].decode() in output
+        assert "off: a clone takes no backups" in output
         clone.brokers[1].restart()
         assert values + fill(clone, "orders", "rehearsal") == read(clone, "orders")
         clone.command("topics", "delete", "orders", "--yes")

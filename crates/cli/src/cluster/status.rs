@@ -232,6 +232,10 @@ struct Brokers {
 impl Brokers {
     /// The broker whose backup is furthest behind stands for all.
     fn backup(&self) -> Option<String> {
+        if self.findings.iter().any(|(_, finding)| finding.kind == ProblemKind::StoreClone) {
+            return Some("off: a clone takes no backups".to_owned());
+        }
+
         let backups = || self.findings.iter().filter(|(_, finding)| finding.is_about_backup());
         let worst = backups().max_by_key(|(_, finding)| (finding.is_problem, finding.lag_ms.unwrap_or(u64::MAX)));
         let Some((_, worst)) = worst else {
