@@ -339,8 +339,11 @@ impl Run {
         // The operator's last action ends in this lull, and a slow new replica catches up.
         self.is_idle.set([true; 2]);
         cluster.wait_until_healthy().await;
-        if !self.has_sole_replicas() {
-            sleep_ms(300).await;
+        sleep_ms(300).await;
+        if self.has_sole_replicas() {
+            let have_ended = async || cluster.client.reassignments().await.is_ok_and(|moving| moving.is_empty());
+            eventually("rule 4: reassignments end", have_ended).await;
+        } else {
             for partition in PARTITIONS {
                 cluster.reassign(TOPIC, partition, cluster.brokers()).await;
                 cluster.wait_for_partition(TOPIC, partition, |state| state.isr.len() == cluster.brokers().len()).await;
