@@ -326,3 +326,36 @@ fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
         assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "the retry is stored twice");
     });
 }
+
+#[test]
+fn a_stop_is_clean_if_a_sync_ends_while_the_worker_has_the_log() {
+    on_virtual_host(async || {
+        // The scheduler decides which of the two goes on first.
+        for _ in 0..8 {
+            let cluster = one_node("hanzo.journal.bytes=0 hanzo.disk.timeout.ms=0").await;
+            cluster.create_topic("orders", &[&[1]], "").await;
+            // After a slow sync, the worker leaves syncs to other threads.
+            cluster.set_sync_latency(1, Duration::from_millis(200));
+            for value in ["a", "b", "c"] {
+                cluster.produce("orders", 0, value).await;
+            }
+
+            let mut is_syncing = false;
+            let pause = cluster.pause_disk(1, move |operation, path, is_done| {
+                let is_segment = path.ends_with("orders-0/00000000000000000000.log");
+                is_syncing |= is_segment && operation == Operation::Sync && is_done;
+                is_syncing && path.parent().is_some_and(|dir| dir.ends_with(LOG))
+            });
+            cluster.append(1, "orders", &record(None, Some("d"))).await;
+            pause.reached().await;
+            // The worker looks for event ids. A request would hold the stop back, and this does not.
+            cluster.alter_config(&ConfigResource::topic("orders"), "hanzo.dedup.id=key").await;
+
+            let mut stop = Box::pin(cluster.stop(&[1]));
+            never("the stop", &mut stop).await;
+            drop(pause);
+            stop.await;
+            cluster.wait_for_line("INFO stopped").await;
+        }
+    });
+}

@@ -135,8 +135,7 @@ impl Partition {
             self.follower_waiters.wake_all();
         }
         if let Some(up_to) = effects.synced_meanwhile {
-            // A stopped worker takes no more appends; closing the log syncs what is left.
-            let _ = self.worker.send(WorkerEvent::Synced { partition: Arc::clone(self), up_to });
+            self.report_sync(up_to);
         }
         if effects.loads_ids {
             self.schedule_id_load();
@@ -145,6 +144,15 @@ impl Partition {
             self.sync_soon();
         }
         effects.sync
+    }
+
+    /// Tells the log of a sync that ended while it was busy. Until then it cannot be closed.
+    fn report_sync(self: &Arc<Self>, up_to: Offset) {
+        let is_stopping = self.worker.send(WorkerEvent::Synced { partition: Arc::clone(self), up_to }).is_err();
+        if is_stopping && let Some(log) = self.writer().log() {
+            // No next sync is started: closing the log syncs what is left.
+            log.synced(up_to);
+        }
     }
 
     /// What is written is synced within a fraction of a second.
