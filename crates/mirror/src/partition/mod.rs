@@ -183,6 +183,13 @@ impl PartitionMirror {
         (self.is_verified() && self.is_copying() && !is_kept && start > self.log.log_start()).then_some(start)
     }
 
+    /// Where a log that was emptied for a second copy is to start. The source had deleted the offsets below it
+    /// before that copy began, so neither the source nor a retention group has to be asked.
+    pub fn second_copy_start(&self) -> Option<Offset> {
+        let was_emptied = self.stored.truncation.is_some_and(|truncation| truncation.offset == Offset::ZERO);
+        was_emptied.then(|| self.stored.start_offset.min(self.log.high_watermark()))
+    }
+
     /// The source's log start, unless everything below it is known to be deleted.
     pub fn doubtful_start(&self) -> Option<Offset> {
         (self.source_start > self.deleted_below()).then_some(self.source_start)

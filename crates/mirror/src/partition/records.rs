@@ -43,7 +43,7 @@ impl PartitionMirror {
         let log_start = self.log.log_start();
         if self.may_copy_again && log_start == request.log_end && log_start > fetched.log_start.max(self.source_start) {
             // As after a restore of this cluster without its records. Nothing is given up: the log is empty.
-            self.event = Some(LeaderEvent::Outdated { log_end: request.log_end });
+            self.event = Some(self.ask_to_copy_again(fetched));
             return None;
         }
         if self.schema_sample.as_ref().is_none_or(|(at, _)| now.monotonic.since(*at) >= SAMPLE_INTERVAL)
@@ -111,9 +111,15 @@ impl PartitionMirror {
             }
         }
         if last_gap_end(log_end, &batches).is_some_and(|gap_end| self.may_have_missed_tombstones(now.wall, gap_end)) {
-            return Err(LeaderEvent::Outdated { log_end });
+            return Err(self.ask_to_copy_again(fetched));
         }
         if position > log_end { self.after_missed_range(now.wall, batches).map(Some) } else { Ok(Some(batches)) }
+    }
+
+    /// The event waits until the source has said whether it has deleted or lost the records below its log start.
+    fn ask_to_copy_again(&mut self, fetched: &Fetched) -> LeaderEvent {
+        self.source_start = self.source_start.max(fetched.log_start);
+        self.outdated(self.log.log_end())
     }
 
     /// The whole batches below the high watermark. One that cannot be read fails the topic when it is the next to copy.
@@ -175,7 +181,7 @@ impl PartitionMirror {
         let Some(first) = batches.first().filter(|first| !is_contiguous(first)) else { return Ok(batches) };
         let mut markers = abort_markers(&self.log, now);
         if log_end.plus(markers.len() as i64) > first.header().base_offset.min(self.source_start) {
-            return Err(LeaderEvent::Outdated { log_end });
+            return Err(self.outdated(log_end));
         }
         markers.extend(batches);
         Ok(markers)

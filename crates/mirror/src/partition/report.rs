@@ -4,7 +4,7 @@ use stream_metadata::controller::mirror::{LeaderEvent, LeaderReport, NEEDS_NEW_C
 use stream_metadata::image::SourceObservation;
 use stream_partition::MirrorAppend;
 use stream_types::mirror::{MirrorState, Promotion};
-use stream_types::{WallMillis, planted};
+use stream_types::{Offset, WallMillis, planted};
 
 use super::PartitionMirror;
 use crate::batch::{abort_markers, placeholder};
@@ -43,11 +43,18 @@ impl PartitionMirror {
             Some(LeaderEvent::Outdated { .. }) if !self.may_copy_again => {
                 "tiered storage, the archive or a retention group holds its records"
             }
+            // The source's log start may have been checked since.
+            Some(LeaderEvent::Outdated { log_end, .. }) => return Some(self.outdated(log_end)),
             _ => return self.event.clone(),
         };
         Some(LeaderEvent::Failed(format!(
             "it may have missed tombstones or markers, so {NEEDS_NEW_COPY}, but {holder}"
         )))
+    }
+
+    /// The event that has the partition copied again.
+    pub(super) fn outdated(&self, log_end: Offset) -> LeaderEvent {
+        LeaderEvent::Outdated { log_end, deleted_below: self.deleted_below() }
     }
 
     fn stop(&self, now: WallMillis) -> Option<Step> {

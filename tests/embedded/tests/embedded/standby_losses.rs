@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
-use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, retry};
+use stream_embedded::{Cluster, Operation, PROMOTE, Scratch, eventually, never, on_virtual_host, record, retry};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::Loss;
 use stream_mirror::api::{Change, ChangeRequest, StartOptions};
@@ -350,5 +350,61 @@ fn a_standby_copies_again_what_a_power_loss_has_torn_and_logs_no_error() {
         let line = b.wait_for_line("are set aside").await;
         assert!(line.contains("WARN"), "{line}");
         assert!(line.contains("the mirror copies them again"), "{line}");
+    });
+}
+
+#[test]
+fn a_second_copy_with_a_retention_group_starts_where_its_source_does() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing").await;
+        write(&a, "abcdef").await;
+        commit(&a, "billing", ORDERS, 0).await;
+        b.catch_up().await;
+        // The standby holds what is purged here, so the rejoin copies the partition again.
+        delete_records(&a, 4).await;
+        a.change_mirrors(Change::Demote).await;
+        b.promote(PROMOTE).await;
+        delete_records(&b, 2).await;
+
+        a.rejoin().await;
+        switch(&b, &a).await;
+        assert_eq!(read(&a).await, "cdef");
+        assert_eq!(log_start(&a).await, 2);
+    });
+}
+
+#[test]
+fn a_failover_at_the_beginning_of_a_second_copy_keeps_the_log_start() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "", "cleanup.policy=compact,delete delete.retention.ms=3000").await;
+        let produce = async |key| a.produce_batch(ORDERS, 0, &record(Some(key), Some(key))).await;
+        for key in ["a", "b", "c"] {
+            produce(key).await;
+        }
+        b.catch_up().await;
+        delete_records(&a, 2).await;
+        eventually("it follows the deletion", async || log_start(&b).await == 2).await;
+
+        // It misses records, and the source compacts some of them away.
+        b.stop(&[1]).await;
+        a.alter_config(&ConfigResource::topic(ORDERS), "segment.ms=1000 min.cleanable.dirty.ratio=0").await;
+        for _ in 0..5 {
+            produce("d").await;
+            tokio::time::sleep(Duration::from_secs(10)).await;
+        }
+
+        let is_aside = |path: &std::path::Path| path.to_string_lossy().contains("missed-tombstones");
+        let pause = b.pause_disk(1, move |_, path, _| is_aside(path));
+        b.start(&[1]).await;
+        pause.reached().await;
+        a.kill(&[1]).await;
+        drop(pause);
+
+        let force = ChangeRequest::new(Some(vec![ORDERS.to_owned()]), Change::Force);
+        retry("it is forced", async || b.try_to_change_mirrors(&force).await).await;
+        b.promote(Change::Force).await;
+        assert_eq!(log_start(&b).await, 2);
     });
 }

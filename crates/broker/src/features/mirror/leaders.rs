@@ -93,6 +93,12 @@ pub(super) async fn report(mirrors: Arc<Mirrors>) {
                 None => {}
             }
         }
+
+        // Once it is promoted, nothing moves a partition's log start to its source's.
+        if reports.iter().any(|(_, report)| matches!(report.event, Some(LeaderEvent::Stopped { .. }))) {
+            mirrors.follow_log_starts(&mirrors.context.image()).await;
+        }
+
         for some in reports.chunks(PARTITIONS_PER_COMMAND) {
             // The machines repeat a report that had no effect.
             if mirrors
@@ -246,22 +252,32 @@ impl Mirrors {
         Some(Arc::new(Led { partition, source_topic_id: image.mirror(topic.id)?.source_topic_id, state }))
     }
 
-    /// As DeleteRecords does. Records that are not archived yet stay.
+    /// Where a partition's log is to start, if that is later than now. Records that are not archived yet stay.
+    fn due_log_start(&self, image: &MetadataImage, led: &Led) -> Option<Offset> {
+        let (partition, mut state) = (&led.partition, led.state.lock());
+        if state.machine.has_unchecked_start() {
+            self.needs_routes.notify_one();
+        }
+        let held_from = state.held_from.take();
+        if partition.leader_epoch() != state.machine.leader_epoch() || partition.must_truncate_mirror() {
+            return None;
+        }
+
+        // With retention groups, the source's deletions are followed only as far as those were just seen to have read.
+        let mut followed = state.machine.due_log_start();
+        if image.hold_settings(&partition.id.topic).is_some() {
+            followed = followed.min(held_from);
+        }
+        let start = followed.max(state.machine.second_copy_start())?;
+
+        let archived_end = image.archive_limit(&partition.id.topic, partition.id.partition);
+        let start = archived_end.map_or(start, |end| end.min(start));
+        (start > partition.reader()?.log_start()).then_some(start)
+    }
+
+    /// Advances the log starts that are due, as DeleteRecords does.
     async fn follow_log_starts(&self, image: &MetadataImage) {
-        let due = |led: Arc<Led>| {
-            let (partition, mut state) = (&led.partition, led.state.lock());
-            if state.machine.has_unchecked_start() {
-                self.needs_routes.notify_one();
-            }
-            let held_from = state.held_from.take();
-            let start =
-                state.machine.due_log_start().filter(|_| partition.leader_epoch() == state.machine.leader_epoch())?;
-            let start = image
-                .archive_limit(&partition.id.topic, partition.id.partition)
-                .map_or(start, |limit| limit.min(start));
-            let start = if image.hold_settings(&partition.id.topic).is_some() { held_from?.min(start) } else { start };
-            (start > partition.reader()?.log_start()).then(|| (Arc::clone(partition), start))
-        };
+        let due = |led: Arc<Led>| Some((Arc::clone(&led.partition), self.due_log_start(image, &led)?));
         let starts: Vec<_> = self.all_led().into_iter().filter_map(due).collect();
         if starts.is_empty() {
             return;

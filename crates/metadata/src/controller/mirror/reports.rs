@@ -35,7 +35,12 @@ pub enum LeaderEvent {
     /// The source has deleted these offsets before they were copied.
     Missed { start: Offset, end: Offset },
     /// Tombstones, markers or the oldest records may be missing, so the partition has to be copied again.
-    Outdated { log_end: Offset },
+    Outdated {
+        log_end: Offset,
+        /// Up to where the source has deleted its records. The new copy starts there.
+        #[serde(default)]
+        deleted_below: Offset,
+    },
     /// The leader fetches no more, and its whole log is committed. Unless that is final, it has transactions to abort.
     Stopped {
         #[serde(default)]
@@ -91,8 +96,8 @@ impl Draft<'_> {
                     stored.missed_count += end.get() - start.get();
                 }
             }),
-            Some(LeaderEvent::Outdated { log_end }) if mirror.state.is_copying() => {
-                self.copy_again(&topic, report, log_end)
+            Some(LeaderEvent::Outdated { log_end, deleted_below }) if mirror.state.is_copying() => {
+                self.copy_again(&topic, report, log_end, deleted_below)
             }
             Some(LeaderEvent::Stopped { log_start, log_end, is_final }) if mirror.state.is_stopping() => {
                 let is_exact = is_final && self.image().mirror_partition(id, index).copied_end == Some(log_end);
@@ -128,7 +133,7 @@ impl Draft<'_> {
             .expect("a failure is never refused");
     }
 
-    fn copy_again(&mut self, topic: &TopicImage, report: &LeaderReport, log_end: Offset) {
+    fn copy_again(&mut self, topic: &TopicImage, report: &LeaderReport, log_end: Offset, deleted_below: Offset) {
         let (index, leader_epoch, now) = (report.partition, next_epoch(report.leader_epoch), self.now);
         if self.image().tiered(topic.id, index).is_some()
             || self.image().archive_limit(&topic.name, index).is_some_and(|limit| limit < log_end)
@@ -143,6 +148,9 @@ impl Draft<'_> {
             let is_repeated = stored.observed.complete.take().is_none() && stored.truncation.is_some();
             stored.copy_window_ms = if is_repeated { (now.0 - stored.copy_began.0).saturating_mul(2) } else { 0 };
             stored.copy_began = now;
+
+            // The emptied log forgets its start, and a failover may come before the source can be asked again.
+            stored.start_offset = stored.start_offset.max(deleted_below);
             let valid_end = stored.truncation.map_or(log_end, |earlier| earlier.valid_end.max(log_end));
             stored.truncation =
                 Some(Truncation { leader_epoch, offset: Offset::ZERO, valid_end, previous_end: valid_end });
