@@ -1,7 +1,7 @@
 //! What a share group has confirmed survives a change of the leader.
 
 use stream_client::{Client, ClientError, ConfigResource, ResourceType, Target};
-use stream_embedded::{Cluster, eventually, never, on_virtual_host, retry};
+use stream_embedded::{Cluster, Scratch, eventually, never, on_virtual_host, retry};
 use stream_wire::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
@@ -9,6 +9,8 @@ use stream_wire::share_fetch::{FetchPartition, FetchTopic, ShareFetchRequest};
 use stream_wire::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
+use crate::backup::CONTINUOUS;
+use crate::repair::one_node;
 
 pub(crate) const GROUP: &str = "workers";
 const MEMBER: &str = "AAAAAAAAAAAAAAAAAAAAAg";
@@ -197,5 +199,29 @@ fn records_after_two_losses_are_delivered_although_the_share_coordinator_missed_
         cluster.start(&[2, 3]).await;
         cluster.elect("orders", 0, 1).await;
         assert_eq!(worker.acquire(1).await, [0, 1, 2], "every new record is delivered");
+    });
+}
+
+#[test]
+fn accepted_records_stay_finished_when_an_idle_partition_returns_from_its_backup() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        cluster.produce("orders", 0, "first").await;
+        cluster.produce("orders", 0, "second").await;
+
+        // The queue is used in a leader epoch that has no records, so the backup does not know that epoch.
+        cluster.lose_power(1).await;
+        cluster.start(&[1]).await;
+        let worker = Worker::join(&cluster, "").await;
+        assert_eq!(worker.acquire(1).await, [0, 1]);
+        worker.acknowledge(1, 0, ACCEPT).await.expect("it is accepted");
+
+        cluster.back_up(&[1]).await;
+        cluster.stop(&[1]).await;
+        cluster.remove_partition(1, "orders-0");
+        cluster.start(&[1]).await;
+        assert_eq!(worker.acquire(1).await, [1]);
     });
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::ReadBound;
+use stream_log::{LogReader, ReadBound};
 use stream_metadata::config_def::OffsetReset;
 use stream_partition::share::{SharePartition, Version};
 use stream_types::share::StateWrite;
@@ -62,7 +62,7 @@ impl Queues {
         }
         // No state of that leader can be about a later record.
         let log = partition.online_reader()?;
-        let known_end = previous.map(|epoch| log.epoch_end_offset(epoch).map_or(log.log_start(), |(_, end)| end));
+        let known_end = previous.map(|epoch| end_of_epoch(log, epoch));
         let mut stored = match self.state.read(key, *leader_epoch, known_end).await {
             Err(ErrorCode::GroupIdNotFound) if subscribes => {
                 self.state.subscribe(&key.group_id, key.topic_id).await?;
@@ -117,6 +117,7 @@ impl Queues {
         let log = partition.online_reader()?;
         let searched = Arc::clone(log);
         let local = self.on_disk_thread(move || searched.offset_for_time(timestamp, ReadBound::HighWatermark)).await?;
+        let local = local.inspect_err(|error| partition.read_failed(error));
         let mut found = local.map_err(|error| error_map::read_error(&partition.id, &error))?;
         let local_start = log.local_start();
         let tiered = log.log_start()..local_start;
@@ -165,4 +166,11 @@ impl Queues {
             by_group.remove(&key.group_id);
         }
     }
+}
+
+/// Where the records of the leader epochs up to `epoch` end. The log start, if the log knows no epochs.
+fn end_of_epoch(log: &LogReader, epoch: LeaderEpoch) -> Offset {
+    // An epoch without records is unknown to a log that was refilled from its backup.
+    let known = log.latest_epoch().and_then(|latest| log.epoch_end_offset(epoch.min(latest)));
+    known.map_or(log.log_start(), |(_, end)| end)
 }
