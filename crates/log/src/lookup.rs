@@ -47,7 +47,8 @@ impl LogReader {
                 entry.map_or(segment.base_offset, |entry| segment.base_offset.plus(entry.relative_offset.into()));
             let wanted = |header: &BatchHeader| header.max_timestamp >= timestamp && header.last_offset() >= log_start;
             let is_late = |found: &TimestampOffset| found.timestamp >= timestamp && found.offset >= log_start;
-            if let Some(found) = self.find_record(segment, from, wanted, is_late)? {
+            // Nothing checks deleted batches for damage, so they are not walked.
+            if let Some(found) = self.find_record(segment, from.max(log_start), wanted, is_late)? {
                 return Ok(Some(found).filter(|found| found.offset < limit));
             }
         }

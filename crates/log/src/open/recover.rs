@@ -9,6 +9,7 @@
 //! - Nothing is truncated for damage below the recovery point, or before intact batches: the log does not open until a repair has
 //!   turned the damage into a hole (`repair/`).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
@@ -64,10 +65,14 @@ impl Opening<'_> {
         let (mut active, mut jump) = (None, None);
         let mut index = first;
         while let Some(segment) = self.segments.get(index).cloned() {
-            let listed =
-                self.listed.holes.iter().find(|hole| hole.offsets == (next_offset..segment.base_offset)).cloned();
+            // Only offsets from the log start on can be missing, and only those are listed as a hole.
+            let log_start = self.log_start();
+            let undeleted = |offsets: &Range<Offset>| offsets.start.max(log_start)..offsets.end;
+            let missing = undeleted(&(next_offset..segment.base_offset));
+            let listed = self.listed.holes.iter().find(|hole| undeleted(&hole.offsets) == missing).cloned();
+
             let is_gap = segment.base_offset > next_offset.max(self.compacted_end);
-            let has_lost_neighbour = is_gap && listed.is_none() && next_offset >= point;
+            let has_lost_neighbour = is_gap && !missing.is_empty() && listed.is_none() && next_offset >= point;
             if segment.base_offset < next_offset || (index > first && has_lost_neighbour) {
                 let wrong_offset = jump.take().filter(|_| segment.base_offset < next_offset);
                 if let Some((segment, position)) =

@@ -208,9 +208,10 @@ impl Log {
                 }
             }
         };
-        // DeleteRecords may have left the log start within a batch. If the first segment is gone, the hole begins there, and no
-        // earlier segment can overlap that batch.
-        let is_first = bounds.start < self.reader.view.read().segments[0].base_offset;
+        // DeleteRecords may have left the log start within a batch. If the first segment is gone or empty, the hole
+        // begins there, and no earlier segment can overlap that batch.
+        let first = Arc::clone(&self.reader.view.read().segments[0]);
+        let is_first = bounds.start < first.base_offset || (bounds.start == first.base_offset && first.size() == 0);
         let floor = if is_first && bounds.start <= self.reader.log_start() { Offset::ZERO } else { bounds.start };
         let lacks_epochs = self.reader.holes().iter().any(|hole| hole.offsets == bounds && hole.lacks_epochs);
         let (dir, name) = (HeldDir::open(&**self.disk(), self.dir())?, staged_name(offset));
@@ -285,6 +286,7 @@ impl Log {
         fill.sync()?;
         self.release_journal(offsets.start)?;
         self.discard_checkpoint()?;
+        self.remove_empty_segment_within(&offsets, &file.holes)?;
         let segment = SegmentFile { file: Arc::clone(&fill.file), base_offset: offsets.start, size: fill.size };
         write_indexes(&disk, self.dir(), &segment).context("index", &path)?;
         // Everything that derives from the batches is durable before they are in the log. After a crash in between the hole is filled
@@ -319,6 +321,23 @@ impl Log {
         // An outdated file does no harm.
         let _ = file.save(&*disk, self.dir());
         Ok(true)
+    }
+
+    /// Removes the empty first segment that stands at the log start, if the batch with that offset begins earlier.
+    fn remove_empty_segment_within(&mut self, offsets: &Range<Offset>, holes: &[Hole]) -> Result<(), LogError> {
+        let first = Arc::clone(&self.reader.view.read().segments[0]);
+        let base = first.base_offset;
+        if base <= offsets.start || base >= offsets.end {
+            return Ok(());
+        }
+        assert_eq!(first.size(), 0, "a fill overlaps no stored batch");
+
+        // Durable first, or a crash could leave two segments that overlap.
+        let deletion = Cause::LogStart { start: self.reader.log_start() }.permit(base..base, self.dir())?;
+        deletion.remove_segment(&**self.disk(), self.dir(), base)?;
+        self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
+        self.replace_segments(0..1, Vec::new(), holes.to_vec());
+        Ok(())
     }
 
     /// Changes the leader epochs of batches that are written already.

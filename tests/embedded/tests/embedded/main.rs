@@ -18,6 +18,7 @@ mod migration;
 mod new_topics;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
+mod purged_start;
 mod queue_handovers;
 mod queues;
 mod recovery;

@@ -241,14 +241,14 @@ fn locate(
             tiered.map_or(NOTHING, |tiered| at(tiered.earliest_pending(reader)))
         }
         MAX_TIMESTAMP if version >= 7 => {
-            match reader.max_timestamp(bound).inspect_err(|error| partition.note_unreadable(error)) {
+            match reader.max_timestamp(bound).inspect_err(|error| partition.read_failed(error)) {
                 Ok(Some(found)) => (found.offset.get(), found.timestamp, found.leader_epoch),
                 Ok(None) => NOTHING,
                 Err(error) => return Err(error_map::read_error(&partition.id, &error)),
             }
         }
         time if time >= 0 => {
-            match reader.offset_for_time(time, bound).inspect_err(|error| partition.note_unreadable(error)) {
+            match reader.offset_for_time(time, bound).inspect_err(|error| partition.read_failed(error)) {
                 Ok(None) if !is_settled => return Err(ErrorCode::OffsetNotAvailable),
                 Ok(Some(found)) => (found.offset.get(), found.timestamp, found.leader_epoch),
                 Ok(None) => NOTHING,
