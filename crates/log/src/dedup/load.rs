@@ -28,8 +28,10 @@ impl Log {
     /// Loads the ids of about `bytes` of batches, or returns the memory of expired ids if all are loaded. Also for a timer of a second.
     ///
     /// # Errors
-    /// When a segment cannot be read. The rest of it is skipped, so its repeats are stored until it is repaired.
+    /// When a segment cannot be read. The rest of it is skipped, so its repeats are stored until it is repaired or
+    /// readable again.
     pub fn load_ids(&mut self, now: Now, bytes: usize) -> Result<(), ReadError> {
+        self.retry_skipped_ids();
         let is_loading = self.has_unloaded_ids(now.monotonic);
         self.save_samples(now, &[]);
         let Some(dedup) = &mut self.dedup else { return Ok(()) };
@@ -42,6 +44,12 @@ impl Log {
             let from = dedup.indexed_to;
             let batches = self.reader.read_intact(from, bytes, ReadBound::LogEnd);
             result = batches.map(|batches| batches.iter().for_each(|batch| dedup.add(batch)));
+            // Damage needs no retry: its repair has the ids loaded again.
+            if let Err(error @ ReadError::Disk(cause)) = &result
+                && !error.is_damage()
+            {
+                dedup.skipped.get_or_insert_with(|| (from, cause.path.clone()));
+            }
             if dedup.indexed_to == from {
                 let view = self.reader.view.read();
                 // `from` may lie before the first segment, whose predecessor is missing.
@@ -52,6 +60,15 @@ impl Log {
         dedup.index.shrink();
         dedup.publish(now.monotonic, &self.reader);
         result
+    }
+
+    /// Has the skipped ids loaded, once their segment can be read.
+    fn retry_skipped_ids(&mut self) {
+        // Not during a load, which would never end if the probe passes and the read fails.
+        let Some(dedup) = self.dedup.as_mut().filter(|dedup| dedup.indexed_to >= self.reader.log_end()) else { return };
+        if let Some((offset, _)) = dedup.skipped.take_if(|(_, path)| self.reader.probe_segment(path).is_ok()) {
+            dedup.rewind(offset);
+        }
     }
 
     /// As [`Log::append_as_follower`], with the leader's samples. `records` may be empty.

@@ -14,6 +14,7 @@ pub(crate) mod sample_file;
 mod samples;
 pub(crate) mod snapshot;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use stream_types::{Monotonic, Now, Offset};
@@ -90,6 +91,8 @@ pub(crate) struct Dedup {
     saved_to: Offset,
     /// The first batch with an id that could not be read yet, and the source's generation before that.
     unreadable: Option<(Offset, u64)>,
+    /// The first offset whose ids were skipped because a file could not be read, and that file.
+    skipped: Option<(Offset, PathBuf)>,
     samples: Samples,
     /// If the log was restored without its append times: since when, on this process's clock, it has had them (milliseconds).
     times_known_since: Option<i64>,
@@ -107,6 +110,7 @@ impl Dedup {
         self.complete_from = self.complete_from.min(offset);
         self.saved_to = self.saved_to.min(offset);
         self.unreadable.take_if(|(first, _)| *first >= offset);
+        self.skipped.take_if(|(first, _)| *first >= offset);
     }
 
     /// The log was truncated to `end`.
@@ -173,6 +177,7 @@ impl Log {
             complete_from,
             saved_to,
             unreadable: None,
+            skipped: None,
             samples,
             times_known_since,
             file,

@@ -61,6 +61,7 @@ impl Log {
         let (mut extents, path) = (self.extents(), self.dir().join(FILE_NAME));
         let Some(dedup) = &self.dedup else { return };
         let indexed_to = dedup.unreadable.map_or(dedup.indexed_to, |(offset, _)| offset.min(dedup.indexed_to));
+        let indexed_to = dedup.skipped.as_ref().map_or(indexed_to, |(offset, _)| indexed_to.min(*offset));
         extents.retain(|extent| extent.end <= indexed_to);
         let Some(end) = extents.last().map(|last| last.end) else { return };
         let mut content = self.snapshot_head(dedup);

@@ -6,6 +6,7 @@ use stream_embedded::{
     Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
     script_finds, within,
 };
+use stream_log::disk::Disk;
 use tokio::time::sleep;
 
 use crate::acks::{metadata_on, with_orders};
@@ -177,5 +178,29 @@ fn a_cut_link_is_named_within_seconds_and_the_lag_limit_ends_its_stall() {
             cluster.wait_until_healthy().await;
         }
         assert_eq!(elections(&cluster, 0).await, 0, "one follower could fetch");
+    });
+}
+
+#[test]
+fn event_ids_are_loaded_once_their_segment_is_readable_again() {
+    on_virtual_host(async || {
+        let cluster = crate::repair::one_node("").await;
+        cluster.create_topic("orders", &[&[1]], "segment.ms=1 hanzo.dedup.id=key").await;
+        for key in ["a", "b", "c"] {
+            sleep(SECOND).await;
+            cluster.produce_batch("orders", 0, &record(Some(key), Some("first"))).await;
+        }
+        cluster.stop(&[1]).await;
+        let _ = cluster.disk(1).remove(&cluster.partition_dir(1, "orders-0").join("hanzo-event-ids"));
+
+        cluster.deny_file(1, Some(&cluster.segments(1, "orders-0")[0]));
+        cluster.start(&[1]).await;
+        cluster.wait_for_line("cannot load some event ids").await;
+        cluster.wait_for_problem(&["unreadable-log"]).await;
+        cluster.deny_file(1, None);
+        cluster.wait_until_healthy().await;
+
+        cluster.produce_batch("orders", 0, &record(Some("a"), Some("repeat"))).await;
+        assert_eq!(Vec::from_iter(cluster.read("orders", 0).await.into_values()), ["first"; 3]);
     });
 }

@@ -40,15 +40,22 @@ impl UnreadableLogs {
     pub(crate) fn retry(&self, partitions: &PartitionTable) {
         let logs = self.logs.lock().clone();
         for (key @ (topic_id, index), (error, retries)) in logs {
-            let error = partitions.get(topic_id, index).and_then(|partition| match partition.reader() {
+            let partition = partitions.get(topic_id, index);
+            let error = partition.as_ref().and_then(|partition| match partition.reader() {
                 Some(reader) => reader.probe_segment(&error.path).err(),
                 // Opening has its own retries.
                 None => partition.unopened().map(|_| error),
             });
-            match error {
-                Some(error) => self.logs.lock().insert(key, (error, retries.saturating_add(1))),
-                None => self.logs.lock().remove(&key),
-            };
+            if let Some(error) = error {
+                self.logs.lock().insert(key, (error, retries.saturating_add(1)));
+                continue;
+            }
+
+            // Its event ids may have been skipped, and "healthy" must mean that repeats are found.
+            if let Some(partition) = partition.filter(|partition| partition.deduplicates()) {
+                partition.schedule_id_load();
+            }
+            self.logs.lock().remove(&key);
         }
     }
 
@@ -60,7 +67,7 @@ impl UnreadableLogs {
 
 impl Partition {
     /// Has a failed read retried. Damage is repaired instead, and a lack of descriptors would follow the clients to the next leader.
-    pub(crate) fn note_unreadable(&self, error: &ReadError) {
+    pub(super) fn note_unreadable(&self, error: &ReadError) {
         if let ReadError::Disk(cause) = error
             && !(error.is_damage() || error.would_wait() || cause.is_no_space())
         {
