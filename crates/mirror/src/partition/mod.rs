@@ -6,6 +6,7 @@
 //! ```
 //! - Batches are appended, and the log start is followed, only after the source was seen to have this log's last batch.
 //! - The log start follows only as far as the source says that it has deleted records, and not lost them.
+//!   It passes offsets that this log never had without either check.
 //! - A response counts only if neither the log nor the phase has changed since its request.
 //! - Nothing is fetched while an event waits for the controller.
 
@@ -59,6 +60,8 @@ pub struct PartitionMirror {
     source_start: Offset,
     /// The last such start of which the source has said how much of it is deleted, and up to where that is.
     checked_start: (Offset, Offset),
+    /// The source's log start when this machine last saw this log empty.
+    empty_below: Offset,
     /// The source's end by ListOffsets, which a new leader withholds until its high watermark is true (KIP-207).
     listed_end: Offset,
     observed: SourceObservation,
@@ -130,6 +133,7 @@ impl PartitionMirror {
             source_epoch: LeaderEpoch::NONE,
             source_start: stored.start_offset,
             checked_start: (stored.start_offset, stored.start_offset),
+            empty_below: Offset::ZERO,
             listed_end: Offset::NONE,
             observed,
             pending_ends: VecDeque::new(),
@@ -183,11 +187,13 @@ impl PartitionMirror {
         (self.is_verified() && self.is_copying() && !is_kept && start > self.log.log_start()).then_some(start)
     }
 
-    /// Where a log that was emptied for a second copy is to start. The source had deleted the offsets below it
-    /// before that copy began, so neither the source nor a retention group has to be asked.
-    pub fn second_copy_start(&self) -> Option<Offset> {
+    /// Below this offset the log has no records, because the source had none when the copy began. Its start can move
+    /// there without asking the source or a retention group.
+    pub fn copy_start(&self) -> Offset {
+        // A former primary that was not emptied keeps records from before its copy.
         let was_emptied = self.stored.truncation.is_some_and(|truncation| truncation.offset == Offset::ZERO);
-        was_emptied.then(|| self.stored.start_offset.min(self.log.high_watermark()))
+        let recorded = if was_emptied { self.stored.start_offset } else { Offset::ZERO };
+        recorded.max(self.empty_below).min(self.log.high_watermark())
     }
 
     /// The source's log start, unless everything below it is known to be deleted.

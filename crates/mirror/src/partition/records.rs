@@ -59,6 +59,9 @@ impl PartitionMirror {
         }
         (self.phase, self.error) = (Phase::Copy, None);
         self.source_start = self.source_start.max(fetched.log_start);
+        if log_start == request.log_end {
+            self.empty_below = fetched.log_start;
+        }
         self.note_source_end(now.wall, request.sent_at, fetched.high_watermark);
         let last = *batches.last()?.header();
         self.last_copied = (last.record_count > 0).then(|| LastCopied {

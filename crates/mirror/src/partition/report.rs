@@ -75,7 +75,7 @@ impl PartitionMirror {
             return Some(Step::Append(self.append(log_end, batches)));
         }
         Some(self.report(Some(LeaderEvent::Stopped {
-            log_start: self.log.log_start(),
+            log_start: self.log.log_start().max(self.copy_start()),
             log_end,
             is_final: batches.is_empty(),
         })))

@@ -268,7 +268,7 @@ impl Mirrors {
         if image.hold_settings(&partition.id.topic).is_some() {
             followed = followed.min(held_from);
         }
-        let start = followed.max(state.machine.second_copy_start())?;
+        let start = followed.unwrap_or(Offset::ZERO).max(state.machine.copy_start());
 
         let archived_end = image.archive_limit(&partition.id.topic, partition.id.partition);
         let start = archived_end.map_or(start, |end| end.min(start));
