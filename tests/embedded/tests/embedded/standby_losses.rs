@@ -408,3 +408,19 @@ fn a_failover_at_the_beginning_of_a_second_copy_keeps_the_log_start() {
         assert_eq!(log_start(&b).await, 2);
     });
 }
+
+#[test]
+fn a_retention_group_holds_no_offsets_that_the_standby_never_had() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (a, b) = pair(&scratch, "", "hanzo.retention.groups=billing").await;
+        commit(&a, "billing", ORDERS, 0).await;
+        b.stop(&[1]).await;
+        write(&a, "abcd").await;
+        delete_records(&a, 2).await;
+
+        b.start(&[1]).await;
+        switch(&a, &b).await;
+        assert_eq!(log_start(&b).await, 2);
+    });
+}
