@@ -27,6 +27,9 @@ pub const DIR: &str = "hanzo-undo";
 /// Read at once while batches are skipped. A batch that is larger costs one read.
 const SKIP_CHUNK_BYTES: usize = 64 * 1024;
 
+/// A batch's base offset, the base offset of its segment, and its position there.
+pub type BatchPosition = (Offset, Offset, u64);
+
 /// A log at the moment when its segments were linked.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Linked {
@@ -38,6 +41,8 @@ pub struct Linked {
     pub tombstone_horizon: Offset,
     /// Its leader epochs.
     pub epochs: Vec<EpochStart>,
+    /// The first batch that is kept. Reads begin there, because nothing repairs the deleted batches before it.
+    pub first_batch: Option<BatchPosition>,
 }
 
 /// Reads the links of one partition.
@@ -47,8 +52,9 @@ pub struct LinkedLog {
     dir: PathBuf,
     index: PartitionIndex,
     epochs: Vec<EpochStart>,
-    /// Where the last read ended: the offset, and the segment and the position of its batch.
-    cursor: Mutex<Option<(Offset, Offset, u64)>>,
+    first_batch: Option<BatchPosition>,
+    /// Where the last read ended.
+    cursor: Mutex<Option<BatchPosition>>,
 }
 
 impl LogReader {
@@ -65,19 +71,30 @@ impl LogReader {
             )
         };
         let wanted = segments.iter().filter(|segment| segment.base_offset < end && from.max(log_start) < end);
+        let first_batch = wanted.clone().next().filter(|first| first.base_offset < log_start).and_then(|first| {
+            let located = first.locate(log_start, first.size()).ok()??;
+            Some((located.header.base_offset.min(log_start), first.base_offset, located.position))
+        });
+
         // The newest first: a read that finds the first segment then knows that none is missing.
         let linked = wanted.rev().try_for_each(|segment| {
             let link = link_path(dir, index, segment.base_offset);
             self.disk.link(&segment.log_path(), &link).context("link", &link)
         });
-        (Linked { log_start, end, tombstone_horizon: self.tombstone_horizon(), epochs }, linked)
+        (Linked { log_start, end, tombstone_horizon: self.tombstone_horizon(), epochs, first_batch }, linked)
     }
 }
 
 impl LinkedLog {
     /// Does no I/O.
-    pub fn new(disk: Arc<dyn Disk>, dir: &Path, index: PartitionIndex, epochs: Vec<EpochStart>) -> LinkedLog {
-        LinkedLog { disk, dir: dir.to_owned(), index, epochs, cursor: Mutex::new(None) }
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        index: PartitionIndex,
+        epochs: Vec<EpochStart>,
+        first_batch: Option<BatchPosition>,
+    ) -> LinkedLog {
+        LinkedLog { disk, dir: dir.to_owned(), index, epochs, first_batch, cursor: Mutex::new(None) }
     }
 
     /// The leader epoch that wrote `offset`.
@@ -107,7 +124,8 @@ impl LinkedLog {
 
     fn read_segment(&self, path: &Path, base: Offset, offset: Offset, max_bytes: usize) -> io::Result<Vec<Batch>> {
         let mut cursor = self.cursor.lock();
-        let known = cursor.filter(|(next, segment, _)| *next <= offset && *segment == base);
+        let is_before = |(next, segment, _): &BatchPosition| *next <= offset && *segment == base;
+        let known = cursor.filter(is_before).or(self.first_batch.filter(is_before));
         let file = self.disk.open_readable(path)?;
         let size = file.len()?;
         let mut scanner = Scanner::new(Arc::clone(&file), known.map_or(0, |(.., at)| at), size, SKIP_CHUNK_BYTES);

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stream_log::EpochStart;
 use stream_log::disk::Disk;
-use stream_log::linked::{Linked, LinkedLog};
-use stream_types::{LeaderEpoch, Offset, TieredRange, Uuid, WallMillis};
+use stream_log::linked::{BatchPosition, Linked, LinkedLog};
+use stream_types::{LeaderEpoch, Offset, PartitionIndex, TieredRange, Uuid, WallMillis};
 
 use super::cut::LogCut;
 use super::manifest::{Entry, FormatError, PartitionId, decode, encode, read_uuid, write_uuid};
@@ -75,6 +75,9 @@ pub struct PendingUndo {
     pub undo: Undo,
     /// Of each partition.
     epochs: Vec<Vec<(LeaderEpoch, Offset)>>,
+    /// See [`Linked::first_batch`]. Without it a segment is read from its beginning.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    first_batches: Vec<(PartitionIndex, BatchPosition)>,
 }
 
 impl UndoCause {
@@ -91,7 +94,11 @@ impl UndoCause {
 impl PendingUndo {
     /// Without partitions so far.
     pub fn new(topic: TopicState, time: WallMillis, cause: UndoCause) -> PendingUndo {
-        PendingUndo { undo: Undo { topic, time, cause, partitions: Vec::new() }, epochs: Vec::new() }
+        PendingUndo {
+            undo: Undo { topic, time, cause, partitions: Vec::new() },
+            epochs: Vec::new(),
+            first_batches: Vec::new(),
+        }
     }
 
     /// Adds a partition whose segments are linked from the end of `tiered` on.
@@ -109,6 +116,7 @@ impl PendingUndo {
         let entry = Entry { tombstone_horizon, ..Entry::empty(id, leader_epoch, log_start.min(end), end) };
         self.undo.partitions.push(UndoPartition { entry, tiered, archived, end });
         self.epochs.push(linked.epochs.iter().map(|start| (start.epoch, start.start_offset)).collect());
+        self.first_batches.extend(linked.first_batch.map(|batch| (id.index, batch)));
     }
 
     /// The content of its file.
@@ -123,9 +131,11 @@ impl PendingUndo {
 
     /// Its logs, whose links are in `dir`.
     pub(super) fn logs(&self, disk: &Arc<dyn Disk>, dir: &Path) -> Vec<LogCut> {
+        let first_batches = BTreeMap::from_iter(self.first_batches.iter().copied());
         let log = |(UndoPartition { entry, tiered, .. }, epochs): (&UndoPartition, &Vec<(LeaderEpoch, Offset)>)| {
             let epochs = epochs.iter().map(|&(epoch, start_offset)| EpochStart { epoch, start_offset }).collect();
-            let links = LinkedLog::new(Arc::clone(disk), dir, entry.id.index, epochs);
+            let first_batch = first_batches.get(&entry.id.index).copied();
+            let links = LinkedLog::new(Arc::clone(disk), dir, entry.id.index, epochs, first_batch);
             LogCut::of_links(links, entry, tiered.map_or(Offset::ZERO, |range| range.end))
         };
         self.undo.partitions.iter().zip(&self.epochs).map(log).collect()

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use stream_client::OffsetSpec;
 use stream_codec::batch::BatchBuilder;
-use stream_embedded::{Cluster, Scratch, on_virtual_host, retry};
+use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host, retry};
 
-use crate::backup::CONTINUOUS;
+use crate::backup::{CONTINUOUS, set_store_down};
 use crate::repair::one_node;
 
 const LOG: &str = "orders-0";
@@ -94,5 +94,28 @@ fn a_lookup_by_time_gets_past_a_damaged_batch_that_was_deleted() {
             let list = async || cluster.client.list_offsets("orders", &[(0, OffsetSpec::At(0))]).await;
             assert_eq!(retry("the offset is listed", list).await[&0].offset, LOG_START);
         }
+    });
+}
+
+#[test]
+fn an_undo_gets_past_a_damaged_batch_that_was_deleted() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let settings = format!("{CONTINUOUS} {}", scratch.store("store"));
+        let (cluster, mut values) = purged(&settings, "index.interval.bytes=0").await;
+        cluster.back_up(&[1]).await;
+        damage_header(&cluster, 0);
+
+        set_store_down(&scratch, "store", true);
+        values.insert(cluster.produce("orders", 0, "last").await, "last".to_owned());
+        crate::undo::delete(&cluster).await;
+        eventually("the log is gone", async || cluster.segments(1, LOG).is_empty()).await;
+        cluster.lose_power(1).await;
+        set_store_down(&scratch, "store", false);
+        cluster.start(&[1]).await;
+
+        cluster.begin_restore("orders", "orders").await.expect("the topic can be restored");
+        cluster.wait_for_restore("orders").await;
+        assert_eq!(cluster.read("orders", 0).await, values);
     });
 }

@@ -13,7 +13,7 @@ use crate::repair::{Producer, one_node, write_segments};
 /// No backup is taken unless a change asks for one.
 const RARELY: &str = "hanzo.backup.interval.ms=3600000000";
 
-async fn delete(cluster: &Cluster) {
+pub(crate) async fn delete(cluster: &Cluster) {
     cluster.client.delete_topic("orders").await.expect("the topic exists");
 }
 
