@@ -71,9 +71,9 @@ impl Entry {
     pub(crate) fn next_sequence(&self, epoch: ProducerEpoch) -> Option<Sequence> {
         match self.last_batch() {
             _ if self.epoch == ProducerEpoch::NONE => None,
-            // A new epoch begins at 0, and so does an epoch that only a marker has announced.
             _ if epoch > self.epoch => Some(Sequence(0)),
-            None => Some(Sequence(0)),
+            // Only a marker tells this epoch. Its batches may have been deleted before this replica saw them.
+            None => None,
             Some(last) => Some(last.last_sequence.plus(1)),
         }
     }

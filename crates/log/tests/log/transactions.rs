@@ -286,3 +286,15 @@ fn an_abandoned_transaction_stays_aborted_until_its_marker_and_after_it() {
     assert_eq!((offsets(&log), log.reader().abandoned_transactions()), (vec![1, 2, 3], vec![]));
     assert_eq!(read_all(&log.reader(), Offset(0), 1000, ReadBound::LastStable).len(), 4);
 }
+
+#[test]
+fn a_producer_of_which_only_a_marker_is_left_continues_its_sequence() {
+    // As on a replica that has copied the log from behind the producer's batches.
+    let (_, _, mut log) = new_log(0, config());
+    end(&mut log, 7, true).expect("appends");
+
+    let version_2 = verified(&log.reader(), transactional(7, 0, 5, "k", None), true);
+    assert!(matches!(try_append(&mut log, version_2), Err(AppendError::OutOfOrderSequence { .. })));
+    let version_1 = verified(&log.reader(), transactional(7, 0, 5, "k", None), false);
+    assert_eq!(try_append(&mut log, version_1).expect("its epoch spans transactions"), 1);
+}
