@@ -4,6 +4,7 @@
 //! request, until the log has restarted.
 
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -57,6 +58,12 @@ impl RemoteStarts {
         let mut loading = self.loading.lock();
         if loading.len() < LOADS_MAX && loading.insert((partition.topic_id, partition.id.partition)) {
             drop(loading);
+
+            // If the leader has outrun the last restart, it would outrun another one at its oldest record too.
+            let was_outrun = position.fetch_offset > Offset::ZERO
+                && position.fetch_offset.get() == partition.last_remote_start.load(Ordering::Relaxed);
+            let window_start = window_start.filter(|_| !was_outrun);
+
             let (partition, loading) = (Arc::clone(partition), Arc::clone(&self.loading));
             // Fails only when the broker stops.
             let _ = loader.try_send(StartRequest { partition, position, log_start, window_start, loading });

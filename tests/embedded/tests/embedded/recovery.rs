@@ -2,14 +2,16 @@
 //! damaged backup alike.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use stream_client::Partition;
 use stream_codec::batch::{BatchBuilder, BatchIter, EPOCH_AT};
-use stream_embedded::{Cluster, Scratch, fetch_request, on_virtual_host, retry};
+use stream_embedded::{Cluster, Scratch, fetch_request, on_virtual_host, record, retry, within};
 use stream_log::disk::Disk;
 use stream_types::ErrorCode;
+use tokio::time::sleep;
 
-use crate::backup::CONTINUOUS;
+use crate::backup::{CONTINUOUS, TIERING};
 use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node, write_segments};
 
 const ALL: [i32; 3] = [1, 2, 3];
@@ -417,6 +419,35 @@ fn a_damaged_object_of_the_tail_costs_only_its_own_records() {
             harm_backup(&scratch, harm);
             values.retain(|_, value| value != MARKED);
             assert_eq!(Box::pin(bring_back(way, &cluster, &scratch)).await, values, "after {way:?} with {harm:?}");
+        }
+    });
+}
+
+#[test]
+fn a_deduplicating_follower_catches_up_with_a_leader_that_tiers_quickly() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let settings = format!("{TIERING} log.retention.check.interval.ms=100 {}", scratch.store("store"));
+        let config = "remote.storage.enable=true local.retention.bytes=1500 segment.ms=1 hanzo.dedup.id=key";
+        let cluster = crate::acks::with_orders(&settings, &[1, 2], config).await;
+        cluster.stop(&[2]).await;
+
+        let load = async {
+            for key in 0.. {
+                cluster.produce_batch("orders", 0, &record(Some(&key.to_string()), Some("value"))).await;
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let rejoin = async {
+            sleep(Duration::from_secs(6)).await;
+            // A restart of its log takes longer than the leader needs for a segment.
+            cluster.set_sync_latency(2, Duration::from_millis(20));
+            cluster.start(&[2]).await;
+            cluster.wait_for_partition("orders", 0, |state| state.isr.len() == 2).await;
+        };
+        tokio::select! {
+            () = load => unreachable!("the load has no end"),
+            () = within(Duration::from_secs(20), "the follower is in sync", rejoin) => {}
         }
     });
 }

@@ -1,6 +1,7 @@
 //! Restarts followers that are below their leader's local start, at the end of the newest remote segment.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_log::{LogError, LogState};
@@ -65,6 +66,7 @@ async fn restart(context: &Arc<Context>, request: &StartRequest, state: LogState
     let start = RemoteStart { position: request.position, log_start: request.log_start, state };
     let (context, partition) = (Arc::clone(context), Arc::clone(&request.partition));
     let work = move || {
+        partition.last_remote_start.store(start.state.offset.get(), Ordering::Relaxed);
         let restarted = partition.restart_tiered(context.clock.now(), &start, &context.log_dirs);
         match &restarted {
             Ok(true) => tracing::info!(

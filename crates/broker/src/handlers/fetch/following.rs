@@ -75,9 +75,13 @@ impl FetchPlan {
         for (fetch, data) in self.fetches.iter().zip(&mut pass.results) {
             let Ok(partition) = &fetch.partition else { continue };
             let samples = partition.samples_for(now, follower, fetch.offset());
+
+            // This follower restarts its log at the first sample, and can copy only what is still on this disk.
+            let must_restart = data.error_code == ErrorCode::OffsetMovedToTieredStorage.code();
+            let floor = partition.reader().filter(|_| must_restart).map_or(Offset::ZERO, |log| log.local_start());
             data.append_times = samples
                 .iter()
-                .map(|sample| AppendTime { offset: sample.offset.get(), age_ms: sample.age_ms })
+                .map(|sample| AppendTime { offset: sample.offset.max(floor).get(), age_ms: sample.age_ms })
                 .collect();
         }
     }

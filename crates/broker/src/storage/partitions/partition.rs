@@ -57,6 +57,8 @@ pub(crate) struct Partition {
     pub(super) route: AppendRoute,
     /// Whether the worker knows that there is something to be synced soon.
     syncs_soon: AtomicBool,
+    /// Where this follower last restarted its log behind tiered records, or 0.
+    pub(crate) last_remote_start: AtomicI64,
     /// From the leader's last Fetch response.
     leader_high_watermark: AtomicI64,
 }
@@ -103,6 +105,7 @@ impl Partition {
             is_follower_throttled: AtomicBool::new(is_follower_throttled),
             route: AppendRoute::default(),
             syncs_soon: AtomicBool::new(false),
+            last_remote_start: AtomicI64::new(0),
             leader_high_watermark: AtomicI64::new(0),
         }
     }
