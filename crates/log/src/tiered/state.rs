@@ -152,13 +152,21 @@ impl Log {
     pub fn restore_producers(&mut self, state: &LogState, now: WallMillis) -> Result<(), LogError> {
         self.check_online()?;
         let (segments, end) = (self.reader.view.read().segments.clone(), self.log_end());
+        if state.check(self.dir(), self.reader.log_start()).is_err() || state.producers.is_empty() {
+            return Ok(());
+        }
+
+        // Without its epoch checkpoint the log has nothing to compare, and no batch that could contradict the tier.
+        if state.offset == segments[0].base_offset && self.reader.epoch_of(state.offset.plus(-1)).is_none() {
+            self.restore_tiered_epochs(state)?;
+        }
         let last_epoch = state.epochs.last().map(|last| last.epoch);
         let is_usable = (segments[0].base_offset..=end).contains(&state.offset)
-            && last_epoch == self.reader.epoch_of(state.offset.plus(-1))
-            && check_snapshot(&state.producers);
+            && last_epoch == self.reader.epoch_of(state.offset.plus(-1));
         if !is_usable {
             return Ok(());
         }
+
         let dir = HeldDir::open(&**self.disk(), self.dir())?;
         self.discard_checkpoint()?;
         self.remove_snapshots()?;
@@ -173,6 +181,19 @@ impl Log {
         *self.reader.producers.lock() = producers;
         (self.lacks_tiered_producers, self.is_changed) = (false, true);
         Ok(())
+    }
+
+    /// Puts the state's epochs before those of the local batches, unless they are higher.
+    fn restore_tiered_epochs(&mut self, state: &LogState) -> Result<(), DiskError> {
+        let (log_start, first_local) = (self.reader.log_start(), self.reader.epochs().first().copied());
+        if state.epochs.last().zip(first_local).is_some_and(|(last, first)| last.epoch > first.epoch) {
+            return Ok(());
+        }
+
+        self.change_epochs(|epochs| {
+            state.epochs.iter().for_each(|start| epochs.insert(start.epoch, start.start_offset));
+            epochs.truncate_start(log_start);
+        })
     }
 
     /// Lets an empty log that is about to lead continue after the remote records, which it would otherwise contradict. Of their epochs
