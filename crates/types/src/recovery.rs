@@ -97,7 +97,10 @@ pub struct DirectoryClaim {
     pub id: Uuid,
     /// The epoch of the last broker process that used it, if that is recorded.
     pub broker_epoch: Option<i64>,
-    /// How that process ended.
+    /// The incarnation ids of later processes that ended before they could record their epoch, and so wrote no record.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_starts: Vec<Uuid>,
+    /// How the process with that epoch ended.
     pub shutdown: Shutdown,
     /// Whether its files are copies of those that the process wrote.
     pub is_copy: bool,

@@ -59,6 +59,11 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         disks: Some(claim),
         authenticates_clients: config.authenticates_clients(),
     };
+    if command.fenced {
+        let (log_dirs, incarnation_id) = (Arc::clone(&broker.log_dirs), broker.incarnation_id);
+        tokio::task::spawn_blocking(move || log_dirs.registering(incarnation_id)).await.map_err(NodeError::storage)?;
+    }
+
     match submit_registration(broker, &command).await {
         Ok(Reply::RegisterBroker(Err(refusal))) => {
             Err(NodeError::configuration(format!("the controller refused to register this broker: {refusal}")))

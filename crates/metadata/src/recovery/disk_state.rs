@@ -22,7 +22,9 @@ pub(crate) fn disk_state(directory: &DirectoryClaim, previous: Option<&BrokerReg
     if epoch != previous.epoch {
         // A directory that was offline has missed an epoch but no write. One that is ahead means that the metadata was restored.
         let went_back = epoch < previous.epoch && previous.log_dirs.contains(&directory.id);
-        return if went_back { DiskState::Stale } else { DiskState::Unverified };
+        // A process that crashed right after its registration has used up an epoch too.
+        let was_failed_start = !directory.is_copy && directory.failed_starts.contains(&previous.incarnation_id);
+        return if went_back && !was_failed_start { DiskState::Stale } else { DiskState::Unverified };
     }
     match (directory.shutdown, directory.is_copy) {
         (Shutdown::Clean, false) => DiskState::Current,

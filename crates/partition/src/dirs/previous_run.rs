@@ -2,6 +2,7 @@
 //!
 //! A clean shutdown leaves Kafka's mark with the broker epoch. For a crash there is the run marker, written after each registration:
 //! one line with a version (0), the broker epoch, whether every write was synced, the directory's file id, and its mount id.
+//! From before a registration until its marker is written, a second file lists the incarnation ids that have tried.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,6 +20,9 @@ use super::{LogDirs, OneDir};
 use crate::Replica;
 
 const RUN_MARKER: &str = "hanzo-broker-epoch";
+const STARTS: &str = "hanzo-broker-starts";
+/// So many incarnation ids fit into the file. A forgotten one only costs trust.
+const STARTS_MAX: usize = 100;
 const FILE_BYTES_MAX: usize = 4096;
 
 /// What the next process has to know about this one.
@@ -56,6 +60,8 @@ struct RunMarker {
 pub(super) struct PreviousRun {
     clean_epoch: Option<i64>,
     marker: Option<RunMarker>,
+    /// The newest first.
+    failed_starts: Vec<Uuid>,
     /// Whether the run marker on the disk is still that of the previous process.
     has_old_marker: AtomicBool,
     logs: BTreeMap<String, BTreeSet<PartitionIndex>>,
@@ -80,7 +86,15 @@ impl PreviousRun {
         }
         let clean_epoch = text(CLEAN_SHUTDOWN).and_then(|text| parse_clean_epoch(&text));
         let marker = text(RUN_MARKER).and_then(|text| parse_marker(&text));
-        PreviousRun { clean_epoch, marker, has_old_marker: AtomicBool::new(marker.is_some()), logs, removed_logs }
+        let failed_starts = text(STARTS).unwrap_or_default().lines().filter_map(|line| line.parse().ok()).collect();
+        PreviousRun {
+            clean_epoch,
+            marker,
+            failed_starts,
+            has_old_marker: AtomicBool::new(marker.is_some()),
+            logs,
+            removed_logs,
+        }
     }
 }
 
@@ -101,6 +115,7 @@ impl LogDirs {
             DirectoryClaim {
                 id: dir.held.id,
                 broker_epoch: clean_epoch.or(marker.map(|marker| marker.broker_epoch)),
+                failed_starts: dir.previous.failed_starts.clone(),
                 shutdown,
                 is_copy: marker.is_some_and(|marker| marker.file_id != run.file_id(index)),
                 logs: logs.clone(),
@@ -111,6 +126,17 @@ impl LogDirs {
         let is_clean = self.dirs.iter().all(|dir| dir.clean) && !has_missing_directories;
         let is_whole = removed_logs.is_empty() && (is_clean || (0..self.dirs.len()).all(has_cache));
         DiskClaim { directories: directories.collect(), has_missing_directories, removed_logs, is_whole }
+    }
+
+    /// Records that this process is about to register. If it crashed before [`LogDirs::registered`], its directories
+    /// would otherwise be an epoch behind, like those of a backup.
+    pub fn registering(&self, incarnation_id: Uuid) {
+        for dir in self.dirs.iter().filter(|dir| dir.previous.marker.is_some()) {
+            let ids = std::iter::once(&incarnation_id).chain(&dir.previous.failed_starts).take(STARTS_MAX);
+            let text: String = ids.map(|id| format!("{id}\n")).collect();
+            // Without the file the next process is only trusted less.
+            let _ = self.disk.replace(&dir.held.path.join(STARTS), text.as_bytes());
+        }
     }
 
     /// Writes the run markers, once the controller has processed the claim. Without a marker the next process is only trusted less.
@@ -124,6 +150,7 @@ impl LogDirs {
                 // The old marker would make a full disk look like a backup.
                 let _ = remove_auxiliary(&*self.disk, &path);
             }
+            let _ = remove_auxiliary(&*self.disk, &dir.held.path.join(STARTS));
         }
     }
 

@@ -320,10 +320,13 @@ fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
             found.is_ok_and(|found| found[&0].offset == 1)
         })
         .await;
-        cluster.stop(&[1]).await;
-        crate::recovery::remove_files(&cluster, 1, ".snapshot");
-        cluster.start(&[1]).await;
-        assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "the retry is stored twice");
+
+        for lost in [&[".snapshot"][..], &[".snapshot", "leader-epoch-checkpoint"]] {
+            cluster.stop(&[1]).await;
+            lost.iter().for_each(|suffix| crate::recovery::remove_files(&cluster, 1, suffix));
+            cluster.start(&[1]).await;
+            assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "the retry is stored twice: {lost:?}");
+        }
     });
 }
 
@@ -357,5 +360,28 @@ fn a_stop_is_clean_if_a_sync_ends_while_the_worker_has_the_log() {
             stop.await;
             cluster.wait_for_line("INFO stopped").await;
         }
+    });
+}
+
+#[test]
+fn crashes_right_after_the_registration_are_not_taken_for_a_lost_disk() {
+    on_virtual_host(async || {
+        let cluster = crate::acks::with_orders("", &[1], "").await;
+        cluster.kill(&[1]).await;
+
+        for _ in 0..2 {
+            let pause = cluster.pause_disk(1, |operation, path, _| {
+                let is_read = matches!(operation, Operation::Open | Operation::Read);
+                !is_read && path.to_string_lossy().contains("hanzo-broker-epoch")
+            });
+            tokio::select! {
+                () = cluster.start(&[1]) => panic!("it is ready without its run marker"),
+                () = pause.reached() => cluster.lose_power(1).await,
+            }
+        }
+
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.produce("orders", 0, "second").await, 1);
+        assert_eq!(cluster.logged("no complete replica"), Vec::<String>::new());
     });
 }

@@ -58,8 +58,14 @@ impl Brokers {
 
     fn start(&mut self, id: i32, shutdown: Shutdown, damage: impl FnOnce(&mut DirectoryClaim)) {
         let logs = [("orders".to_owned(), [PartitionIndex(0)].into())].into();
-        let mut directory =
-            DirectoryClaim { id: DISK, broker_epoch: Some(self.epoch(id)), shutdown, is_copy: false, logs };
+        let mut directory = DirectoryClaim {
+            id: DISK,
+            broker_epoch: Some(self.epoch(id)),
+            failed_starts: Vec::new(),
+            shutdown,
+            is_copy: false,
+            logs,
+        };
         damage(&mut directory);
         self.starts += 1;
         let (name, host) = ("PLAINTEXT".to_owned(), "localhost".to_owned());
