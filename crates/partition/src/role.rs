@@ -306,15 +306,17 @@ impl<Token> Replica<Token> {
         self.state.lock().assignment == *assignment
     }
 
-    /// Whether this is an in-sync follower that `min.insync.replicas` may need to commit the marker of an open transaction. Followers
-    /// cannot count on each other: they may all leave at the same time.
+    /// Whether this is a follower that `min.insync.replicas` may need to commit the marker of an open transaction.
+    /// In-sync followers cannot count on each other: they may all leave at the same time.
     pub fn is_needed_for_markers(&self) -> bool {
         if !self.is_following() || !self.reader().is_some_and(|reader| reader.has_unstable_transaction()) {
             return false;
         }
 
         let state = self.state.lock();
-        state.min_insync_replicas > 1 && state.replica_config.is_some_and(|config| state.is_in_sync(config.node))
+        let is_in_sync = state.replica_config.is_some_and(|config| state.is_in_sync(config.node));
+        let must_rejoin = state.assignment.isr.len() < state.min_insync_replicas;
+        state.min_insync_replicas > 1 && (is_in_sync || must_rejoin)
     }
 
     /// Whether this broker leads, and the partition would be under min ISR without it.

@@ -329,7 +329,7 @@ impl Cluster {
     }
 
     /// The node's file systems report this much free space from now on, also after a restart. No write fails because of it.
-    pub(crate) fn set_free_bytes(&self, node: i32, bytes: u64) {
+    pub fn set_free_bytes(&self, node: i32, bytes: u64) {
         self.note(format_args!("the disk of {node} has {bytes} bytes free"));
         self.machine(node, |machine| machine.host.gate.set_free_bytes(bytes));
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_client::{ClientError, ConfigResource, LostOffsets, OffsetSpec, Target};
+use stream_client::{ClientError, ConfigResource, LostOffsets, OffsetSpec};
 use stream_codec::batch::BatchBuilder;
 use stream_embedded::{
     Cluster, Operation, Scratch, eventually, fetch_request, on_both_hosts, on_virtual_host, produce_request, record,
@@ -458,7 +458,8 @@ impl<'a> Producer<'a> {
         let (producer_id, producer_epoch) = (self.id.get(), self.epoch.get());
         let request = EndTxnRequest { transactional_id: self.name.into(), producer_id, producer_epoch, committed };
         let response = retry("the transaction ends", async || {
-            let response = self.cluster.client.call(Target::Node(1), &request).await?;
+            let coordinator = self.cluster.transaction_coordinator(self.name).await?;
+            let response = self.cluster.client.call(coordinator, &request).await?;
             ClientError::check("EndTxn", response.error_code, None).map(|()| response)
         })
         .await;

@@ -204,3 +204,19 @@ fn event_ids_are_loaded_once_their_segment_is_readable_again() {
         assert_eq!(Vec::from_iter(cluster.read("orders", 0).await.into_values()), ["first"; 3]);
     });
 }
+
+#[test]
+fn a_follower_with_a_full_disk_rejoins_the_isr_for_the_marker_of_an_open_transaction() {
+    on_virtual_host(async || {
+        let cluster = with_orders("hanzo.disk.reserve.bytes=16777216", &[1, 2], "min.insync.replicas=2").await;
+        let mut producer = crate::repair::Producer::new(&cluster, "writer").await;
+        producer.begin("second").await;
+
+        cluster.stop(&[2]).await;
+        cluster.set_free_bytes(2, 12 << 20);
+        cluster.start(&[2]).await;
+
+        producer.end(true, 2).await;
+        assert_eq!(Vec::from_iter(cluster.read("orders", 0).await.into_values()), ["first", "second"]);
+    });
+}
