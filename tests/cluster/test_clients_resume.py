@@ -112,6 +112,12 @@ def test_transactions_follow_each_other_and_a_refused_one(node):
     producer = producer_of(node.bootstrap, {"transactional.id": "payer"})
     producer.init_transactions(SECONDS)
 
+    # The partition then has only this producer's marker, so it knows no sequence that could be skipped.
+    producer.begin_transaction()
+    assert send(producer, topic, b"no number") == KafkaError.INVALID_RECORD
+    producer.abort_transaction(SECONDS)
+    commit_transaction(producer, topic, b"0")
+
     for target in (topic, "_schemas"):
         producer.begin_transaction()
         assert send(producer, target, b"no number") == KafkaError.INVALID_RECORD
@@ -125,7 +131,7 @@ def test_transactions_follow_each_other_and_a_refused_one(node):
     producer.abort_transaction(SECONDS)
 
     # Each begins while the markers of the last one are written.
-    for number in range(20):
+    for number in range(1, 20):
         commit_transaction(producer, topic, b"%d" % number)
     assert committed_values(node, topic) == [str(number) for number in range(20)]
 
