@@ -27,16 +27,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
     if !config.roles.broker {
         return Ok(None);
     }
-    let endpoints = config
-        .advertised_listeners
-        .iter()
-        .map(|listener| Endpoint {
-            name: listener.name.clone(),
-            host: listener.endpoint.host.clone(),
-            port: listener.endpoint.port,
-            security_protocol: listener.protocol,
-        })
-        .collect();
+
     let identities: Vec<_> =
         data_dir.paths().iter().map(|dir| broker.host.dir_identity(dir, &dir.join(LOCK))).collect();
     let run = RunFacts {
@@ -49,7 +40,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         broker_id: config.node_id,
         cluster_id: data_dir.cluster_id.clone(),
         incarnation_id: broker.incarnation_id,
-        endpoints,
+        endpoints: advertised_endpoints(broker),
         rack: config.rack.clone(),
         features: features::supported(),
         log_dirs: data_dir.directory_ids(),
@@ -97,6 +88,16 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         )),
         Err(error) => Err(NodeError::storage(format!("the controller did not register this broker: {error}"))),
     }
+}
+
+fn advertised_endpoints(broker: &Broker) -> Vec<Endpoint> {
+    let endpoints = broker.config.advertised_listeners.iter().map(|listener| Endpoint {
+        name: listener.name.clone(),
+        host: listener.endpoint.host.clone(),
+        port: listener.endpoint.port,
+        security_protocol: listener.protocol,
+    });
+    endpoints.collect()
 }
 
 /// Only now does the image have every leader epoch that this broker can have written in.
