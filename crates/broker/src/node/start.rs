@@ -157,7 +157,7 @@ fn assemble(
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
-    let share_state = ShareState::start(shared(), Arc::clone(&groups));
+    let share_state = ShareState::start(shared(), Arc::clone(&groups), Arc::clone(&group_metadata));
     let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));
     let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory, disk));
     let schemas = Arc::new(Schemas::new(shared()));

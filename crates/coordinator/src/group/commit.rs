@@ -70,7 +70,8 @@ impl<Token> Groups<Token> {
         }
         let expire_timestamp = expire_timestamp(now.wall, commit.retention_time_ms);
         for (topic, partition) in accepted {
-            let committed = committed_offset(now.wall, expire_timestamp, topic, partition);
+            let timestamp = self.commit_timestamp(now, topic.topic_id, partition.partition);
+            let committed = committed_offset(timestamp, expire_timestamp, topic, partition);
             let (group, name) = (&commit.group_id, &topic.name);
             let Some(guard) = &commit.transaction else {
                 step.records.push(self.offsets.propose(group, name, partition.partition, Some(committed)));
@@ -139,7 +140,7 @@ fn expire_timestamp(now: WallMillis, retention_time_ms: i64) -> Option<WallMilli
 }
 
 fn committed_offset(
-    now: WallMillis,
+    commit_timestamp: WallMillis,
     expire_timestamp: Option<WallMillis>,
     topic: &CommitTopic,
     partition: &CommitPartition,
@@ -153,7 +154,7 @@ fn committed_offset(
         offset: partition.offset,
         leader_epoch,
         metadata: partition.metadata.as_ref().map(Str::detached).unwrap_or_default(),
-        commit_timestamp: now,
+        commit_timestamp,
         expire_timestamp,
         topic_id,
         is_copied: false,

@@ -10,7 +10,7 @@ use stream_types::{LeaderEpoch, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::Groups;
 use super::offsets::CommittedOffset;
-use crate::Step;
+use crate::{ClusterMetadata, Step};
 
 /// A partition whose leader was elected with a shorter log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,7 +37,24 @@ impl TruncatedLog {
     }
 }
 
+/// The timestamp for a position that is stored now. It is later than the partition's last loss, also if the controller's
+/// clock was ahead then, so that the loss does not move the position back.
+pub(crate) fn timestamp_after_loss(
+    metadata: Option<&dyn ClusterMetadata>,
+    now: WallMillis,
+    topic_id: Uuid,
+    partition: PartitionIndex,
+) -> WallMillis {
+    let loss = metadata.and_then(|metadata| metadata.last_loss(topic_id, partition));
+    loss.map_or(now, |loss| now.max(WallMillis(loss.0.saturating_add(1))))
+}
+
 impl<Token> Groups<Token> {
+    /// The timestamp for an offset that is committed now.
+    pub(super) fn commit_timestamp(&self, now: Now, topic_id: Uuid, partition: PartitionIndex) -> WallMillis {
+        timestamp_after_loss(self.consumer.metadata.as_deref(), now.wall, topic_id, partition)
+    }
+
     pub(super) fn logs_truncated(&mut self, now: Now, logs: &[TruncatedLog], token: Token, step: &mut Step<Token>) {
         let logs: BTreeMap<_, _> = logs.iter().map(|log| ((&*log.topic, log.partition), log)).collect();
         let target = |topic: &Str, partition, committed: &CommittedOffset| {

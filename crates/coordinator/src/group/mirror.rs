@@ -65,7 +65,7 @@ impl<Token> Groups<Token> {
                 offset: new.offset,
                 leader_epoch: LeaderEpoch::NONE,
                 metadata: Str::from(&new.metadata),
-                commit_timestamp: now.wall,
+                commit_timestamp: self.commit_timestamp(now, scope.topics[&id.topic], id.partition),
                 expire_timestamp: None,
                 topic_id: scope.topics[&id.topic],
                 is_copied: true,

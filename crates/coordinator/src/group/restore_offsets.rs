@@ -29,7 +29,7 @@ impl<Token> Groups<Token> {
                 offset: new.offset,
                 leader_epoch: LeaderEpoch::NONE,
                 metadata: Str::from(&new.metadata),
-                commit_timestamp: now.wall,
+                commit_timestamp: self.commit_timestamp(now, topic_id, id.partition),
                 expire_timestamp: None,
                 topic_id,
                 is_copied: false,

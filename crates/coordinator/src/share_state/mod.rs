@@ -21,7 +21,7 @@ use bytes::Bytes;
 use stream_types::share::{DeliveryState, ShareKey, StateOperation, StateResult, StoredState, Truncation};
 use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
-use crate::{CoordinatorError, Machine, Step};
+use crate::{ClusterMetadata, CoordinatorError, Machine, Step};
 
 pub use ranges::apply;
 
@@ -60,6 +60,7 @@ pub struct ShareStates<Token> {
     log_end: Offset,
     updates_per_snapshot: u32,
     record_bytes_max: usize,
+    metadata: Option<Arc<dyn ClusterMetadata>>,
     token: PhantomData<fn(Token)>,
 }
 
@@ -82,8 +83,16 @@ impl<Token> ShareStates<Token> {
             log_end: Offset::ZERO,
             updates_per_snapshot,
             record_bytes_max: usize::MAX,
+            metadata: None,
             token: PhantomData,
         }
+    }
+
+    /// Gives the machine its view of the cluster. One that only replays a log needs none.
+    #[must_use]
+    pub fn with_metadata(mut self, metadata: Arc<dyn ClusterMetadata>) -> Self {
+        self.metadata = Some(metadata);
+        self
     }
 
     /// The share partitions with a record whose dead letter may not be written yet.

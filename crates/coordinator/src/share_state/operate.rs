@@ -5,6 +5,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset, WallMillis, limits};
 
 use super::{Entry, ShareStates, ranges, record};
 use crate::CoordinatorRecord;
+use crate::group::logs_truncated::timestamp_after_loss;
 
 /// What a range takes in a record.
 const RANGE_BYTES: usize = 20;
@@ -42,7 +43,8 @@ impl<Token> ShareStates<Token> {
                 let start_offset = start_offset.max(Offset::NONE);
                 let state =
                     StoredState { state_epoch, leader_epoch: LeaderEpoch::NONE, start_offset, ranges: Vec::new() };
-                records.push(record::first_snapshot(now, key, &state, entry));
+                let created = timestamp_after_loss(self.metadata.as_deref(), now, key.topic_id, key.partition);
+                records.push(record::first_snapshot(created, key, &state, entry));
             }
             (StateOperation::Read { leader_epoch, truncation }, Some(entry)) => {
                 if leader_epoch < entry.state.leader_epoch {

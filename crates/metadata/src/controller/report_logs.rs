@@ -232,7 +232,7 @@ impl Controller {
             let tiered = self.image.tiered(topic.id, index).filter(|range| is_wiped && range.start < range.end);
             let (leader_epoch, end_offset) =
                 (after.leader_epoch, tiered.map_or(position.end_offset, |range| range.end));
-            let loss = RecordLoss { leader_epoch, end_offset, timestamp: now.wall };
+            let loss = RecordLoss::after(partition.recovery.loss, leader_epoch, end_offset, now.wall);
             after.recovery.loss = Some(loss);
             after.recovery.archive_gap = self.image.archive_gap_after(topic, index, loss);
             // A lost disk whose backup has no records restarts at its last offset. No deletion has put the log start there.

@@ -68,6 +68,20 @@ pub struct RecordLoss {
     pub timestamp: WallMillis,
 }
 
+impl RecordLoss {
+    /// A new loss. Coordinators date commits just after the `previous` one if its timestamp is in the future. This loss
+    /// is not earlier than those, or it would not move them back.
+    pub(crate) fn after(
+        previous: Option<RecordLoss>,
+        leader_epoch: LeaderEpoch,
+        end_offset: Offset,
+        now: WallMillis,
+    ) -> RecordLoss {
+        let timestamp = previous.map_or(now, |previous| now.max(WallMillis(previous.timestamp.0.saturating_add(1))));
+        RecordLoss { leader_epoch, end_offset, timestamp }
+    }
+}
+
 impl ReplicaEvidence {
     /// An earlier loss may not have reached the replica yet, so the lower offset counts.
     pub(crate) fn accept_loss(&mut self, loss: AcceptedLoss) {

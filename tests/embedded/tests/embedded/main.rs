@@ -14,6 +14,7 @@ mod idle_partitions;
 mod kafka_parity;
 mod ledger;
 mod limited_retries;
+mod loss_clock;
 mod migration;
 mod new_topics;
 #[cfg(all(feature = "planted", target_env = "gnu"))]

@@ -1,4 +1,4 @@
-//! The cluster's metadata as consumer groups see it.
+//! The cluster's metadata as the group and share coordinators see it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use stream_coordinator::share::ShareSettings;
 use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
 use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config, effective_membership_config};
 use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage, features};
-use stream_types::{Uuid, WallMillis};
+use stream_types::{PartitionIndex, Uuid, WallMillis};
 
 use super::streams_settings::AllStreamsSettings;
 use crate::net::{Memory, MemoryPool};
@@ -21,7 +21,7 @@ use crate::net::{Memory, MemoryPool};
 const STREAMS_MEMORY_DIVISOR: usize = 16;
 const ASSIGNORS: &str = "group.consumer.assignors";
 
-/// Shared by all shards of the group coordinator.
+/// Shared by all their shards.
 #[derive(Debug)]
 pub(crate) struct GroupMetadata {
     snapshot: ArcSwap<Snapshot>,
@@ -107,6 +107,12 @@ impl ClusterMetadata for GroupMetadata {
         let snapshot = self.snapshot.load();
         let mirror = snapshot.image.mirror(snapshot.image.topic(topic)?.id)?;
         if mirror.state.is_mirror() { Some(WallMillis(i64::MAX)) } else { mirror.promoted_at }
+    }
+
+    fn last_loss(&self, topic_id: Uuid, partition: PartitionIndex) -> Option<WallMillis> {
+        let snapshot = self.snapshot.load();
+        let loss = snapshot.image.topics().by_id(topic_id)?.partition(partition)?.recovery.loss?;
+        Some(loss.timestamp)
     }
 
     fn version(&self) -> u64 {

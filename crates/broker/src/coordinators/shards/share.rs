@@ -1,5 +1,6 @@
 //! The share coordinator, and the commands to share groups. `crate::coordinators::share_state` connects the two.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
@@ -11,7 +12,7 @@ use stream_types::ErrorCode;
 use stream_types::share::{ShareKey, StateOperation, StateResult};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Coordinator, GroupCoordinator, Kind, ReplyTo, SHARE_STATE_TOPIC};
+use super::{Coordinator, GroupCoordinator, GroupMetadata, Kind, ReplyTo, SHARE_STATE_TOPIC};
 use crate::clock::Clock;
 
 /// A change waits this often and this long for the one before it. After that its client retries.
@@ -45,8 +46,9 @@ impl Kind for ShareKind {
 
 impl ShareCoordinator {
     /// Starts one owner, so that the writes of one request reach the log together.
-    pub(crate) fn start(clock: Clock, updates_per_snapshot: u32) -> ShareCoordinator {
-        Coordinator::with_owners(clock, 1, move || ShareStates::new(updates_per_snapshot))
+    pub(crate) fn start(clock: Clock, updates_per_snapshot: u32, metadata: Arc<GroupMetadata>) -> ShareCoordinator {
+        let new_machine = move || ShareStates::new(updates_per_snapshot).with_metadata(metadata.clone());
+        Coordinator::with_owners(clock, 1, new_machine)
     }
 
     /// Submits all operations at the call. The future has their committed results, in their order: COORDINATOR_NOT_AVAILABLE for those

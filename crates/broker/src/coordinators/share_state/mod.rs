@@ -20,7 +20,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::Semaphore;
 
 use crate::context::Context;
-use crate::coordinators::shards::{GroupCoordinator, ShareCoordinator};
+use crate::coordinators::shards::{GroupCoordinator, GroupMetadata, ShareCoordinator};
 
 pub(crate) use archiving::ArchivingNotice;
 pub(crate) use jobs::ResetNotice;
@@ -44,8 +44,13 @@ pub(crate) struct ShareState {
 
 impl ShareState {
     /// Starts the coordinator, and serves the group coordinator's requests from now on.
-    pub(crate) fn start(context: Arc<Context>, groups: Arc<GroupCoordinator>) -> Arc<ShareState> {
-        let coordinator = ShareCoordinator::start(context.clock, context.config.share_state.updates_per_snapshot);
+    pub(crate) fn start(
+        context: Arc<Context>,
+        groups: Arc<GroupCoordinator>,
+        metadata: Arc<GroupMetadata>,
+    ) -> Arc<ShareState> {
+        let updates_per_snapshot = context.config.share_state.updates_per_snapshot;
+        let coordinator = ShareCoordinator::start(context.clock, updates_per_snapshot, metadata);
         let state = Arc::new(ShareState {
             context,
             coordinator,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_types::{Uuid, WallMillis};
+use stream_types::{PartitionIndex, Uuid, WallMillis};
 
 use crate::Assignor;
 use crate::group::streams::{MemoryCharge, StreamsSettings};
@@ -28,6 +28,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
 
     /// When a mirror topic was promoted; the end of time while it is a mirror.
     fn mirrored_until(&self, _topic: &str) -> Option<WallMillis> {
+        None
+    }
+
+    /// When the partition last lost records, by the controller's clock.
+    fn last_loss(&self, _topic_id: Uuid, _partition: PartitionIndex) -> Option<WallMillis> {
         None
     }
 
