@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -14,7 +15,7 @@ use super::isolate::{staged_name, write_indexes};
 use super::room::Room;
 use crate::damage::SegmentFile;
 use crate::delete::Cause;
-use crate::disk::DiskFile;
+use crate::disk::{Disk, DiskFile};
 use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError, ReadError};
 use crate::held_dir::HeldDir;
@@ -279,9 +280,8 @@ impl Log {
         assert!(offsets.start >= fill.floor, "a fill begins behind the segment before it");
         assert!(offsets.end <= fill.bounds.end, "a fill ends within the offsets that it replaces");
         let path = name::path(self.dir(), offsets.start, name::LOG);
-        if fill.unreadable.is_none() && !fill.is_returned && disk.file_len(&path).is_ok_and(|bytes| bytes > 0) {
-            let error = io::Error::other("the file has appeared since the log was opened: restart the broker");
-            return Err(DiskError::new("replace", &path, error).into());
+        if fill.unreadable.is_none() && !fill.is_returned {
+            check_still_empty(&*disk, &path)?;
         }
         fill.sync()?;
         self.release_journal(offsets.start)?;
@@ -331,6 +331,7 @@ impl Log {
             return Ok(());
         }
         assert_eq!(first.size(), 0, "a fill overlaps no stored batch");
+        check_still_empty(&**self.disk(), &first.log_path())?;
 
         // Durable first, or a crash could leave two segments that overlap.
         let deletion = Cause::LogStart { start: self.reader.log_start() }.permit(base..base, self.dir())?;
@@ -354,6 +355,15 @@ impl Log {
         }
         HeldDir::open(&**self.disk(), self.dir())?.replace(name::EPOCH_CHECKPOINT, text.as_bytes())
     }
+}
+
+/// Refuses to replace a segment file that has content by now, as after an operator has put it back.
+fn check_still_empty(disk: &dyn Disk, path: &Path) -> Result<(), DiskError> {
+    if disk.file_len(path).is_ok_and(|bytes| bytes > 0) {
+        let error = io::Error::other("the file has appeared since the log was opened: restart the broker");
+        return Err(DiskError::new("replace", path, error));
+    }
+    Ok(())
 }
 
 /// What is left of a hole when `filled` has its batches.
