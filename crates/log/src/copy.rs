@@ -155,6 +155,10 @@ impl LogCopy {
                 self.write(file.name, file.get().to_string().as_bytes())?;
             }
         }
+        let last_gap_end = crate::gaps::last_gap_end(&**log.disk(), log.dir())?;
+        if last_gap_end > Offset::ZERO {
+            self.write(name::LAST_GAP, last_gap_end.to_string().as_bytes())?;
+        }
         let holes = log.reader.view.read().holes_file().to_text();
         if !holes.is_empty() {
             self.write(name::HOLES, holes.as_bytes())?;

@@ -3,17 +3,21 @@
 //! The segments that this broker writes begin where the previous one ends, on followers and after compaction too. Apache Kafka's
 //! cleaner drops the last batches of a segment, and its recovery point checkpoint may be a minute old. It syncs what it has cleaned, so
 //! a gap is harmless below the cleaner checkpoint, and below the files of a cleaning that was killed before it wrote that checkpoint.
+//!
+//! Within a segment, a gap before the log's last batch looks like a damaged base offset, which no checksum covers. A mirror, a restore
+//! and their followers copy such gaps, so an uncompacted log records them first.
 
 use std::path::Path;
 
 use stream_types::Offset;
 
+use crate::append::Group;
 use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::{Log, Recovery};
 use crate::name;
-use crate::offset_file::OffsetFile;
+use crate::offset_file::{self, OffsetFile};
 
 /// Stores how far an interrupted cleaning had come. Recovery is about to remove the files that prove it, and may have to run again.
 /// Returns the offset up to which gaps are harmless.
@@ -46,7 +50,36 @@ fn cleaned_end(names: &[String]) -> Offset {
     logs(name::CLEANED).chain(after_replaced).max().unwrap_or(Offset::ZERO)
 }
 
+/// Up to this base offset, a batch of the log in `dir` may follow a gap. A damaged file vouches for none.
+pub(crate) fn last_gap_end(disk: &dyn Disk, dir: &Path) -> Result<Offset, LogError> {
+    let file = OffsetFile::new(name::LAST_GAP);
+    match file.load(disk, dir) {
+        Err(error) if !error.is_damage() => Err(error),
+        _ => Ok(file.get()),
+    }
+}
+
 impl Log {
+    /// Records the last gap before a batch of `group`, durably. Call it before the group is written.
+    pub(crate) fn record_last_gap(&self, group: &Group) -> Result<(), DiskError> {
+        // Recovery expects gaps there, and each would cost two fsyncs.
+        if self.config.compact {
+            return Ok(());
+        }
+
+        let mut previous_end = self.log_end();
+        let mut gap_end = None;
+        for placed in &group.batches {
+            if placed.header.base_offset > previous_end {
+                gap_end = Some(placed.header.base_offset);
+            }
+            previous_end = placed.header.next_offset();
+        }
+
+        let Some(gap_end) = gap_end else { return Ok(()) };
+        HeldDir::open(&**self.disk(), self.dir())?.replace(name::LAST_GAP, &offset_file::content(gap_end))
+    }
+
     /// Lets the next segment begin at `base_offset`, beyond the log's end: a gap of more than 31 bits fits into no segment.
     pub(crate) fn allow_gap_before(&mut self, base_offset: Offset) -> Result<(), DiskError> {
         let unsynced: Vec<_> = {

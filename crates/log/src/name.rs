@@ -38,6 +38,8 @@ pub(crate) const MOVES: &str = "hanzo-moves";
 pub(crate) const TOMBSTONE_HORIZON: &str = "hanzo-tombstone-horizon";
 /// Gaps between segments up to this offset are left by compaction, though no checkpoint says so.
 pub(crate) const COMPACTED_END: &str = "hanzo-compacted-end";
+/// The base offset of the last batch that was copied behind a gap; see `gaps.rs`.
+pub(crate) const LAST_GAP: &str = "hanzo-last-gap";
 /// The offsets that damage has taken; see `repair/holes.rs`.
 pub(crate) const HOLES: &str = "hanzo-holes";
 /// The log starts before its first segment; see `tiered/start_file.rs`.

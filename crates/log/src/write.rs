@@ -64,6 +64,8 @@ impl Log {
         }
 
         if let Some(records) = &group.replicated {
+            self.record_last_gap(group).map_err(|error| self.write_failed(error))?;
+
             // A read finds empty control batches only where it verifies.
             let is_trusted = !group.batches.iter().any(|placed| placed.header.is_empty_control());
             self.write(&[Piece { head: records.clone(), body: Bytes::new() }], is_trusted)?;

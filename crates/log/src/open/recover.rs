@@ -21,6 +21,7 @@ use crate::damage::{Diagnosis, SegmentFile};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
+use crate::gaps;
 use crate::log::{Active, Recovery};
 use crate::name;
 use crate::repair::Hole;
@@ -132,7 +133,7 @@ impl Opening<'_> {
                     }
                     jump = (header.base_offset > next_offset).then_some(position);
                     let is_last = index + 1 == self.segments.len() && position + header.size() as u64 == segment.size();
-                    if is_last && jump.is_some() && !self.may_end_after_gap(&header, next_offset) {
+                    if is_last && jump.is_some() && !self.may_end_after_gap(&header, next_offset)? {
                         break Some(WRONG_OFFSET.to_owned());
                     }
                     active.index(&header, position, self.config.index_interval_bytes);
@@ -165,10 +166,19 @@ impl Opening<'_> {
     }
 
     /// Whether the log's last batch may begin after `previous_end`. No later batch would reveal a base offset that is too high.
-    fn may_end_after_gap(&self, last: &BatchHeader, previous_end: Offset) -> bool {
+    fn may_end_after_gap(&self, last: &BatchHeader, previous_end: Offset) -> Result<bool, LogError> {
         let point = self.recovery.recovery_point;
+        if self.recovery.extent.is_none() || last.next_offset() <= point {
+            return Ok(true);
+        }
+
+        // The log once ended at the recovery point, so no gap can span that.
+        if previous_end < point {
+            return Ok(false);
+        }
+
         let was_compacted = self.config.compact || last.base_offset <= self.compacted_end;
-        self.recovery.extent.is_none() || last.next_offset() <= point || (previous_end >= point && was_compacted)
+        Ok(was_compacted || last.base_offset <= gaps::last_gap_end(&**self.disk, self.dir)?)
     }
 
     /// A damaged epoch that is too high would hide all later ones. A Fetch reports the batch.

@@ -17,6 +17,7 @@ mod limited_retries;
 mod loss_clock;
 mod migration;
 mod new_topics;
+mod offset_gaps;
 #[cfg(all(feature = "planted", target_env = "gnu"))]
 mod planted;
 mod purged_start;
