@@ -102,7 +102,7 @@ impl Opening<'_> {
                 break;
             }
         }
-        let verified_end = self.recovery.extent.map_or(name::OFFSET_MAX, |extent| extent.end.max(first_base));
+        let verified_end = self.recovery.extent.map(|extent| extent.end.max(first_base));
         let walked = std::mem::take(&mut self.walked_epochs);
         self.unconfirmed_epoch = walked.merge_into(&mut self.epochs, verified_end, &self.listed.holes);
         // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.

@@ -51,15 +51,18 @@ impl WalkedEpochs {
         }
     }
 
-    /// Completes the file's epochs. The extent covers those that begin below `verified_end`.
+    /// Completes the file's epochs. The extent covers those that begin below `verified_end`. Without an extent, as after
+    /// a full disk, the file is believed, and no batch is verified.
     pub(super) fn merge_into(
         self,
         epochs: &mut Epochs,
-        verified_end: Offset,
+        verified_end: Option<Offset>,
         holes: &[Hole],
     ) -> Option<UnconfirmedEpoch> {
         // Compaction leaves epochs without batches, so an entry is doubted only if a batch contradicts the file.
-        if self.contradictions > 0 {
+        if let Some(verified_end) = verified_end
+            && self.contradictions > 0
+        {
             epochs.retain(|entry| {
                 let is_attested = self.contradictions == 1 && self.runs.iter().any(|it| it.start.epoch == entry.epoch);
                 let is_in_hole = holes.iter().any(|hole| hole.offsets.contains(&entry.start_offset));
@@ -76,7 +79,8 @@ impl WalkedEpochs {
             }
             let previous = epochs.epoch_of(start.start_offset).unwrap_or(LeaderEpoch(0));
             let is_new = epochs.assign(start.epoch, start.start_offset);
-            let is_alone = is_single && next.is_none() && start.start_offset >= verified_end;
+            let is_verified = verified_end.is_some_and(|end| start.start_offset < end);
+            let is_alone = is_single && next.is_none() && !is_verified;
             unconfirmed = (is_new && is_alone).then_some(UnconfirmedEpoch { claimed: *start, previous });
         }
         unconfirmed

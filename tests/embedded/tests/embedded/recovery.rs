@@ -141,13 +141,17 @@ pub(crate) fn damage_epoch(cluster: &Cluster, node: i32, offset: i64) {
     cluster.disk(node).damage(&cluster.segments(node, LOG)[0], damage).expect("the segment is there");
 }
 
-async fn damage_epoch_after_a_crash(offset: i64) {
+async fn damage_epoch_after_a_crash(offset: i64, has_extents: bool) {
     let (cluster, mut values) = (Cluster::with_controller(REPLICATED).await, Values::new());
     cluster.create_topic("orders", &[&ALL], "").await;
     write(&cluster, 0, &mut values).await;
     write(&cluster, 0, &mut values).await;
     cluster.kill(&cluster.nodes()).await;
     damage_epoch(&cluster, 2, offset);
+    if !has_extents {
+        let extents = cluster.partition_dir(2, LOG).with_file_name("hanzo-extents");
+        cluster.disk(2).remove(&extents).expect("the broker has written it");
+    }
     cluster.start(&cluster.nodes()).await;
     let is_decided = |partition: &Partition| partition.isr.len() == 3 || partition.leader_epoch >= 1 << 16;
     let elected = cluster.wait_for_partition("orders", 0, is_decided).await;
@@ -158,12 +162,18 @@ async fn damage_epoch_after_a_crash(offset: i64) {
 
 #[test]
 fn a_leader_epoch_that_was_never_issued_is_damage() {
-    on_virtual_host(async || damage_epoch_after_a_crash(3).await);
+    on_virtual_host(async || damage_epoch_after_a_crash(3, true).await);
+}
+
+/// A full disk removes that file.
+#[test]
+fn a_leader_epoch_that_was_never_issued_is_damage_without_hanzo_extents_too() {
+    on_virtual_host(async || damage_epoch_after_a_crash(3, false).await);
 }
 
 #[test]
 fn a_leader_epoch_that_later_batches_contradict_is_damage() {
-    on_virtual_host(async || damage_epoch_after_a_crash(1).await);
+    on_virtual_host(async || damage_epoch_after_a_crash(1, true).await);
 }
 
 #[test]
