@@ -135,12 +135,5 @@ fn merge_beside_holes(replayed: &AbortedIndex, stored: &AbortedIndex, holes: &[H
     };
     // Of two entries for one marker, the first counts.
     let preferred = replayed.all().iter().chain(stored.all()).filter(overlaps_hole);
-    let mut entries = AbortedIndex::new(preferred.chain(replayed.all()).copied().collect()).all().to_vec();
-    // A lookup stops at this field, and the replay did not know of every open transaction.
-    let mut first_of_later = name::OFFSET_MAX;
-    for entry in entries.iter_mut().rev() {
-        entry.last_stable = entry.last_stable.min(first_of_later);
-        first_of_later = first_of_later.min(entry.transaction.first_offset);
-    }
-    AbortedIndex::new(entries)
+    AbortedIndex::new(preferred.chain(replayed.all()).copied().collect())
 }

@@ -34,6 +34,9 @@ pub(crate) struct IndexEntry {
 }
 
 /// Sorted by the offsets of the markers, which all ranges here refer to.
+///
+/// A lookup stops at an entry's `last_stable`. A replay across a hole misses transactions, and leaves that field too high, so
+/// the index lowers it to the first offset of every later entry.
 #[derive(Debug, Default)]
 pub(crate) struct AbortedIndex {
     entries: Vec<IndexEntry>,
@@ -44,10 +47,16 @@ impl AbortedIndex {
     pub(crate) fn new(mut entries: Vec<IndexEntry>) -> AbortedIndex {
         entries.sort_by_key(|entry| entry.transaction.last_offset);
         entries.dedup_by_key(|entry| entry.transaction.last_offset);
+        lower_last_stable(&mut entries);
         AbortedIndex { entries, removals: 0 }
     }
 
     pub(crate) fn push(&mut self, entry: IndexEntry) {
+        // Unless the log had a hole, this finds no entry.
+        let limit = entry.last_stable.min(entry.transaction.first_offset);
+        for earlier in self.entries.iter_mut().rev().take_while(|earlier| earlier.last_stable > limit) {
+            earlier.last_stable = limit;
+        }
         self.entries.push(entry);
     }
 
@@ -68,6 +77,9 @@ impl AbortedIndex {
         let positions = self.positions(markers);
         self.removals += u64::from(positions.len() != kept.len());
         self.entries.splice(positions, kept.iter().copied());
+        if !kept.is_empty() {
+            lower_last_stable(&mut self.entries);
+        }
         self.entries.shrink_to(2 * self.entries.len());
     }
 
@@ -93,5 +105,14 @@ impl AbortedIndex {
     fn positions(&self, markers: Range<Offset>) -> Range<usize> {
         let position = |offset| self.entries.partition_point(|entry| entry.transaction.last_offset < offset);
         position(markers.start)..position(markers.end.max(markers.start))
+    }
+}
+
+/// Makes the field ascend too, which [`AbortedIndex::push`] relies on.
+fn lower_last_stable(entries: &mut [IndexEntry]) {
+    let mut limit = Offset(i64::MAX);
+    for entry in entries.iter_mut().rev() {
+        entry.last_stable = entry.last_stable.min(limit);
+        limit = entry.last_stable.min(entry.transaction.first_offset);
     }
 }

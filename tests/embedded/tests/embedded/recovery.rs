@@ -130,6 +130,37 @@ fn aborted_records_stay_hidden_beside_a_hole_without_any_index() {
     });
 }
 
+#[test]
+fn a_transaction_that_began_in_a_hole_is_aborted_although_an_older_one_ended_first() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller(REPLICATED).await;
+        cluster.create_topic("orders", &[&ALL], SEGMENTED).await;
+        let (mut older, mut newer) = (Producer::new(&cluster, "older").await, Producer::new(&cluster, "newer").await);
+        let mut values = Values::new();
+        assert_eq!(older.begin("purged").await, 0);
+        write(&cluster, 1, &mut values).await;
+        assert_eq!(newer.begin("aborted").await, 3);
+        older.end(false, 4).await;
+        newer.end(false, 5).await;
+        write(&cluster, 2, &mut values).await;
+
+        // Broker 1 loses the second segment, and at first gets all of it but offset 3.
+        cluster.stop(&[1]).await;
+        cluster.stop(&[3]).await;
+        assert!(cluster.remove_segment(1, LOG, 1));
+        assert!(cluster.flip_bit(2, LOG, 3));
+        cluster.start(&[1]).await;
+        cluster.wait_for_line("offsets 4 to 5 are restored").await;
+
+        // Without the first segment, no replay sees where the older transaction began.
+        retry("records are deleted", async || cluster.client.delete_records("orders", 0, 1).await).await;
+        cluster.wait_for_line("node 1 INFO deleted 1 segments").await;
+        cluster.start(&[3]).await;
+        cluster.wait_until_healthy().await;
+        assert_nothing_is_lost(&cluster, &values).await;
+    });
+}
+
 /// Raises the leader epoch of a batch by 65,536.
 pub(crate) fn damage_epoch(cluster: &Cluster, node: i32, offset: i64) {
     let damage = |content: &mut Vec<u8>| {
