@@ -57,6 +57,23 @@ fn a_deleted_topic_returns_with_its_last_records_and_commits() {
 }
 
 #[test]
+fn a_commit_by_a_clock_that_was_ahead_returns_too() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{CONTINUOUS} {RARELY} {}", scratch.store("store"))).await;
+        write_segments(&cluster, &[1], "").await;
+        commit(&cluster, 1).await;
+        cluster.set_clock_lead(1, Duration::from_secs(7200));
+        commit(&cluster, 2).await;
+        cluster.set_clock_lead(1, Duration::ZERO);
+
+        delete(&cluster).await;
+        cluster.restore_topic("orders", "orders").await;
+        assert_eq!(committed(&cluster, "orders").await, Some(2));
+    });
+}
+
+#[test]
 fn a_purge_and_a_lowered_retention_are_undone_under_another_name() {
     on_virtual_host(async || {
         let scratch = Scratch::create();

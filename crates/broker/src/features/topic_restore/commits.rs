@@ -33,6 +33,8 @@ struct Read {
     from: Offset,
     /// Later ones do not.
     until: WallMillis,
+    /// When the backup was taken. A batch with a later timestamp is from a clock that was ahead.
+    backup_time: WallMillis,
 }
 
 /// The commits, for a topic called `name`. None is ahead of its partition's records.
@@ -103,12 +105,23 @@ async fn replay(
     };
     let mut downloads = Concurrent::new(reads.iter().map(download).collect::<Vec<_>>().into_iter());
     let mut open = HashMap::<(PartitionIndex, ProducerId), Vec<Record>>::new();
-    for Read { log, piece, from, until, .. } in reads {
+    let mut is_after_change = HashMap::<PartitionIndex, bool>::new();
+    for Read { log, piece, from, until, backup_time, .. } in reads {
         for batch in BatchIter::new(downloads.take().await?).map_while(Result::ok) {
             let header = *batch.header();
-            if !(from..piece.end).contains(&header.base_offset) || header.max_timestamp > until.0 {
+            if !(from..piece.end).contains(&header.base_offset) {
                 continue;
             }
+
+            // A wrong timestamp says nothing, so such a batch is on the same side of the change as the one before it.
+            let is_after = is_after_change.entry(log.index).or_default();
+            if header.max_timestamp <= backup_time.max(until).0 {
+                *is_after = header.max_timestamp > until.0;
+            }
+            if *is_after {
+                continue;
+            }
+
             let transaction = (log.index, header.producer_id);
             if let Some(marker) = Marker::of(&batch) {
                 let ended = open.remove(&transaction).filter(|_| marker.is_commit);
@@ -135,9 +148,12 @@ fn records(batch: &Batch) -> Vec<Record> {
 fn reads_of(around: &Around, log: PartitionId) -> Vec<Read> {
     let (mut reads, mut from) = (Vec::new(), Offset::ZERO);
     for backups in [&around.before, &around.after] {
-        let entries = backups.iter().filter_map(|(manifest, _)| Some((manifest.writer, manifest.entry(log)?)));
-        let Some((writer, entry)) =
-            entries.max_by_key(|(writer, entry)| (writer.generation, entry.leader_epoch, entry.end))
+        let entries = backups.iter().filter_map(|(manifest, time)| {
+            // A tail reaches beyond its manifest's time.
+            Some((manifest.writer, manifest.time.max(*time), manifest.entry(log)?))
+        });
+        let Some((writer, backup_time, entry)) =
+            entries.max_by_key(|(writer, _, entry)| (writer.generation, entry.leader_epoch, entry.end))
         else {
             continue;
         };
@@ -150,6 +166,7 @@ fn reads_of(around: &Around, log: PartitionId) -> Vec<Read> {
             piece: *piece,
             from,
             until,
+            backup_time,
         }));
         from = entry.end;
     }
