@@ -14,6 +14,8 @@ use crate::store::Store;
 
 /// A failure that is not repeated for this long is forgotten.
 const FAILURE_EXPIRY: Duration = Duration::from_secs(120);
+/// A task that still needs the store has retried by then.
+const RETRY_OVERDUE: Duration = Duration::from_secs(30);
 /// A cause that comes and goes is logged at most once in this time.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Failing subjects, and causes, that are remembered. Further ones are only counted.
@@ -119,7 +121,13 @@ impl Store {
 
     /// Ends the failure of a subject, if it has one.
     pub fn succeeded(&self, task: Task, subject: &str) {
-        let resolved = self.shared.status.0.lock().succeed(task, subject);
+        let mut state = self.shared.status.0.lock();
+        let resolved = state.succeed(task, subject);
+        if task == Task::Check {
+            state.hide_abandoned(Instant::now());
+        }
+        drop(state);
+
         if let Some((_, name)) = resolved {
             tracing::info!("the object store works again: {name}");
         }
@@ -220,6 +228,17 @@ impl State {
             self.failures.retain(|_, failure| failure.cause != cause);
         }
         self.resolve(&cause).then_some(cause)
+    }
+
+    /// The store responds. An outage may have ended between two checks, and a task that it affected may never retry.
+    /// If one does and fails, it is shown again at once.
+    fn hide_abandoned(&mut self, now: Instant) {
+        for failure in self.failures.values_mut() {
+            let is_transient = matches!(failure.error, StoreError::Unavailable { .. });
+            if is_transient && now.duration_since(failure.at) >= RETRY_OVERDUE {
+                failure.is_confirmed = false;
+            }
+        }
     }
 
     /// Marks the warning of a cause as resolved if nothing fails for it any more. Returns whether that is new.

@@ -43,7 +43,7 @@ impl Broker {
             return Ok(());
         }
 
-        if has_version_4(&self.image()) {
+        if has_version_4(&self.image()) && !lost.is_empty() {
             // First: a standby that sees the new log start has to find out that no deletion has set it.
             let report = ReplicaReport::LosesBeginning(lost.clone());
             report_replica::send(self, partition, partition.leader_epoch(), report).await?;
@@ -52,13 +52,18 @@ impl Broker {
         let pass = move |log: &mut Log| {
             let Some(lost) = lost_beginning(&replica, log).filter(|now| now.end == lost.end) else { return Ok(()) };
             // In this order, no crash leaves a loss that nothing reports.
-            log.note_loss(lost.clone())?;
+            if !lost.is_empty() {
+                log.note_loss(lost.clone())?;
+            }
             replica.recovery(|state| state.has_loss = true);
             broker.log_dirs.write_log_starts(&[(Arc::clone(&replica), lost.end)])?;
             log.advance_log_start(lost.end)?;
-            tracing::error!(partition = %replica.id,
-                "offsets {} to {} are lost, because no copy has them: the log now starts at offset {}",
-                lost.start, lost.end.plus(-1), lost.end);
+
+            if !lost.is_empty() {
+                tracing::error!(partition = %replica.id,
+                    "offsets {} to {} are lost, because no copy has them: the log now starts at offset {}",
+                    lost.start, lost.end.plus(-1), lost.end);
+            }
             Ok(())
         };
         partition.with_writer(pass).await.map_err(|error| error.to_string())
@@ -205,14 +210,17 @@ fn audit_text(request: &AcceptLoss, report: &LossReport) -> Option<String> {
     Some(format!("partition {}-{} offsets={offsets} force={force}", request.topic, request.partition))
 }
 
-/// The hole at the beginning of a leader's log, if the log may start behind it.
+/// The hole at the beginning of a leader's log, if the log may start behind it. Records that have expired are no loss, so
+/// the range is empty if the hole had only those.
 fn lost_beginning(partition: &Partition, log: &Log) -> Option<Range<Offset>> {
     let (reader, config) = (log.reader(), log.config());
     // The state of a compacted or internal topic is wrong without its beginning, not just shorter.
     let is_a_stream = config.delete && !config.compact && !grows_with_cluster(&partition.id.topic);
     let hole = reader.holes().into_iter().next().filter(|_| is_a_stream && partition.is_leading())?;
-    let lost = reader.log_start()..hole.offsets.end;
-    (hole.offsets.start <= lost.start && !hole.is_tail && lost.end <= reader.high_watermark()).then_some(lost)
+
+    let (log_start, end) = (reader.log_start(), hole.offsets.end);
+    let may_pass = hole.offsets.start <= log_start && !hole.is_tail && end <= reader.high_watermark();
+    may_pass.then(|| log_start.max(reader.expired_below()).min(end)..end)
 }
 
 /// Whether this replica gives up holes: it leads, or will once it no longer waits for its backup.

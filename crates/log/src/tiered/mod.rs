@@ -53,6 +53,12 @@ impl LogReader {
         self.view.read().local_start()
     }
 
+    /// Below this offset, total retention has deleted the records in both tiers. The log start follows when local retention
+    /// removes their segments.
+    pub fn expired_below(&self) -> Offset {
+        self.view.read().agreed_remote().map_or(Offset::ZERO, |range| range.start)
+    }
+
     /// Takes over the committed remote range, and moves the log start to the first offset that either tier has. `None` gives up
     /// everything below the local start, so it must not come from metadata that is older than this log.
     pub fn set_remote(&self, range: Option<RemoteRange>) {

@@ -37,6 +37,7 @@ mod standby_divergence;
 mod standby_losses;
 mod standby_switch;
 mod step_aside;
+mod tiering;
 mod transactions;
 mod truncation;
 mod undo;
