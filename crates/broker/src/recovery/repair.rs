@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select;
 use stream_log::LogError;
 use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::is_recovery_enabled;
@@ -19,7 +20,8 @@ use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
 use super::staged_copy::{StagedCopy, StagingError};
-use super::{LossCause, compare_backup, end_restore, has_lost_disk, report_replica, verdict};
+use super::start::end_of_wait;
+use super::{LossCause, compare_backup, end_restore, has_lost_disk, report_replica, tiered_producers, verdict};
 use crate::broker::Broker;
 use crate::features::store::restore_log::RestoreError;
 use crate::replication::{leader_logs, log_ranges};
@@ -76,6 +78,7 @@ fn start(broker: &Arc<Broker>, partition: Arc<Partition>) -> oneshot::Sender<()>
         first_lost: None,
         condition: LogCondition::Unverified,
         has_logged_divergence: false,
+        was_unopened: false,
     };
     broker.spawn("log repair", async move {
         Box::pin(repairer.run()).await;
@@ -137,6 +140,8 @@ struct Repairer {
     first_lost: Option<Offset>,
     condition: LogCondition,
     has_logged_divergence: bool,
+    /// The log did not open at the broker's start, which therefore has not restored its tiered producers.
+    was_unopened: bool,
 }
 
 impl Repairer {
@@ -309,8 +314,16 @@ impl Repairer {
             return Search::ended_by(Observation::Changed);
         }
         if partition.reader().is_none() {
+            self.was_unopened = true;
             return self.open_with_holes().await;
         }
+
+        // Before the holes are filled: that writes snapshots, which would hide the lack from the next start.
+        if std::mem::take(&mut self.was_unopened) {
+            let producers = tiered_producers::start(&self.broker, vec![Arc::clone(&partition)]);
+            select(producers, Box::pin(end_of_wait(&self.broker))).await;
+        }
+
         let mut search = recover(&self.broker, &partition).await;
         if let Verdict::Absent(absent) = verdict(&search, &partition)
             && let Err(error) = self.broker.pass_lost_beginning(&partition, &absent).await

@@ -34,12 +34,7 @@ const COMPARISON: &str = "the unreplicated partitions";
 /// Returns when clients may connect. No backup begins while `first_backup` lives.
 pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'static) {
     let deadline = end_of_wait(broker).boxed().shared();
-    let (has_producers, producers) = oneshot::channel::<()>();
-    let shared = Arc::clone(broker);
-    broker.spawn("tiered producers", async move {
-        Box::pin(tiered_producers::restore_all(&shared)).await;
-        drop(has_producers);
-    });
+    let producers = tiered_producers::start(broker, broker.partitions.all());
     let (image, partitions) = (broker.image(), broker.partitions.all());
     let held: Vec<_> = partitions.iter().filter(|it| it.phase() == Phase::AwaitsBackup).cloned().collect();
     let sole: Vec<_> = partitions.into_iter().filter(|it| is_only_backed_up(broker, &image, it)).collect();
@@ -61,7 +56,8 @@ pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'stati
     select(producers, deadline).await;
 }
 
-async fn end_of_wait(broker: &Broker) {
+/// Ends when the store has been waited for long enough.
+pub(super) async fn end_of_wait(broker: &Broker) {
     match &broker.store.client {
         Some(store) => drop(timeout(WAIT_MAX, store.silence(SILENCE_MAX)).await),
         None => tokio::time::sleep(SILENCE_MAX).await,

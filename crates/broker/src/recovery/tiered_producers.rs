@@ -6,15 +6,27 @@ use std::sync::Arc;
 use stream_log::LogState;
 use stream_store::backoff;
 use stream_store::tier::Manifests;
+use tokio::sync::oneshot;
 
 use super::key_of;
 use crate::broker::Broker;
 use crate::features::store::restore_log::RestoreError;
 use crate::storage::partitions::{Partition, blocking};
 
+/// Restores the producers of those of these logs that are open and lack them. The receiver ends when that is done.
+pub(super) fn start(broker: &Arc<Broker>, partitions: Vec<Arc<Partition>>) -> oneshot::Receiver<()> {
+    let (is_running, is_done) = oneshot::channel();
+    let shared = Arc::clone(broker);
+    broker.spawn("tiered producers", async move {
+        Box::pin(restore_all(&shared, partitions)).await;
+        drop(is_running);
+    });
+    is_done
+}
+
 /// Waits for the end of an outage.
-pub(super) async fn restore_all(broker: &Broker) {
-    let (image, mut partitions) = (broker.image(), broker.partitions.all());
+async fn restore_all(broker: &Broker, mut partitions: Vec<Arc<Partition>>) {
+    let image = broker.image();
     partitions.retain(|partition| image.tiered(partition.topic_id, partition.id.partition).is_some());
     if partitions.is_empty() || broker.store.client.is_none() {
         return;
@@ -40,11 +52,16 @@ async fn restore(broker: &Broker, partition: &Arc<Partition>) -> Result<(), Rest
     let (Some(range), Some(reader)) = (broker.image().tiered(key.topic_id, key.partition), partition.reader()) else {
         return Ok(());
     };
-    let log_end = reader.log_end();
+    let (local_start, log_end) = (reader.local_start(), reader.log_end());
+    let intact_end = reader.missing_offsets().map_or(log_end, |hole| hole.start);
+
     let read = |store, _| async move {
         let tiered = Manifests::new(store);
         let manifest = tiered.get(key, range).await?;
-        let Some(last) = manifest.segments().rfind(|segment| segment.id.end <= log_end) else { return Ok(None) };
+
+        // A state is checked against the log's leader epochs, which a hole may have taken.
+        let last_until = |end| manifest.segments().rfind(|segment| (local_start..=end).contains(&segment.id.end));
+        let Some(last) = last_until(intact_end).or_else(|| last_until(log_end)) else { return Ok(None) };
         let stored = tiered.state(key, &last.id).await?;
         Ok(Some(LogState { offset: last.id.end, epochs: stored.epochs, producers: stored.producers }))
     };

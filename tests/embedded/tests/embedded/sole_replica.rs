@@ -306,7 +306,7 @@ fn committed_offsets_survive_damage_in_the_compacted_part_of_their_log() {
 fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{TIERING} {}", scratch.store("store"))).await;
+        let cluster = one_node(&format!("{TIERING} {CONTINUOUS} {}", scratch.store("store"))).await;
         cluster
             .create_topic("orders", &[&[1]], "remote.storage.enable=true local.retention.bytes=1 segment.ms=300000")
             .await;
@@ -327,6 +327,17 @@ fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
             cluster.start(&[1]).await;
             assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "the retry is stored twice: {lost:?}");
         }
+
+        // This log opens only after the start, once its damage has become a hole.
+        cluster.back_up(&[1]).await;
+        cluster.stop(&[1]).await;
+        for suffix in [".snapshot", "leader-epoch-checkpoint"] {
+            crate::recovery::remove_files(&cluster, 1, suffix);
+        }
+        cluster.disk(1).damage(&cluster.segments(1, "orders-0")[0], |content| content.fill(0)).expect("it is there");
+        cluster.start(&[1]).await;
+        cluster.wait_for_line("the damaged log is repaired").await;
+        assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "the retry is stored twice after a repair");
     });
 }
 
