@@ -26,6 +26,8 @@ impl Opening<'_> {
         // A wrong entry within a hole would keep its batches out. A lost tail keeps its own, because elections compare them.
         let mut stored = self.epochs.clone();
         stored.retain(|entry| holes.iter().all(|hole| hole.is_tail || !hole.offsets.contains(&entry.start_offset)));
+        // If holes have taken every batch, only the extent can contradict an epoch that damage has raised.
+        stored.retain(|entry| entry.start_offset >= extent.end || entry.epoch <= extent.last_epoch);
         let keep_stored = |epochs: &mut Epochs, offsets: Range<Offset>, limit: LeaderEpoch| {
             for entry in stored.entries().iter().filter(|it| offsets.contains(&it.start_offset) && it.epoch <= limit) {
                 epochs.assign(entry.epoch, entry.start_offset);

@@ -396,3 +396,24 @@ fn crashes_right_after_the_registration_are_not_taken_for_a_lost_disk() {
         assert_eq!(cluster.logged("no complete replica"), Vec::<String>::new());
     });
 }
+
+#[test]
+fn a_damaged_epoch_of_tiered_records_does_not_keep_the_backup_from_filling_the_rest() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{TIERING} {CONTINUOUS} {}", scratch.store("store"))).await;
+        let values = write_segments(&cluster, &[1], "remote.storage.enable=true local.retention.bytes=1").await;
+        cluster.wait_for_line("on this disk at 12").await;
+        cluster.back_up(&[1]).await;
+        cluster.stop(&[1]).await;
+
+        // Epoch 0 becomes 1, and no local batch is left to contradict it.
+        let (disk, epochs) = (cluster.disk(1), cluster.partition_dir(1, "orders-0").join("leader-epoch-checkpoint"));
+        disk.damage(&epochs, |content| *content = b"0\n1\n1 0\n".to_vec()).expect("it is there");
+        disk.damage(&cluster.segments(1, "orders-0")[0], |content| content.fill(0)).expect("it is there");
+
+        cluster.start(&[1]).await;
+        cluster.wait_until_healthy().await;
+        assert_eq!(cluster.read("orders", 0).await, values);
+    });
+}
