@@ -196,7 +196,16 @@ impl<Token> Writer<'_, Token> {
 
         // A role changes only under the log's lock, which this writer holds. So the decision stays valid while it is carried out.
         let mut action = self.replica.follower_action(&reader, fetched, leader_start);
-        let set_aside = reason_to_copy_again(log, action, horizon, leader_start, first_dirty);
+        let compacted_end = || {
+            // Compaction uses only committed records, and only a loss truncates those.
+            let limit = if self.replica.is_loss_accepted(reader.latest_epoch()) {
+                log.compaction_limit()
+            } else {
+                Offset::ZERO
+            };
+            first_dirty().max(limit)
+        };
+        let set_aside = reason_to_copy_again(log, action, horizon, leader_start, compacted_end);
         if set_aside.is_some() || starts_too_late(&reader, action, fetched.result) {
             action = FollowerAction::RestartAt(leader_start.max(Offset::ZERO));
         }
@@ -309,7 +318,7 @@ fn reason_to_copy_again(
     action: FollowerAction,
     horizon: Offset,
     leader_start: Offset,
-    first_dirty: impl FnOnce() -> Offset,
+    compacted_end: impl FnOnce() -> Offset,
 ) -> Option<SetAsideReason> {
     match action {
         FollowerAction::Append => {
@@ -317,7 +326,7 @@ fn reason_to_copy_again(
         }
         // After an unclean election. The truncated records have replaced earlier values here, which the leader still serves.
         FollowerAction::TruncateTo(offset) if leader_start < offset && offset < log.reader().log_end() => {
-            (offset < first_dirty()).then_some(SetAsideReason::Committed)
+            (offset < compacted_end()).then_some(SetAsideReason::Committed)
         }
         _ => None,
     }

@@ -102,7 +102,7 @@ impl<Token> Writer<'_, Token> {
             return Ok(false);
         };
         let reader = log.reader();
-        if offset < first_dirty.min(reader.log_end()) {
+        if offset < first_dirty.max(log.compaction_limit()).min(reader.log_end()) {
             // The records that go have replaced earlier values here, which the leader still serves.
             let (start, reason) = (reader.log_start(), Some(SetAsideReason::Committed));
             replica.reset_log(log, |log| log.reset(start, reason, now.wall, note_end))?;

@@ -158,6 +158,11 @@ impl Log {
         })
     }
 
+    /// No compaction has used the records from here on. Its checkpoint can say less, if a stop or a crash came before it.
+    pub fn compaction_limit(&self) -> Offset {
+        if self.config.compact { self.active.segment.base_offset } else { Offset::ZERO }
+    }
+
     /// Says that a planned compaction has failed or is not wanted.
     pub fn abandon_compaction(&mut self) {
         self.is_compacting = false;

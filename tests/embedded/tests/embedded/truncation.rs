@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use stream_client::ConfigResource;
+use stream_codec::batch::BatchBuilder;
 use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host, record, script_finds};
 use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
@@ -9,6 +11,7 @@ use tokio::time::sleep;
 use crate::acks::{NO_TIMEOUTS, commit_behind_the_followers_backs, with_orders};
 use crate::deletion::delete_records;
 use crate::elections::assert_every_replica_has;
+use crate::repair::{SEGMENT_STEP_MS, batch_at};
 
 /// Broker 1 appends `orphan` alone, and then follows broker 2.
 async fn orphan_a_record(cluster: &Cluster) {
@@ -151,5 +154,37 @@ fn an_unclean_election_brings_back_the_values_that_a_follower_had_compacted() {
         cluster.start(&[1]).await;
         assert_every_replica_has(&cluster, &["old", "kept"]).await;
         assert!(cluster.stored_anywhere(1, "orders-0").iter().any(|(_, value)| value == "lost"), "it is set aside");
+    });
+}
+
+#[test]
+fn an_unclean_election_brings_back_the_values_of_a_compaction_that_a_crash_interrupted() {
+    on_virtual_host(async || {
+        let cluster = Cluster::with_controller("").await;
+        let config = "segment.ms=300000 unclean.leader.election.enable=true min.insync.replicas=1";
+        cluster.create_topic("orders", &[&[1, 2]], config).await;
+        let write = async |segment: i64, key, value| {
+            let timestamp = stream_client::wall_millis() + segment * SEGMENT_STEP_MS;
+            cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), timestamp, key, value)).await;
+        };
+        write(0, "key", "kept").await;
+        write(0, "other key", "kept too").await;
+        cluster.stop(&[2]).await;
+        write(1, "key", "lost").await;
+        write(2, "last key", "lost too").await;
+
+        // The new segment is durable, so the next start completes the compaction. No checkpoint knows of it.
+        let pause = cluster.pause_disk(1, |operation, path, _| {
+            operation == Operation::Remove && path.ends_with("orders-0/00000000000000000000.log")
+        });
+        cluster.alter_config(&ConfigResource::topic("orders"), "cleanup.policy=compact").await;
+        pause.reached().await;
+        cluster.kill(&[1]).await;
+        drop(pause);
+
+        cluster.start(&[2]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.leader == 2).await;
+        cluster.start(&[1]).await;
+        assert_every_replica_has(&cluster, &["kept", "kept too"]).await;
     });
 }
