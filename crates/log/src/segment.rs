@@ -16,6 +16,7 @@ use stream_types::{Offset, WallMillis};
 use crate::compact::Files;
 use crate::disk::{Disk, DiskFile};
 use crate::index::{Index, OffsetEntry, TimeEntry};
+use crate::journal::{Journal, sync_file};
 use crate::name;
 use crate::open_files::{KeptFile, wait_for_descriptor};
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step, WALK_CHUNK_BYTES};
@@ -174,10 +175,10 @@ impl Segment {
     }
 
     /// Syncs the file. That it cannot be opened for lack of descriptors is no failure, and one that was removed needs no sync.
-    pub(crate) fn sync(&self) -> io::Result<()> {
+    pub(crate) fn sync(&self, journal: Option<&Journal>) -> io::Result<()> {
         match wait_for_descriptor(|| self.file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && self.is_retired() => Ok(()),
-            file => file?.sync_data(),
+            file => sync_file(journal, &*file?),
         }
     }
 

@@ -38,6 +38,13 @@ impl Journal {
             sync_segments(&*self.disk, &**volume, &self.dir, &paths).map_err(|error| self.sync_failed(&error))?;
         }
 
+        // That fsync may also be one that another thread has not reported yet.
+        if !self.own_syncs.wait_for_success() {
+            let reason = "the fsync of a segment failed".to_owned();
+            self.health.fail(&reason);
+            return Err(LogError::Offline { reason });
+        }
+
         if let Some(ring) = &mut *self.ring.lock() {
             self.move_tail(ring, new_tail).inspect_err(|error| self.fail_unless_full(error))?;
         }

@@ -7,6 +7,7 @@ use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry};
 use stream_log::disk::Disk;
+use stream_log::disk::memory::Loss;
 use stream_types::{ProducerEpoch, ProducerId, Sequence};
 use tokio::time::Instant;
 
@@ -394,6 +395,39 @@ fn crashes_right_after_the_registration_are_not_taken_for_a_lost_disk() {
         cluster.start(&[1]).await;
         assert_eq!(cluster.produce("orders", 0, "second").await, 1);
         assert_eq!(cluster.logged("no complete replica"), Vec::<String>::new());
+    });
+}
+
+#[test]
+fn the_journal_keeps_its_entries_while_a_failed_fsync_is_not_reported_yet() {
+    on_virtual_host(async || {
+        const SEGMENT: &str = "orders-0/00000000000000000000.log";
+        let cluster = Cluster::new(&[1], &[1], "");
+        cluster.start_all().await;
+        cluster.create_topic("orders", &[&[1]], "segment.ms=300000").await;
+
+        // The journal is created after the first writes, and has the later ones.
+        for value in ["a", "b", "c", "d", "e", "f"] {
+            cluster.produce("orders", 0, value).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let acknowledged = cluster.read("orders", 0).await;
+
+        // A roll makes the log sync the segment itself. That fails, and its thread stalls before it can say so.
+        cluster.fail_next_sync(1, SEGMENT);
+        let mut is_first = true;
+        let pause = cluster.pause_disk(1, move |operation, path, is_done| {
+            operation == Operation::Sync && is_done && path.ends_with(SEGMENT) && std::mem::take(&mut is_first)
+        });
+        let later = batch_at(BatchBuilder::new(), stream_client::wall_millis() + SEGMENT_STEP_MS, "key", "later");
+        cluster.append(1, "orders", &later).await;
+        pause.reached().await;
+
+        // For the journal's periodic checkpoint.
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        cluster.lose_power_on(&[1], Loss::Everything).await;
+        cluster.start(&[1]).await;
+        assert_eq!(cluster.read("orders", 0).await, acknowledged);
     });
 }
 
