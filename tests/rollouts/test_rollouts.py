@@ -38,6 +38,11 @@ def wait_for_log(kube: ControlPlane, pod: str, text: str) -> None:
     wait_for(lambda: log.exists() and text in log.read_text(), 180, log.read_text, every=0.5)
 
 
+def resolves_only_to_pods(kube: ControlPlane, name: str) -> bool:
+    addresses = {line.split()[0] for line in kube.run(f"getent ahostsv4 {name}").stdout.splitlines()}
+    return addresses == {pod["status"].get("podIP") for pod in kube.get("pods")["items"]}
+
+
 @contextmanager
 def load(kube: ControlPlane):
     """Every record that is sent meanwhile is acknowledged, and stored once."""
@@ -52,6 +57,9 @@ def load(kube: ControlPlane):
     summary = json.loads(producer.output().splitlines()[-1])
     print(summary)
     assert summary["acknowledged"] == summary["sent"] > 0
+
+    # CoreDNS can still have a replaced pod's address, and kcat gives up if its first connection times out.
+    wait_for(lambda: resolves_only_to_pods(kube, bootstrap), 60, "DNS has the pods' current addresses", every=0.5)
     stored = kube.output(f"kcat -b {bootstrap} -C -t orders -e -m 60")
     assert sorted(map(int, stored.split())) == list(range(summary["sent"]))
 
