@@ -353,7 +353,10 @@ class Workload:
             positions.clear()
             furthest.clear()
 
-        consumer.subscribe([logs[0].topic], on_revoke=forget_assignment, on_lost=forget_assignment)
+        def subscribe() -> None:
+            consumer.subscribe([logs[0].topic], on_revoke=forget_assignment, on_lost=forget_assignment)
+
+        subscribe()
         committed_at = time.monotonic()
         while not is_over() and not self._all_end.is_set():
             message = consumer.poll(0.05)
@@ -363,6 +366,10 @@ class Workload:
                 positions[log] = furthest[log] = max(furthest.get(log, 0), message.offset() + 1)
             elif message is not None:
                 self._last_error_of_group[group] = message.error()
+                # librdkafka does not retry this OffsetFetch, and reads nothing until the next rebalance (its issue 5586).
+                if message.error().code() == KafkaError.NOT_COORDINATOR and "fetch committed offsets" in message.error().str():
+                    consumer.unsubscribe()
+                    subscribe()
             if positions and time.monotonic() > committed_at + 0.1:
                 self._commit(consumer, group, positions)
                 committed_at = time.monotonic()
