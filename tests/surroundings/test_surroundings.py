@@ -1,6 +1,6 @@
 """The README's commands, and `cargo test`, pass on the last commit in surroundings that no developer has.
 
-Each case compiles everything. With `-- -s` it prints the memory and the disk that the commands take.
+Each case compiles everything. With `--lanes 1 -- -s` it prints the memory and the disk that the commands take.
 """
 
 import os
