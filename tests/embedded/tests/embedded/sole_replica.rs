@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry};
@@ -303,24 +304,30 @@ fn committed_offsets_survive_damage_in_the_compacted_part_of_their_log() {
     });
 }
 
+/// Returns an idempotent producer's batch, once it is only in the tier.
+async fn write_tiered_batch(cluster: &Cluster) -> Bytes {
+    cluster
+        .create_topic("orders", &[&[1]], "remote.storage.enable=true local.retention.bytes=1 segment.ms=300000")
+        .await;
+    let (builder, now) =
+        (BatchBuilder::new().producer(ProducerId(7), ProducerEpoch(0), Sequence(0)), stream_client::wall_millis());
+    let batch = batch_at(builder, now, "key", "once");
+    cluster.produce_batch("orders", 0, &batch).await;
+    cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), now + SEGMENT_STEP_MS, "key", "later")).await;
+    eventually("the batch is only in the tier", async || {
+        let found = cluster.client.list_offsets("orders", &[(0, OffsetSpec::EarliestLocal)]).await;
+        found.is_ok_and(|found| found[&0].offset == 1)
+    })
+    .await;
+    batch
+}
+
 #[test]
 fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
     on_virtual_host(async || {
         let scratch = Scratch::create();
-        let cluster = one_node(&format!("{TIERING} {CONTINUOUS} {}", scratch.store("store"))).await;
-        cluster
-            .create_topic("orders", &[&[1]], "remote.storage.enable=true local.retention.bytes=1 segment.ms=300000")
-            .await;
-        let (builder, now) =
-            (BatchBuilder::new().producer(ProducerId(7), ProducerEpoch(0), Sequence(0)), stream_client::wall_millis());
-        let batch = batch_at(builder, now, "key", "once");
-        cluster.produce_batch("orders", 0, &batch).await;
-        cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), now + SEGMENT_STEP_MS, "key", "later")).await;
-        eventually("the batch is only in the tier", async || {
-            let found = cluster.client.list_offsets("orders", &[(0, OffsetSpec::EarliestLocal)]).await;
-            found.is_ok_and(|found| found[&0].offset == 1)
-        })
-        .await;
+        let cluster = one_node(&format!("{TIERING} {}", scratch.store("store"))).await;
+        let batch = write_tiered_batch(&cluster).await;
 
         for lost in [&[".snapshot"][..], &[".snapshot", "leader-epoch-checkpoint"]] {
             cluster.stop(&[1]).await;
@@ -328,6 +335,15 @@ fn a_tiered_log_that_has_lost_its_snapshots_still_knows_its_producers() {
             cluster.start(&[1]).await;
             assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "the retry is stored twice: {lost:?}");
         }
+    });
+}
+
+#[test]
+fn a_tiered_log_that_opens_late_still_knows_its_producers() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{TIERING} {CONTINUOUS} {}", scratch.store("store"))).await;
+        let batch = write_tiered_batch(&cluster).await;
 
         // This log opens only after the start, once its damage has become a hole.
         cluster.back_up(&[1]).await;
