@@ -19,6 +19,7 @@ use crate::delete::Cause;
 use crate::disk::{Disk, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
+use crate::journal::{Journal, sync_file};
 use crate::log::{Active, Log};
 use crate::name;
 use crate::segment::Segment;
@@ -68,7 +69,7 @@ impl RepairPlan {
             }
             dir.replace(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
         }
-        self.wrong_epochs.iter().try_for_each(|batch| self.correct_epoch(batch))?;
+        self.wrong_epochs.iter().try_for_each(|batch| self.correct_epoch(batch, None))?;
         let mut file = self.listed.clone();
         file.holes = self.losses.iter().filter_map(Loss::hole).collect();
         file.save(&*self.disk, &self.dir)?;
@@ -89,12 +90,13 @@ impl RepairPlan {
         Ok(set_aside)
     }
 
-    fn correct_epoch(&self, batch: &WrongEpoch) -> Result<(), DiskError> {
+    /// The segment of an open log may have entries in its `journal`, which must learn of a failed fsync.
+    fn correct_epoch(&self, batch: &WrongEpoch, journal: Option<&Journal>) -> Result<(), DiskError> {
         let path = name::path(&self.dir, batch.segment, name::LOG);
         let file = self.disk.open(&path).context("open", &path)?;
         let deletion = Cause::Accepted.permit(batch.offset..batch.offset, &self.dir)?;
         let written = deletion.overwrite(&*file, &batch.expected.get().to_be_bytes(), batch.position + EPOCH_AT as u64);
-        written.and_then(|()| file.sync_data()).context("write", &path)
+        written.and_then(|()| sync_file(journal, &*file)).context("write", &path)
     }
 
     /// A split copies everything from the first damaged byte on.
@@ -231,7 +233,8 @@ impl Log {
             return Ok(Isolation::Outdated);
         }
         if let [batch] = plan.wrong_epochs[..] {
-            plan.correct_epoch(&batch).map_err(|error| self.storage_failed(error))?;
+            let corrected = plan.correct_epoch(&batch, self.shared_journal().map(Arc::as_ref));
+            corrected.map_err(|error| self.storage_failed(error))?;
             self.reader.suspects.lock().remove(&batch.segment);
         }
         for base in &plan.damaged {

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_codec::batch::EPOCH_AT;
 use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
@@ -354,4 +355,39 @@ fn a_failed_write_back_takes_the_directory_offline_and_frees_no_entry() {
     assert!(node.journal.write_back().is_err() && node.health.failure().is_some());
     assert!(node.journal.checkpoint().is_err());
     node.crash_and_check(Loss::Everything, "a failed write-back");
+}
+
+/// The kernel reports a write error once, so a checkpoint's own fsync of that segment succeeds although the data is lost.
+#[test]
+fn a_checkpoint_frees_no_entry_after_a_failed_fsync_of_a_truncation_or_a_repair() {
+    type Action = fn(&mut Node) -> Option<()>;
+    let truncate: Action = |node| node.run(&[Truncate(2)]);
+    let correct_epoch: Action = |node| {
+        let plan = node.logs[0].reader().survey_all().expect("surveys");
+        assert_eq!(plan.wrong_epochs.len(), 1);
+        node.logs[0].isolate(&plan, WallMillis(0)).ok().map(drop)
+    };
+
+    for (name, action, epoch_damage) in [("truncation", truncate, 0), ("repair", correct_epoch, 1)] {
+        for after in 0.. {
+            // Damage makes the segment durable, so it comes before the records that only the journal keeps.
+            let mut node = Node::after(&[Maintain, Round(50)]);
+            let segment = dir(0).join("00000000000000000000.log");
+            node.memory.damage(&segment, |content| content[EPOCH_AT + 3] ^= epoch_damage).expect("it is there");
+            node.run(&[Round(60), Round(70)]).expect("no fault is injected");
+            assert_eq!(node.journaled, 6);
+
+            // The journal does not learn of the failure from the log, as when the log's thread stalls before it reports it.
+            node.logs[0].share_health(Arc::new(DirHealth::new(|| {})));
+            let at = node.memory.operations() + after;
+            node.memory.inject(at, Fault::Io);
+            let is_complete = action(&mut node).is_some() && node.memory.operations() <= at;
+            if is_complete {
+                break;
+            }
+
+            let checkpoint = node.journal.checkpoint();
+            node.crash_and_check(Loss::Everything, &format!("{name}, a fault after {after}, then {checkpoint:?}"));
+        }
+    }
 }
