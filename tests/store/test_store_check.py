@@ -14,7 +14,7 @@ from lib.object_store import ENVIRONMENT
 from lib.other_stores import SeaweedFs
 from lib.production import OneNode, deployed
 from lib.rehearsal import read
-from lib.s3_gateway import Listings, Profile
+from lib.s3_gateway import UNANSWERED, Listings, Profile
 
 pytestmark = pytest.mark.timeout(300)
 DENIED, NOT_IMPLEMENTED = (403, "AccessDenied"), (501, "NotImplemented")
@@ -49,12 +49,44 @@ def test_the_lifecycle_rules_of_the_manual_give_each_object_one_time():
 
 def test_seaweedfs_passes(tmp_path):
     with SeaweedFs(tmp_path) as server:
-        assert store_check.findings(server.bucket().settings(direct=True), ENVIRONMENT) == {}
+        bucket = server.bucket()
+        assert store_check.findings(bucket.settings(direct=True), ENVIRONMENT) == {}
+        assert bucket.keys() == []
 
 
 def test_latency_and_occasional_errors_are_no_defect(bucket):
     bucket.respond_like(Profile(throttled=0.03, stalled=0))
     assert findings(bucket) == {}
+
+
+@pytest.mark.parametrize("key", ["deleted", "replaced", "race-0", "ranges"])
+def test_a_write_that_the_store_delays_does_not_outlive_the_cleanup(bucket, key):
+    """SeaweedFS queues the losers of a race for seconds, and carries them out even if the client has disconnected."""
+    is_cleaned_up = threading.Event()
+    first = iter(range(1))
+
+    def delay(request) -> set[str]:
+        if re.search(r"prefix=stream%2Fcheck%3D\w+%2F$", request.path):
+            is_cleaned_up.set()
+        if request.method == "PUT" and request.path.endswith(f"/{key}") and next(first, None) is not None:
+            # Only a check that goes on without this write ends the wait early.
+            is_cleaned_up.wait(6)
+        return set()
+
+    bucket.drop_headers(delay)
+    assert findings(bucket) == {}
+
+    bucket.stop()
+    assert is_cleaned_up.is_set()
+    assert bucket.keys() == []
+
+
+def test_a_lost_write_is_sent_again(bucket):
+    losses = iter([UNANSWERED])
+    bucket.refuse(lambda request: next(losses, None) if "if-none-match" in request.headers else None)
+
+    assert findings(bucket) == {}
+    assert next(losses, None) is None
 
 
 REFUSALS = {
@@ -95,7 +127,7 @@ def test_a_condition_that_is_checked_before_the_write_fails(bucket):
     first_two = iter(range(2))
 
     def rule(request) -> set[str]:
-        if "if-none-match" not in request.headers or next(first_two, None) is None:
+        if request.method != "PUT" or not request.path.endswith("/race-0") or next(first_two, None) is None:
             return set()
         both_have_looked.wait(20)
         return {"if-none-match"}

@@ -79,14 +79,16 @@ pub(crate) struct UploadTimes {
 }
 
 impl UploadTimes {
-    /// As [`resend_if_silent`], for an upload of so many `bytes`, whose progress cannot be seen.
+    /// As [`resend_if_silent`], for an upload of so many `bytes`, whose progress cannot be seen. The second attempt
+    /// begins after `wait_min` at the earliest.
     pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
         &self,
         bytes: usize,
+        wait_min: Duration,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
-        let longest_wait = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let wait = self.longest.lock().map_or(longest_wait, |longest| (3 * longest).clamp(RESEND_AFTER, longest_wait));
+        let wait_max = wait_min + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+        let wait = self.longest.lock().map_or(wait_max, |longest| (3 * longest).clamp(wait_min, wait_max));
 
         let began = Instant::now();
         let result = resend_if_silent(wait, &Activity::new(), attempt).await;

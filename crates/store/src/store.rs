@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -17,7 +18,7 @@ use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl, join};
 use crate::error::{Cause, StoreError};
 use crate::owner::Ownership;
-use crate::retry::Attempts;
+use crate::retry::{Attempts, RESEND_AFTER};
 use crate::root::Root;
 use crate::runtime::RUNTIME;
 use crate::status::Status;
@@ -37,6 +38,8 @@ pub struct Store {
     pub(crate) prefix: Arc<str>,
     /// As [`Shared::has_retries`], unless this handle is from [`Store::with_retries`].
     pub(crate) has_retries: bool,
+    /// The least time for which a write has no response before it is sent again.
+    resend_writes_after: Duration,
 }
 
 /// What all handles of a process share.
@@ -113,12 +116,19 @@ impl Store {
             StoreUrl::Bucket { prefix, .. } => prefix.as_str().into(),
             StoreUrl::Directory(_) => directory.into(),
         };
-        Store { has_retries: shared.has_retries, shared, root, url: Arc::new(url), prefix }
+        let has_retries = shared.has_retries;
+        Store { shared, root, url: Arc::new(url), prefix, has_retries, resend_writes_after: RESEND_AFTER }
     }
 
     /// A handle that retries like that of [`Store::open`], for a step of many requests that is not repeated as a whole.
     pub(crate) fn with_retries(&self) -> Store {
         Store { has_retries: true, ..self.clone() }
+    }
+
+    /// A handle for a caller that soon replaces or deletes what it writes: once a second attempt at a write has
+    /// succeeded, the store may still carry out the first.
+    pub(crate) fn resending_writes_after(self, wait: Duration) -> Store {
+        Store { resend_writes_after: wait, ..self }
     }
 
     /// Where its objects are.
@@ -232,8 +242,8 @@ impl Store {
             Client::Bucket(bucket) => bucket,
         };
         let once = |has_checksum| self.write_once(bucket.objects(has_checksum), key, payload.clone(), mode.clone());
-        let attempt =
-            |has_checksum| self.root.upload_times.resend_if_slow(payload.content_length(), move || once(has_checksum));
+        let (bytes, wait_min) = (payload.content_length(), self.resend_writes_after);
+        let attempt = |has_checksum| self.root.upload_times.resend_if_slow(bytes, wait_min, move || once(has_checksum));
         let has_checksum = bucket.puts_have_checksum.load(Ordering::Relaxed);
         match self.request(|| attempt(has_checksum)).await {
             Err(error) if error.is_bad_request() && bucket.can_send_checksums() => {}

@@ -17,6 +17,9 @@ use crate::{Store, StoreError};
 const PROBE_TIME_MAX: Duration = Duration::from_secs(25);
 const TOTAL_TIME_MAX: Duration = Duration::from_secs(48);
 const CLEANUP_TIME_MAX: Duration = Duration::from_secs(8);
+/// Longer than a broker's: a write that is only slow must end before the next step replaces or deletes its object.
+/// One that is lost is still sent again within [`PROBE_TIME_MAX`].
+const RESEND_WRITES_AFTER: Duration = Duration::from_secs(10);
 
 /// The outcome of one probe.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
@@ -91,7 +94,8 @@ pub async fn run(store: &Store, random: u64, show: impl FnMut(&CheckResult)) -> 
     use Status::{Failed, Warning};
 
     // Like `check=create-if-absent`, it cannot be the directory of a topic in an archive.
-    let probes = Probes::new(store.at(&store.url().join(&format!("check={random:016x}"))));
+    let directory = store.url().join(&format!("check={random:016x}"));
+    let probes = Probes::new(store.at(&directory).resending_writes_after(RESEND_WRITES_AFTER));
     let mut run = Run { deadline: Instant::now() + TOTAL_TIME_MAX, results: Vec::new(), obstacle: None, show };
 
     let remedy = "check the URL, the endpoint and the credentials, which must also allow listing the bucket";

@@ -16,8 +16,9 @@ use crate::{Created, ObjectInfo, PART_BYTES, Store, StoreError};
 /// An object of the tail that is nearly full, the share of a partition that catches up, and one more batch.
 const LARGEST_PUT_BYTES: usize = 2 * PART_BYTES + (1 << 20);
 /// A server that checks the condition before it writes lets several win only now and then.
-const RACES: usize = 8;
-const RACERS: usize = 8;
+const RACES: usize = 16;
+/// Few, because a server may queue them with a backoff: SeaweedFS holds the third for 4.5 s, and the eighth for 35 s.
+const RACERS: usize = 3;
 const SMALL_BYTES: usize = 4096;
 const LATENCY_READS: usize = 5;
 const LISTED: usize = 7;
@@ -78,23 +79,23 @@ impl Probes {
     }
 
     pub(super) async fn conditional_create(&self) -> Seen {
-        for race in 0..RACES {
-            let key = self.key(&format!("race-{race}"));
-            let create = |racer| self.store.create(&key, content(racer, SMALL_BYTES));
-            // All end before any error counts, so that none arrives after the cleanup.
-            let outcomes = join_all((0..RACERS).map(create)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
-
-            let winners: Vec<usize> = (0..RACERS).filter(|racer| outcomes[*racer] == Created::Stored).collect();
-            let [winner] = winners[..] else {
-                return Err(Defect::Wrong(format!(
-                    "{} of {RACERS} racing creates of one object succeeded",
-                    winners.len()
-                )));
-            };
-            let is_kept = create(RACERS).await? == Created::Exists(content(winner, SMALL_BYTES));
-            require(is_kept, "a create has replaced an existing object")?;
-        }
+        // All end before any error counts, so that none arrives after the cleanup.
+        join_all((0..RACES).map(|number| self.race(number))).await.into_iter().collect::<Result<(), _>>()?;
         Ok(format!("one of {RACERS} racing creates succeeded, {RACES} times"))
+    }
+
+    async fn race(&self, number: usize) -> Result<(), Defect> {
+        let key = self.key(&format!("race-{number}"));
+        let create = |racer| self.store.create(&key, content(racer, SMALL_BYTES));
+        let outcomes = join_all((0..RACERS).map(create)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+
+        let winners: Vec<usize> = (0..RACERS).filter(|racer| outcomes[*racer] == Created::Stored).collect();
+        let [winner] = winners[..] else {
+            return Err(Defect::Wrong(format!("{} of {RACERS} racing creates of one object succeeded", winners.len())));
+        };
+
+        let is_kept = create(RACERS).await? == Created::Exists(content(winner, SMALL_BYTES));
+        require(is_kept, "a create has replaced an existing object")
     }
 
     pub(super) async fn ranges(&self) -> Seen {
