@@ -87,16 +87,21 @@ impl UploadTimes {
         wait_min: Duration,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
-        let wait_max = wait_min + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let wait = self.longest.lock().map_or(wait_max, |longest| (3 * longest).clamp(wait_min, wait_max));
-
         let began = Instant::now();
-        let result = resend_if_silent(wait, &Activity::new(), attempt).await;
+        let result = resend_if_silent(self.resend_after(bytes, wait_min), &Activity::new(), attempt).await;
+
         if result.is_ok() && bytes >= PART_BYTES / 2 {
             let mut longest = self.longest.lock();
             *longest = Some(began.elapsed().max(longest.unwrap_or_default() * 3 / 4));
         }
         result
+    }
+
+    /// How long the first attempt at an upload of so many `bytes` runs alone.
+    pub(crate) fn resend_after(&self, bytes: usize, wait_min: Duration) -> Duration {
+        let wait_max = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
+        let wait = self.longest.lock().map_or(wait_max, |longest| (3 * longest).clamp(RESEND_AFTER, wait_max));
+        wait.max(wait_min)
     }
 }
 

@@ -176,3 +176,17 @@ impl From<StoreError> for Defect {
         Defect::Error(error)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::retry::UploadTimes;
+
+    #[test]
+    fn a_lost_write_of_any_size_is_sent_again_before_its_probe_ends() {
+        for bytes in [0, probes::LARGEST_PUT_BYTES] {
+            let wait = UploadTimes::default().resend_after(bytes, RESEND_WRITES_AFTER);
+            assert!((RESEND_WRITES_AFTER..PROBE_TIME_MAX).contains(&wait), "{bytes} bytes wait for {wait:?}");
+        }
+    }
+}

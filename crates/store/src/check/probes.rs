@@ -14,7 +14,7 @@ use crate::multipart::Multipart;
 use crate::{Created, ObjectInfo, PART_BYTES, Store, StoreError};
 
 /// An object of the tail that is nearly full, the share of a partition that catches up, and one more batch.
-const LARGEST_PUT_BYTES: usize = 2 * PART_BYTES + (1 << 20);
+pub(super) const LARGEST_PUT_BYTES: usize = 2 * PART_BYTES + (1 << 20);
 /// A server that checks the condition before it writes lets several win only now and then.
 const RACES: usize = 16;
 /// Few, because a server may queue them with a backoff: SeaweedFS holds the third for 4.5 s, and the eighth for 35 s.
