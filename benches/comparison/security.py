@@ -11,8 +11,12 @@ def make_certificates(directory: Path) -> None:
     """ca.pem, and server.pem with the key and the chain."""
     ca, ca_key, certificate, key = (directory / name for name in ("ca.pem", "ca.key", "server.crt", "server.key"))
     create = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"]
-    output(*create, "-subj", "/CN=ca", "-keyout", ca_key, "-out", ca)
+    create += ["-config", "/dev/null", "-addext", "subjectKeyIdentifier=hash"]
+    authority = ["-addext", "basicConstraints=critical,CA:true", "-addext", "keyUsage=critical,keyCertSign,cRLSign"]
+    output(*create, "-subj", "/CN=ca", *authority, "-keyout", ca_key, "-out", ca)
+
     extensions = ["-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost", "-addext", "basicConstraints=CA:false"]
+    extensions += ["-addext", "authorityKeyIdentifier=keyid"]
     output(*create, "-subj", "/CN=127.0.0.1", "-CA", ca, "-CAkey", ca_key, *extensions, "-keyout", key, "-out", certificate)
     (directory / "server.pem").write_text("".join(part.read_text() for part in (key, certificate, ca)))
 
