@@ -59,7 +59,7 @@ fn unusable_certificate(certificate: Option<&CertificateDer<'_>>, error: &rustls
     match (certificate.and_then(|der| stream_security::certificate_facts(der)), error) {
         (Some(facts), _) if facts.version < 3 => format!(
             "the certificate of {} is X.509 version 1, as 'openssl x509 -req' issues without extensions; sign it again with \
-             -extfile and a file that has a line such as subjectAltName=DNS:HOST",
+             -extfile and a file that has the lines subjectAltName=DNS:HOST and authorityKeyIdentifier=keyid",
             facts.subject
         ),
         (_, rustls::Error::InconsistentKeys(_)) => format!("key and certificate do not match: {error}"),

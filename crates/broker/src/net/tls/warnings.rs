@@ -7,12 +7,19 @@ use stream_security::{CertificateFacts, certificate_facts};
 
 use super::build;
 
-/// The command that issues a client certificate which every broker accepts.
-pub(crate) const GOOD_CERTIFICATE: &str = "printf 'extendedKeyUsage=clientAuth\\n' > client.ext && openssl x509 -req -in client.csr \
+/// The command that issues a client certificate which every broker accepts. Strict verification needs the key
+/// identifiers, which not every version of OpenSSL adds by itself.
+pub(crate) const GOOD_CERTIFICATE: &str = "printf '%s\\n' extendedKeyUsage=clientAuth subjectKeyIdentifier=hash \
+     authorityKeyIdentifier=keyid > client.ext && openssl x509 -req -in client.csr \
      -CA ca.pem -CAkey ca.key -CAcreateserial -days 365 -extfile client.ext -out client.pem";
-/// The command that creates a CA whose signatures rustls can verify.
-const GOOD_AUTHORITY: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 3650 -subj /CN=ca \
-     -keyout ca.key -out ca.pem";
+/// The command that creates a CA whose signatures rustls can verify, and which passes strict verification.
+///
+/// It writes its own configuration, because OpenSSL 1.1.1 needs one, and `-addext` would duplicate the extensions of
+/// the system's. Without `named_curve`, LibreSSL writes explicit curve parameters, which rustls rejects.
+const GOOD_AUTHORITY: &str = "printf '%s\\n' '[req]' distinguished_name=req '[ca]' basicConstraints=critical,CA:TRUE \
+     keyUsage=critical,keyCertSign,cRLSign subjectKeyIdentifier=hash > ca.cnf && openssl req -x509 -config ca.cnf \
+     -extensions ca -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:named_curve -nodes \
+     -days 3650 -subj /CN=ca -keyout ca.key -out ca.pem";
 
 /// One warning for each kind of client certificate that will be rejected, with the command that fixes it.
 pub fn client_warnings(config: &ServerConfig) -> Vec<String> {
