@@ -5,48 +5,18 @@ import json
 
 import pytest
 
-from lib import archive, old_topic, released
+from lib import archive, released
 from lib.backups import CONTINUOUS, lose_volume, manifests, objects_of, run, wait_for_tail
 from lib.broker import REPOSITORY, wait_for
 from lib.metrics import metric
-from lib.old_topic import BATCH_BYTES, BATCH_RECORDS, MIB
+from lib.old_topic import MIB
 from lib.production import OneNode, deployed
 from lib.rehearsal import read
 from lib.s3_gateway import Profile
+from lib.uploads import HEARTBEAT, SEAL, Uploads, append_events, heartbeat, round_with_a_hole
 
 pytestmark = pytest.mark.timeout(300)
 SETTINGS = {**CONTINUOUS, "hanzo.backup.interval.ms": "1000000000000"}
-SLOW_DOWN = (503, "SlowDown")
-SEAL = b"hanzo-stream restore has ended this chain.\n"
-HEARTBEAT = "backup/manifests/0/1/heartbeat.json.gz"
-
-
-class Uploads:
-    """Refuses some of the numbered data objects: those of the tail, or else those of checkpoints."""
-
-    def __init__(self, bucket, of_tail: bool):
-        self.bucket, self.of_tail = bucket, of_tail
-        self.attempts: list[int] = []
-        self.is_refused = lambda _: True
-        bucket.refuse(self._rule)
-
-    def _rule(self, request):
-        if request.method != "PUT" or "/backup/data/" not in request.path or ("if-none-match" in request.headers) != self.of_tail:
-            return None
-        self.name, _, number = request.path[request.path.index("backup/data/") :].rpartition("-")
-        self.attempts.append(int(number))
-        return SLOW_DOWN if self.is_refused(int(number)) else None
-
-    def key(self, number: int) -> str:
-        return f"{self.name}-{number}"
-
-    def stored_after(self, number: int) -> list[int]:
-        return sorted(found for key in self.bucket.keys(self.name) if (found := int(key.rpartition("-")[2])) > number)
-
-    def wait_for_retries(self, number: int) -> None:
-        """By then the broker has sent whatever it sends beside this object."""
-        wanted = max(self.attempts.count(number) + 1, 5)
-        wait_for(lambda: self.attempts.count(number) >= wanted, 60, f"object {number} is retried")
 
 
 def prepare(node):
@@ -56,24 +26,6 @@ def prepare(node):
     node.command("backup", "now")
     wait_for_tail(node)
     return node
-
-
-def append_events(node, mebibytes: float) -> None:
-    old_topic.append(node, "events", range(int(mebibytes * MIB) // BATCH_BYTES * BATCH_RECORDS))
-
-
-def round_with_a_hole(node, bucket, mebibytes: int) -> tuple[Uploads, int]:
-    """The store refuses the second object of a round of this size."""
-    uploads = Uploads(bucket, of_tail=True)
-    archive.send(node, "billing", [b"second"])
-    hole = wait_for(lambda: uploads.attempts, 60, "the round before it is stuck")[0] + 2
-    append_events(node, mebibytes)
-    uploads.is_refused = lambda number: number == hole
-    return uploads, hole
-
-
-def heartbeat(bucket) -> dict:
-    return json.loads(gzip.decompress(bucket.read(HEARTBEAT)))
 
 
 def test_a_round_that_was_interrupted_is_no_damage_and_is_sealed_at_its_first_hole(node_on, bucket):
