@@ -203,6 +203,8 @@ def replace_a_broker(cluster: Deployment, expect: Expect) -> None:
 
 
 def undo_a_deletion(cluster: Deployment, expect: Expect) -> None:
+    # An earlier step may have restarted the controller.
+    move_controller_off_broker_1(cluster)
     place(cluster, "undone", ON_EVERY_BROKER, {"remote.storage.enable": "true"})
     for partition in range(4):
         append(cluster, "undone", partition, [b"a", b"b"])
@@ -268,6 +270,22 @@ def use_retention_holds(cluster: Deployment, expect: Expect) -> None:
     create_held_segments(cluster, "usage", range(3, 5))
 
 
+def read_declarations(cluster: Deployment, expect: Expect) -> None:
+    """The command line requests what each broker's configuration declares, and the verdicts of `cluster check`."""
+    catalog = cluster.directory / "catalog.yaml"
+    catalog.write_text("credentials:\n  - {username: ops, password_env: KAFKA_CLIENT_PASSWORDS, read: [numbers]}\n")
+    settings = cluster.brokers[4].settings
+    settings["hanzo.catalog.file"] = str(catalog)
+    restart(cluster, 4)
+    del settings["hanzo.catalog.file"]
+
+    removed = cluster.run("acls", "remove", "--principal", "User:ops", "--topic", "numbers", "--operation", "Read", "--yes")
+    assert "the brokers' catalog grants" in removed.stderr, removed
+    assert "ada" in cluster.command("users", "list")
+    assert "racks" in cluster.run("cluster", "check").stdout
+    expect(102, 103)
+
+
 def administer(cluster: Deployment, expect: Expect) -> None:
     # A broker deletes a replica that was moved away in its absence once the leader confirms its last batch.
     append(cluster, place(cluster, "moved", [[1, 4]]), 0, [b"record"])
@@ -324,12 +342,16 @@ def restart(cluster: Deployment, number: int) -> None:
     cluster.command("cluster", "elect-leaders")
 
 
-def send_all(cluster: Deployment, expect: Expect) -> None:
+def move_controller_off_broker_1(cluster: Deployment) -> None:
     while cluster.controller() == 1:
         restart(cluster, 1)
+
+
+def send_all(cluster: Deployment, expect: Expect) -> None:
+    move_controller_off_broker_1(cluster)
     # Broker 4 has no replica, and so reads the schemas from their leader.
     place(cluster, "_schemas", [[1, 2, 3]], {"cleanup.policy": "compact"})
     for step in (use_mirrors, report_replicas, replace_a_broker, use_retention_holds, use_queues, use_groups_and_transactions):
         step(cluster, expect)
-    for step in (hand_over_a_queue, repair_logs, undo_a_deletion, confirm_on_another_broker, administer):
+    for step in (hand_over_a_queue, repair_logs, undo_a_deletion, confirm_on_another_broker, read_declarations, administer):
         step(cluster, expect)

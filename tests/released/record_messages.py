@@ -32,8 +32,8 @@ from released import node_traffic
 
 NODE_MESSAGE = 10_000
 QUORUM, COMMAND, COLLECT, QUEUE_ACKNOWLEDGE, READ_SCHEMAS, FORWARDED = 0, 1, 4, 47, 68, 72
-KINDS = {*range(8), *range(40, 44), *range(45, 52), *range(64, 79), *range(80, 89), 90, 91, 92, *range(94, 98), 100, 101}
-KINDS |= {*range(110, 116), 126, 127}
+KINDS = {*range(8), *range(40, 44), *range(45, 52), *range(64, 79), *range(80, 89), 90, 91, 92, *range(94, 98)}
+KINDS |= {*range(100, 104), *range(110, 116), 126, 127}
 # Commands that 2ddb31d did not have. Its own file has the others.
 COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession", "ClaimStore", "AlterMirrors", "RestoreTopic"}
 SETTINGS = {
@@ -237,6 +237,13 @@ def change_the_quorum(cluster: Deployment, recorder: Recorder) -> None:
     cluster.kill()
     for broker in cluster.brokers.values():
         (broker.data / "hanzo-metadata" / "boot-id").unlink()
+
+    # Without a quorum a node cannot register, and its next process reports that attempt. Only one of the two can be the controller.
+    for broker in (cluster.brokers[1], cluster.brokers[2]):
+        broker.launch()
+        wait_for((broker.data / "hanzo-broker-starts").exists, SECONDS, "the node tries to register")
+        broker.kill()
+
     cluster.brokers[1].launch()
     cluster.brokers[4].launch()
     wait_for(lambda: 6 in recorder.recorded(), SECONDS, "a node without a controller requests the voters")
@@ -256,7 +263,7 @@ def main() -> None:
         node_traffic.send_all(cluster, recorder.expect)
         use_every_feature(cluster)
         change_the_quorum(cluster, recorder)
-        recorder.expect(*KINDS, *COMMANDS)
+        recorder.expect(*KINDS, *COMMANDS, "failed_starts")
     # Reports name the log directories.
     recorder.exchanges = {key: tuple(hide(directory, body) for body in pair) for key, pair in recorder.exchanges.items()}
     recorder.write(release)

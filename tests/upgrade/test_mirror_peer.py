@@ -12,7 +12,7 @@ from lib.production import OneNode, deployed
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("commit", ["c134d22", "b86c5f6", "10e1386", "7283db2"])
+@pytest.mark.parametrize("commit", ["c134d22", "b86c5f6", "10e1386", "7283db2", "c69edbb"])
 def test_the_clusters_switch_in_both_directions(tmp_path, commit):
     old, new = (OneNode(tmp_path / name, m.mirror_settings(tmp_path / f"{name}.source")) for name in ("old", "new"))
     old.brokers[1].binary = released.binary(commit)
@@ -25,14 +25,15 @@ def test_the_clusters_switch_in_both_directions(tmp_path, commit):
         mirror(new, "start", "--all")
         if commit == "c134d22":
             assert "without this command" in old.refusal("mirror", "start", "--all", "--skip", "acls")
-        if commit in ("10e1386", "7283db2"):
+        if commit not in ("c134d22", "b86c5f6"):
             assert m.catch_up(new)["differences"] == []
         else:
             [unchecked] = wait_for(lambda: m.catch_up(new)["differences"], m.SECONDS, "the review names what it cannot check")
             assert "snapshots" in unchecked["message"] and ("its demotion" in unchecked["message"]) == (commit == "c134d22")
         if commit != "c134d22":
             assert "has not confirmed its demotion" in new.refusal("mirror", "promote", "--all", "--timeout", "2s")
-        assert ("has not counted them" in new.run("mirror", "promote", "--all", "--dry-run").stderr) == (commit != "7283db2")
+        preview = new.run("mirror", "promote", "--all", "--dry-run").stderr
+        assert ("has not counted them" in preview) == (commit in ("c134d22", "b86c5f6", "10e1386"))
         for primary, standby, value in ((old, new, "c"), (new, old, "d")):
             mirror(primary, "demote", "--all")
             mirror(standby, "promote", "--all", "--quiet-time", "1s")

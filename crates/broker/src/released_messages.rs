@@ -78,6 +78,11 @@ fn a_request_and_a_response_of_every_kind_are_as_in_7283db2() {
     check_exchanges(include_str!("../../../tests/released/7283db2/node-messages.txt"), 60);
 }
 
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_c69edbb() {
+    check_exchanges(include_str!("../../../tests/released/c69edbb/node-messages.txt"), 62);
+}
+
 /// Only a node with a full disk sends it, so the recording has none.
 #[test]
 fn replica_has_room_is_as_in_7283db2() {
@@ -237,6 +242,14 @@ fn check_exchange_of_b86c5f6(kind: MessageKind, request: &Bytes, response: &Byte
 fn check_exchange_of_10e1386(kind: MessageKind, request: &Bytes, response: &Bytes) {
     match kind {
         MessageKind::LastTransactions => check_call::<transactions::LastTransactionsRequest>(kind, request, response),
+        _ => check_exchange_of_c69edbb(kind, response),
+    }
+}
+
+fn check_exchange_of_c69edbb(kind: MessageKind, response: &Bytes) {
+    match kind {
+        MessageKind::DeclaredAcls => check::<Vec<stream_metadata::controller::DeclaredAcl>>(response),
+        MessageKind::JaasUsers => check::<Vec<String>>(response),
         _ => panic!("no release sends {kind:?}"),
     }
 }

@@ -225,6 +225,7 @@ mod tests {
         check_recording(include_str!("../../../tests/released/b86c5f6/quorum-messages.txt"), (4, 11));
         check_recording(include_str!("../../../tests/released/10e1386/quorum-messages.txt"), (4, 11));
         check_recording(include_str!("../../../tests/released/7283db2/quorum-messages.txt"), (4, 11));
+        check_recording(include_str!("../../../tests/released/c69edbb/quorum-messages.txt"), (4, 11));
     }
 
     /// `counts` are those of its hellos and its Raft messages.
