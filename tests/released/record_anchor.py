@@ -17,6 +17,13 @@ from released.record_recovery import ORDERS, continuous_settings
 VALUES = [b"in the checkpoint", b"in the first chain", b"in the second chain", b"behind the last anchor"]
 
 
+def download(bucket: Bucket, directory: Path) -> None:
+    for key in bucket.keys():
+        path = directory / key
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(bucket.read(key))
+
+
 def record_anchor(directory: Path, release: Path, bucket: Bucket) -> None:
     """It takes a bucket to hold back the checkpoint that follows an anchor. The recording has its objects as files."""
     with deployed(OneNode(directory, continuous_settings(bucket))) as node:
@@ -36,10 +43,7 @@ def record_anchor(directory: Path, release: Path, bucket: Bucket) -> None:
             node.kill()
 
     assert b'"is_in_tail":true' in gzip.decompress(bucket.read(backups.manifests(bucket)[-1])), "the newest manifest is no anchor"
-    for key in bucket.keys():
-        path = directory / "store" / key
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(bucket.read(key))
+    download(bucket, directory / "store")
     released.save(release / "anchor", directory, ["node-1/data", "store"], {"seen": view})
 
 
