@@ -70,7 +70,10 @@ impl Opening<'_> {
             let log_start = self.log_start();
             let undeleted = |offsets: &Range<Offset>| offsets.start.max(log_start)..offsets.end;
             let missing = undeleted(&(next_offset..segment.base_offset));
-            let listed = self.listed.holes.iter().find(|hole| undeleted(&hole.offsets) == missing).cloned();
+
+            // A hole before the first segment is empty from the log start on, but it lies between no two segments.
+            let is_between = |hole: &&Hole| next_offset < segment.base_offset && undeleted(&hole.offsets) == missing;
+            let listed = self.listed.holes.iter().find(is_between).cloned();
 
             let is_gap = segment.base_offset > next_offset.max(self.compacted_end);
             let has_lost_neighbour = is_gap && !missing.is_empty() && listed.is_none() && next_offset >= point;

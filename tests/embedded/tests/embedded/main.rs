@@ -15,6 +15,7 @@ mod kafka_parity;
 mod ledger;
 mod limited_retries;
 mod loss_clock;
+mod lost_segment;
 mod migration;
 mod new_topics;
 mod offset_gaps;

@@ -20,7 +20,7 @@ use crate::limited_retries::Sender;
 const ID: &str = "aggregator";
 /// The versions of Produce and EndTxn.
 const BEFORE_KIP_890: (i16, i16) = (11, 4);
-const KIP_890: (i16, i16) = (12, 5);
+pub(crate) const KIP_890: (i16, i16) = (12, 5);
 
 /// It writes to `orders-0` on broker 1, and its coordinator is the last broker.
 #[derive(Clone)]
@@ -48,9 +48,9 @@ impl Producer<'_> {
         Producer::init(cluster, Some(id.into()), KIP_890).await
     }
 
-    async fn transactional(cluster: &Cluster, versions: (i16, i16)) -> Producer<'_> {
+    pub(crate) async fn transactional(cluster: &Cluster, versions: (i16, i16)) -> Producer<'_> {
         retry("the coordinator is found", async || cluster.transaction_coordinator(ID).await).await;
-        cluster.elect("__transaction_state", 0, 3).await;
+        cluster.elect("__transaction_state", 0, *cluster.brokers().last().expect("there is a broker")).await;
         Producer::init(cluster, Some(ID.into()), versions).await
     }
 
@@ -102,9 +102,18 @@ impl Producer<'_> {
 
     /// One attempt.
     pub(crate) async fn commit(&mut self, client: &Client) -> Result<(), ClientError> {
+        self.end(client, true).await
+    }
+
+    pub(crate) async fn abort(&mut self) {
+        let client = &self.cluster.client;
+        retry("the transaction is aborted", async || self.end(client, false).await).await;
+    }
+
+    async fn end(&mut self, client: &Client, committed: bool) -> Result<(), ClientError> {
         let (producer_id, producer_epoch) = (self.id, self.epoch);
         let id = self.transactional_id.clone().expect("it is transactional");
-        let request = |_| EndTxnRequest { transactional_id: id.clone(), producer_id, producer_epoch, committed: true };
+        let request = |_| EndTxnRequest { transactional_id: id.clone(), producer_id, producer_epoch, committed };
         let response = client.call_versioned(coordinator(self.cluster), self.versions.1, request).await?;
         self.epoch = self.epoch.max(response.producer_epoch);
         ClientError::check("EndTxn", response.error_code, None)
