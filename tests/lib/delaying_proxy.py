@@ -26,6 +26,7 @@ class DelayingProxy:
         self._wanted: list[int] = []
         self._held: list[tuple[socket.socket, bytes]] = []
         self._diversions: dict[int, socket.socket] = {}
+        self._unanswered: set[int] = set()
         threading.Thread(target=self._accept, daemon=True).start()
 
     def __enter__(self) -> Self:
@@ -45,6 +46,10 @@ class DelayingProxy:
 
     def has_diverted(self, api_key: int) -> bool:
         return self._diversions.pop(api_key, None) is None
+
+    def lose_next_response(self, api_key: int) -> None:
+        """The broker serves that request, and the client sees its connection break."""
+        self._unanswered.add(api_key)
 
     def release(self) -> bytes:
         """Delivers the held request on its own connection, and returns the response without its size."""
@@ -67,8 +72,13 @@ class DelayingProxy:
                     self._wanted.clear()
                     self._held.append((upstream.dup(), request))
                     return
-                upstream = self._diversions.pop(struct.unpack_from(">h", request, 4)[0], upstream)
-                client.sendall(self._exchange(upstream, request))
+                (api_key,) = struct.unpack_from(">h", request, 4)
+                upstream = self._diversions.pop(api_key, upstream)
+                response = self._exchange(upstream, request)
+                if api_key in self._unanswered:
+                    self._unanswered.remove(api_key)
+                    return
+                client.sendall(response)
 
     def _exchange(self, upstream: socket.socket, request: bytes) -> bytes:
         upstream.sendall(request)

@@ -225,6 +225,19 @@ pub enum AppendError {
         /// The batch's base sequence.
         found: Sequence,
     },
+    /// A transactional batch has a sequence of a transaction that has ended, so it is no retry.
+    #[error(
+        "producer {producer_id} epoch {producer_epoch}: sequence {found} belongs to a transaction that has ended; \
+         abort, and continue with a new epoch"
+    )]
+    SequenceReused {
+        /// The producer.
+        producer_id: ProducerId,
+        /// Its epoch in the batch.
+        producer_epoch: ProducerEpoch,
+        /// The batch's base sequence.
+        found: Sequence,
+    },
     /// The producer has a newer incarnation (KIP-98).
     #[error("producer {producer_id}: epoch {found}, current is {current}")]
     InvalidProducerEpoch {

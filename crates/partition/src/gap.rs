@@ -137,6 +137,7 @@ impl Gaps {
             // Each is named, so that a new retriable error cannot end up here unnoticed.
             Refusal::Log(
                 AppendError::OutOfOrderSequence { .. }
+                | AppendError::SequenceReused { .. }
                 | AppendError::InvalidProducerEpoch { .. }
                 | AppendError::CoordinatorFenced { .. }
                 | AppendError::NotInTransaction { .. }
@@ -221,10 +222,8 @@ fn key(header: &BatchHeader) -> (ProducerId, ProducerEpoch) {
     (header.producer_id, header.producer_epoch)
 }
 
-/// Sequences begin again at 0 after the largest.
 fn is_after(one: Sequence, other: Sequence) -> bool {
-    let distance = one.0.wrapping_sub(other.0) & i32::MAX;
-    distance != 0 && distance < i32::MAX / 2
+    one.lead_over(other) > 0
 }
 
 #[cfg(test)]

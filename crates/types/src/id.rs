@@ -108,6 +108,12 @@ impl Sequence {
         let sum = self.0 as i64 + count as i64;
         if sum > i32::MAX as i64 { Sequence((sum - i32::MAX as i64 - 1) as i32) } else { Sequence(sum as i32) }
     }
+
+    /// How many records this is after `other`, or 0 if it is not. Sequences wrap, so half of them count as later.
+    pub const fn lead_over(self, other: Sequence) -> i32 {
+        let distance = self.0.wrapping_sub(other.0) & i32::MAX;
+        if distance < i32::MAX / 2 { distance } else { 0 }
+    }
 }
 
 /// A partition by topic name and number, as people and error texts name it.

@@ -35,6 +35,9 @@ impl Producers {
                 Some(guard) if guard.bumps_epoch => return Err(AppendError::TransactionEnded { producer_id }),
                 _ => return Err(AppendError::NotInTransaction { producer_id }),
             }
+            if let Some(entry) = entry {
+                entry.check_sequence_is_unused(header)?;
+            }
         } else if let Some(open) = open.filter(|open| !open.is_abandoned) {
             return Err(AppendError::TransactionOpen { producer_id, first_offset: open.first_offset });
         }

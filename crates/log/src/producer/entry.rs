@@ -78,14 +78,45 @@ impl Entry {
         }
     }
 
-    /// The remembered batch that `header` repeats.
+    /// The remembered batch that `header` repeats. A transactional batch can repeat only one of the open transaction.
     pub(crate) fn find_repeat(&self, header: &BatchHeader) -> Option<&BatchRecord> {
         if header.producer_epoch != self.epoch {
             return None;
         }
-        self.batches()
+
+        let batches = if header.attributes.is_transactional() { self.open_batches() } else { self.batches() };
+        batches
             .iter()
             .find(|batch| batch.base_sequence == header.base_sequence && batch.last_sequence == header.last_sequence())
+    }
+
+    /// Rejects a transactional batch that begins with a sequence of an ended transaction.
+    ///
+    /// After an abort, librdkafka gives the sequences of unacknowledged batches to new records, in the same epoch.
+    pub(super) fn check_sequence_is_unused(&self, header: &BatchHeader) -> Result<(), AppendError> {
+        let Some(last) = self.last_batch().filter(|_| header.producer_epoch == self.epoch) else { return Ok(()) };
+
+        let found = header.base_sequence;
+        let is_reused = match self.transaction.zip(self.open_batches().first()) {
+            // The open transaction's first batches may be forgotten. Each of their sequences took an offset, so a
+            // sequence that lies further back than the first offset is an earlier transaction's.
+            Some((open, oldest)) => {
+                i64::from(oldest.base_sequence.lead_over(found)) > oldest.base_offset.0 - open.first_offset.0
+            }
+            None => last.last_sequence.plus(1).lead_over(found) > 0,
+        };
+        if is_reused {
+            let producer_id = header.producer_id;
+            return Err(AppendError::SequenceReused { producer_id, producer_epoch: self.epoch, found });
+        }
+        Ok(())
+    }
+
+    /// The remembered batches of the open transaction. An abandoned one can only be aborted, so it counts as ended.
+    fn open_batches(&self) -> &[BatchRecord] {
+        let Some(open) = self.transaction.filter(|open| !open.is_abandoned) else { return &[] };
+        let batches = self.batches();
+        &batches[batches.partition_point(|batch| batch.base_offset < open.first_offset)..]
     }
 
     /// Rejects a batch of a fenced producer.

@@ -1,8 +1,8 @@
 //! What the log knows of idempotent producers (KIP-98): the last five batches of each.
 //!
 //! A batch is new if its first sequence follows the producer's last, or if nothing is known of the
-//! producer in its epoch; it is a repeat if it is one of the five. State changes only in
-//! [`Producers::apply`], which the writer calls after a write and recovery for each batch read.
+//! producer in its epoch; it is a repeat if it is one of the five, unless its transaction has ended.
+//! State changes only in [`Producers::apply`], which the writer calls after a write and recovery for each batch read.
 
 mod check;
 mod entry;

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_codec::batch::BatchBuilder;
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendError, AppendOrigin, CheckedBatch, DirHealth, Log, LogConfig, LogCopy, ReadBound, Recovery};
-use stream_types::{Offset, ProducerId, WallMillis};
+use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
 use crate::support::compacted::commit;
 use crate::support::transactional::*;
@@ -110,6 +111,69 @@ fn a_marker_between_verification_and_append_keeps_the_batch_out() {
     assert_eq!(log.reader().active_producers().len(), 1);
     assert!(is_kept_out(&try_append(&mut log, late)), "also when its producer has expired");
     write(&mut log, 7, "k", None).expect("a new guard is valid");
+}
+
+/// What becomes of producer 7's batch of epoch 0 with these sequences.
+fn verdict(log: &mut Log, first: i32, count: i32) -> String {
+    let mut batch = BatchBuilder::new().transactional(true).producer(ProducerId(7), ProducerEpoch(0), Sequence(first));
+    for _ in 0..count {
+        batch.push(1000, Some(b"k"), Some(b"v"), &[]);
+    }
+
+    let batch = verified(&log.reader(), batch.build().expect("builds"), false);
+    match log.append_one(now(0), EPOCH, batch, AppendOrigin::Client) {
+        Ok(appended) if appended.is_duplicate => format!("duplicate of {}", appended.first_offset),
+        Ok(_) => "appended".to_owned(),
+        Err(AppendError::SequenceReused { .. }) => "reused".to_owned(),
+        Err(AppendError::OutOfOrderSequence { .. }) => "out of order".to_owned(),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[test]
+fn a_sequence_of_an_ended_transaction_is_refused_in_every_length_also_after_a_restart() {
+    // In the second case the sequences wrap within the transaction.
+    for (first, is_commit, is_clean) in [(0, false, true), (i32::MAX - 1, false, false), (0, true, false)] {
+        let (_, disk, mut log) = new_log(0, config());
+        let sequence = |count| Sequence(first).plus(count).0;
+        assert_eq!(verdict(&mut log, first, 3), "appended");
+        assert_eq!(verdict(&mut log, first, 3), "duplicate of 0");
+        end(&mut log, 7, is_commit).expect("appends");
+
+        let assert_refused = |log: &mut Log| {
+            for (start, count) in [(0, 3), (0, 1), (0, 5), (1, 2), (2, 1), (2, 9)] {
+                assert_eq!(verdict(log, sequence(start), count), "reused", "{count} records from {start}");
+            }
+            assert_eq!(verdict(log, sequence(4), 1), "out of order");
+        };
+        assert_refused(&mut log);
+
+        log.close().expect("closes");
+        let mut log = open(&disk, Path::new(DIR), config(), recovery(is_clean, if is_clean { 4 } else { 0 }));
+        assert_refused(&mut log);
+        assert_eq!(verdict(&mut log, sequence(3), 1), "appended");
+    }
+}
+
+#[test]
+fn only_the_batches_of_the_open_transaction_have_duplicates() {
+    let (_, _, mut log) = new_log(0, config());
+    assert_eq!(verdict(&mut log, 0, 1), "appended");
+    end(&mut log, 7, false).expect("appends");
+
+    // The batch behind a refused one is in order, and opens the next transaction.
+    assert_eq!(verdict(&mut log, 1, 1), "appended");
+    assert_eq!(verdict(&mut log, 0, 1), "reused");
+    assert_eq!(verdict(&mut log, 1, 1), "duplicate of 2");
+    assert_eq!(verdict(&mut log, 1, 2), "out of order");
+
+    // After these the log has forgotten the first batches of both transactions.
+    for sequence in 2..8 {
+        assert_eq!(verdict(&mut log, sequence, 1), "appended");
+    }
+    assert_eq!(verdict(&mut log, 0, 1), "reused");
+    assert_eq!(verdict(&mut log, 1, 1), "out of order");
+    assert_eq!(verdict(&mut log, 3, 1), "duplicate of 4");
 }
 
 #[test]

@@ -38,6 +38,7 @@ const SEEN: &[&str] = &[
     "redelivered",
     "removed tombstone",
     "retried batch",
+    "reused sequence",
     "sequence gap",
     "set aside",
     "stalled marker",

@@ -189,6 +189,48 @@ fn a_producer_that_gave_up_on_an_unverified_batch_gets_the_sequence_error_and_re
 }
 
 #[test]
+fn the_sequence_of_an_aborted_batch_is_no_duplicate_after_a_failover_or_a_restart() {
+    on_virtual_host(async || {
+        let cluster = with_orders("", &[1, 2], "").await;
+        let mut producer = Producer::transactional(&cluster, BEFORE_KIP_890).await;
+        producer.add_partition(&cluster.client).await;
+        let aborted = producer.produce(0, "aborted").await;
+        assert_eq!(producer.produce(0, "aborted").await, aborted, "a retry in the open transaction");
+        producer.abort().await;
+
+        producer.add_partition(&cluster.client).await;
+        let request = produce_request("orders", 0, &producer.batch(0, "new"));
+        let request = ProduceRequest { transactional_id: Some(ID.into()), ..request };
+        let assert_refused_by = async |leader| {
+            cluster.elect("orders", 0, leader).await;
+            let result = retry("the leader decides", async || {
+                match cluster.try_to_produce(leader, BEFORE_KIP_890.0, &request).await {
+                    Err(error) if error.is_retriable() => Err(error),
+                    result => Ok(result.map_err(|error| error.code())),
+                }
+            });
+            assert_eq!(result.await, Err(Some(ErrorCode::UnknownProducerId)));
+        };
+
+        assert_refused_by(1).await;
+        assert_refused_by(2).await;
+        cluster.kill(&[1]).await;
+        cluster.start(&[1]).await;
+        assert_refused_by(1).await;
+        cluster.stop(&[1]).await;
+        cluster.start(&[1]).await;
+        assert_refused_by(1).await;
+
+        let mut next_epoch = Producer::transactional(&cluster, BEFORE_KIP_890).await;
+        next_epoch.add_partition(&cluster.client).await;
+        let offset = next_epoch.produce(0, "new").await;
+        retry("it commits", async || next_epoch.commit(&cluster.client).await).await;
+        eventually("the record is stable", async || last_stable_offset(&cluster).await > offset).await;
+        assert_eq!(Vec::from_iter(cluster.read("orders", 0).await.into_values()), ["first", "new"]);
+    });
+}
+
+#[test]
 fn a_former_coordinator_gives_no_fatal_error_for_a_transaction_of_its_successor() {
     on_virtual_host(async || {
         let cluster = with_orders("replica.lag.time.max.ms=1000 broker.session.timeout.ms=600000", &[1, 2], "").await;

@@ -15,7 +15,7 @@ pub(crate) struct RejectedBatch {
     pub(crate) transactional_id: String,
     pub(crate) producer_id: ProducerId,
     pub(crate) producer_epoch: ProducerEpoch,
-    /// INVALID_RECORD or OUT_OF_ORDER_SEQUENCE_NUMBER.
+    /// INVALID_RECORD, or an error of the batch's sequence.
     pub(crate) error: ErrorCode,
     pub(crate) is_version_2: bool,
 }

@@ -54,8 +54,8 @@ impl TransactionalBatches {
     /// A producer that has skipped the sequences of a rejected batch loses all its later ones.
     pub(super) async fn report_sequence_errors(mut self, broker: &Broker, outcomes: &mut [AppendOutcome]) {
         for (slot, header) in &self.batches {
-            if let Some(outcome) =
-                outcomes.get_mut(*slot).filter(|outcome| outcome.error == ErrorCode::OutOfOrderSequenceNumber)
+            if let Some(outcome) = outcomes.get_mut(*slot)
+                && matches!(outcome.error, ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
             {
                 self.reporter.report(broker, header, outcome).await;
             }

@@ -15,6 +15,8 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         | AppendError::Damaged { .. }
         | AppendError::LostTail { .. } => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
+        // librdkafka then aborts and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal to it.
+        AppendError::SequenceReused { .. } => ErrorCode::UnknownProducerId,
         AppendError::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
         AppendError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
         AppendError::NotInTransaction { .. } | AppendError::TransactionOpen { .. } => ErrorCode::InvalidTxnState,

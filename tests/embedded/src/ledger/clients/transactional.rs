@@ -50,6 +50,10 @@ pub(super) struct Transactional<'a> {
     pub(super) may_be_fenced: bool,
     /// The next ones.
     sequences: BTreeMap<Route, i32>,
+    /// The partition of the last batch.
+    last_route: Option<Route>,
+    /// The partitions in which an aborted batch may have the next sequence.
+    reused: BTreeSet<Route>,
     /// Of the open transaction.
     partitions: BTreeSet<Route>,
     began: Instant,
@@ -77,6 +81,8 @@ impl<'a> Transactional<'a> {
             is_old_protocol: run.plan.settings.has_old_transactions && !run.plan.delays_requests(),
             retry_limit: None,
             sequences: BTreeMap::new(),
+            last_route: None,
+            reused: BTreeSet::new(),
             partitions: BTreeSet::new(),
             began: Instant::now(),
         }
@@ -84,11 +90,19 @@ impl<'a> Transactional<'a> {
 
     /// The next batch, for one record.
     pub(super) fn batch(&mut self, route: Route) -> BatchBuilder {
+        self.last_route = Some(route);
         let next = self.sequences.entry(route).or_default();
         *next += 1;
         BatchBuilder::new()
             .producer(ProducerId(self.producer_id), ProducerEpoch(self.producer_epoch), Sequence(*next - 1))
             .transactional(true)
+    }
+
+    /// Gives the last batch's sequence to the next one, as librdkafka does when it aborts before the acknowledgement.
+    pub(super) fn reuse_last_sequence(&mut self) {
+        let Some(route) = self.last_route.take() else { return };
+        self.sequences.entry(route).and_modify(|next| *next -= 1);
+        self.reused.insert(route);
     }
 
     /// Returns the batch's offset.
@@ -117,6 +131,12 @@ impl<'a> Transactional<'a> {
                 .ok_or(GIVEN_UP)?,
             None => self.link.call(route, version, &request, error_code).await,
         };
+
+        if self.reused.remove(&route) && error == ErrorCode::UnknownProducerId {
+            self.link.run.reach("reused sequence");
+            return Err(error);
+        }
+
         let result = &response.responses[0].partition_responses[0];
         self.check(&format!("Produce to {route:?} ({:?})", result.error_message), error).map(|()| result.base_offset)
     }
@@ -169,6 +189,7 @@ impl<'a> Transactional<'a> {
         let (error, response) = self.link.call(TRANSACTION_COORDINATOR, version, &request, |it| it.error_code).await;
         self.check("EndTxn", error)?;
         self.partitions.clear();
+        self.last_route = None;
         if !self.is_old_protocol {
             self.producer_epoch = response.producer_epoch;
             self.sequences.clear();

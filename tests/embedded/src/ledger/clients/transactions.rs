@@ -139,15 +139,7 @@ impl Run {
         if random.chance(if self.plan.has(Feature::Compaction) { 250 } else { 100 }) {
             sleep_ms(random.below(3 * SHORT_TIMEOUT_MS / 2)).await;
         }
-        let ending = match result {
-            Ok(()) => ending,
-            Err(GIVEN_UP) => {
-                self.reach("given-up transaction");
-                // Only a new epoch resets the sequences. Before KIP-890, that takes an InitProducerId.
-                if producer.is_old_protocol { Ending::Restart } else { Ending::Abort }
-            }
-            Err(_) => Ending::Restart,
-        };
+        let ending = self.actual_ending(producer, ending, result, random);
         // First, because the request can take effect without a response.
         self.model.borrow_mut().end_transaction(number, matches!(ending, Ending::Commit | Ending::Crash));
         let is_committed = self.end_transaction(writer, number, ending).await;
@@ -157,6 +149,39 @@ impl Run {
             self.successes.record(writer.id);
         }
         later.or((is_committed && has_offset).then_some(number))
+    }
+
+    /// How a transaction ends after the `result` of its requests.
+    fn actual_ending(
+        &self,
+        producer: &mut Transactional<'_>,
+        planned: Ending,
+        result: Result<(), ErrorCode>,
+        random: &mut Random,
+    ) -> Ending {
+        match result {
+            Ok(()) => {
+                // The application aborts while the last acknowledgement is on its way.
+                if planned == Ending::Abort && producer.is_old_protocol && random.chance(300) {
+                    producer.reuse_last_sequence();
+                }
+                planned
+            }
+            Err(GIVEN_UP) => {
+                self.reach("given-up transaction");
+                if !producer.is_old_protocol {
+                    return Ending::Abort;
+                }
+
+                // A request that timed out can still arrive, and only a new epoch keeps it out of the next transaction.
+                if producer.link.timeouts > 0 || random.chance(500) {
+                    return Ending::Restart;
+                }
+                producer.reuse_last_sequence();
+                Ending::Abort
+            }
+            Err(_) => Ending::Restart,
+        }
     }
 
     /// Whether it is committed.
