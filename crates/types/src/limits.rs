@@ -60,6 +60,12 @@ pub const SUBSCRIPTION_REGEX_COMPILED_BYTES_MAX: usize = 2 * 1024 * 1024;
 pub const COORDINATOR_MAILBOX_EVENTS_MAX: usize = 4096;
 /// Events of the audit trail that may wait to be written to its topic.
 pub const AUDIT_QUEUE_EVENTS_MAX: usize = 4096;
+/// The requests of the audited changes that a broker has in flight (bytes).
+pub const CHANGES_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// One principal's share of that (bytes).
+pub const CHANGES_BYTES_PER_PRINCIPAL_MAX: usize = CHANGES_BYTES_MAX / 4;
+/// What a small change counts (bytes), so that one principal has at most 1,024 in flight.
+pub const CHANGE_BYTES_MIN: usize = 8 * 1024;
 /// Clients whose use of one kind of quota is remembered.
 pub const QUOTA_CLIENTS_MAX: usize = 10_000;
 /// Longest topic name (Kafka's limit, characters).

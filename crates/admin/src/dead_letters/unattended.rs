@@ -64,7 +64,7 @@ pub struct Replayed {
     pub again: Vec<LetterCount>,
 }
 
-/// Replays dead letters, or only plans that.
+/// Replays dead letters, or only plans that. `before_sending` is called before the first one can be written.
 ///
 /// # Errors
 /// Why it cannot be done.
@@ -72,6 +72,7 @@ pub async fn replay_letters(
     client: &Client,
     wanted: LettersToReplay<'_>,
     executes: bool,
+    before_sending: impl FnOnce(),
 ) -> Result<Replayed, AdminError> {
     let sources: Vec<String> = wanted.topic.map(str::to_owned).into_iter().collect();
     let mut selection = Selection::of(wanted.letters, &sources);
@@ -90,6 +91,7 @@ pub async fn replay_letters(
         replayed.notes.push(format!("Target topics: {}", replay.plan.targets()));
     }
     if executes && !replayed.due.is_empty() {
+        before_sending();
         let outcome = replay.run(client, &options).await?;
         replayed.sent = outcome.sent;
         replayed.refusal = outcome.refusal;

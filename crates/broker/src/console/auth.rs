@@ -253,7 +253,7 @@ impl ConsoleAuthenticator {
 
     async fn end_session(&self, caller: Caller, id: String) -> bool {
         if let Some(principal) = self.sessions.get(&id).and_then(|(stored, _)| Principal::decode(&stored.principal)) {
-            self.broker.audit.changed(&self.access.session_of(caller.peer, principal), "LogOut", "console");
+            self.broker.audit.changed_at_once(&self.access.session_of(caller.peer, principal), "LogOut", "console");
         }
         self.sessions.end(id).await
     }

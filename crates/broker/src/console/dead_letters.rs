@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_admin::dead_letters::{LetterCount, LettersToReplay, REPLAY_GROUP, Replayed};
+use stream_admin::dead_letters::{LetterCount, LettersToReplay, REPLAY_GROUP, Replayed, replay_letters};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Missing, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY};
 use stream_security::acl::{Operation, ResourceType};
 
-use super::change::admin_refusal;
+use super::change::{admin_refusal, admit};
 use super::remote::block_on;
 use super::{Pages, topics};
 use crate::coordinators::shards::OFFSETS_TOPIC;
@@ -117,8 +117,16 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
     {
         return Err(Refused::unavailable(first.what));
     }
+
+    let change = executes.then(|| admit(pages)).transpose()?;
+    let mut attempt = None;
+    let announce = || {
+        let what = format_args!("replay of topic {}", wanted.letters);
+        attempt = change.as_ref().map(|change| change.attempt("Produce", what));
+    };
+
     let (client, wait) = (pages.client_within(WAIT_MAX), if executes { REPLAY_WAIT_MAX } else { WAIT_MAX });
-    let replay = async { Ok::<_, String>(stream_admin::dead_letters::replay_letters(&client, wanted, executes).await) };
+    let replay = async { Ok::<_, String>(replay_letters(&client, wanted, executes, announce).await) };
     let late = |why: String| match executes {
         true => format!("{why} Some dead letters may have been replayed; a new preview shows what is left."),
         false => why,
@@ -135,9 +143,9 @@ pub(super) fn replay(pages: &Pages, wanted: LettersToReplay<'_>, executes: bool)
     }
     let total: u64 = due.iter().map(|counted| counted.letters).sum();
     let letters = if total == 1 { "1 dead letter".to_owned() } else { format!("{total} dead letters") };
-    if executes {
-        let what = format_args!("replay of topic {} records={sent}", wanted.letters);
-        pages.broker.audit.changed(&pages.session, "Produce", what);
+    if let Some((change, attempt)) = change.as_ref().zip(attempt) {
+        change.changed("Produce", format_args!("replay of topic {} records={sent}", wanted.letters));
+        attempt.dismiss();
     }
     if let Some(refusal) = refusal {
         return Err(Refused::from(format!("Replayed only {sent} of {letters}: {refusal}.")));

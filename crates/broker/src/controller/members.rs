@@ -26,12 +26,19 @@ enum Left {
     Wait(String),
 }
 
+/// How a change of the members has ended.
+#[derive(Debug)]
+pub(crate) struct MemberOutcome {
+    pub(crate) result: Result<(), ApiError>,
+    /// Whether a leader may have accepted the change. It can then be committed even after an error.
+    pub(crate) is_proposed: bool,
+}
+
 impl ControllerHandle {
     /// Adds a voter, once it has caught up with the metadata log. A zero directory id matches any.
     ///
-    /// # Errors
-    /// DUPLICATE_VOTER if it votes already, REQUEST_TIMED_OUT if it did not come in time.
-    pub(crate) async fn add_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> Result<(), ApiError> {
+    /// It fails with DUPLICATE_VOTER if it votes already, and with REQUEST_TIMED_OUT if it did not come in time.
+    pub(crate) async fn add_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> MemberOutcome {
         let mut is_asked = false;
         self.change_members(wait, |status| {
             if find(&status.voters, node, directory).is_some() {
@@ -58,9 +65,9 @@ impl ControllerHandle {
 
     /// Removes a voter. It keeps following the metadata log as an observer.
     ///
-    /// # Errors
-    /// VOTER_NOT_FOUND if it is not a voter. INVALID_REQUEST if it is the last, or if too many of the others do not respond.
-    pub(crate) async fn remove_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> Result<(), ApiError> {
+    /// It fails with VOTER_NOT_FOUND if it is not a voter, and with INVALID_REQUEST if it is the last, or if too many
+    /// of the others do not respond.
+    pub(crate) async fn remove_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> MemberOutcome {
         let mut is_asked = false;
         let patience = self.clock.deadline(SILENCE_MAX);
         // A voter that has just died has fetched recently, so only fetches from now on count.
@@ -96,23 +103,19 @@ impl ControllerHandle {
         .await
     }
 
-    /// Forgets a node that follows the metadata log without a vote; whether there was one. If it still runs, it comes back.
+    /// Forgets a node that follows the metadata log without a vote, if there is one. If it still runs, it comes back.
     ///
-    /// # Errors
-    /// INVALID_REQUEST if it has a vote.
-    pub(crate) async fn forget_observer(&self, node: NodeId, wait: Duration) -> Result<bool, ApiError> {
-        let mut is_asked = false;
+    /// It fails with INVALID_REQUEST if the node has a vote.
+    pub(crate) async fn forget_observer(&self, node: NodeId, wait: Duration) -> MemberOutcome {
         self.change_members(wait, |status| {
             if find(&status.voters, node, Uuid::ZERO).is_some() {
                 let message = format!("node {node} is a voter in the metadata quorum: remove it from the voters first");
                 return Err(ApiError::new(ErrorCode::InvalidRequest, message));
             }
             let Some(observer) = find(&status.observers, node, Uuid::ZERO) else { return Ok(Left::Nothing) };
-            is_asked = true;
             Ok(Left::Propose(MemberChange::Forget(observer.replica)))
         })
-        .await?;
-        Ok(is_asked)
+        .await
     }
 
     /// Checks the quorum and proposes the next step, until the change is complete.
@@ -120,25 +123,32 @@ impl ControllerHandle {
         &self,
         wait: Duration,
         mut left: impl FnMut(&QuorumStatus) -> Result<Left, ApiError>,
-    ) -> Result<(), ApiError> {
+    ) -> MemberOutcome {
         let deadline = self.clock.deadline(wait.min(WAIT_MAX));
         let mut reason = "the metadata quorum has no leader".to_owned();
-        loop {
+        let mut is_proposed = false;
+
+        let result = loop {
             if let Ok(status) = self.status_of_leader().await {
-                match left(&status)? {
-                    Left::Nothing => return Ok(()),
-                    Left::Wait(what) => reason = what,
-                    Left::Propose(change) => {
+                match left(&status) {
+                    Err(error) => break Err(error),
+                    Ok(Left::Nothing) => break Ok(()),
+                    Ok(Left::Wait(what)) => reason = what,
+                    Ok(Left::Propose(change)) => {
                         "the metadata quorum did not commit the change in time".clone_into(&mut reason);
-                        self.propose(status.leader, change).await?;
+                        if let Err(error) = self.propose(status.leader, change).await {
+                            break Err(error);
+                        }
+                        is_proposed = true;
                     }
                 }
             }
             if self.clock.has_passed(deadline) || self.is_stopped() {
-                return Err(ApiError::new(ErrorCode::RequestTimedOut, reason));
+                break Err(ApiError::new(ErrorCode::RequestTimedOut, reason));
             }
             tokio::time::sleep(PAUSE).await;
-        }
+        };
+        MemberOutcome { result, is_proposed }
     }
 
     /// Has the leader propose a change; what may pass by itself is no error.

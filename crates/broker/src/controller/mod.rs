@@ -18,6 +18,7 @@ mod submit;
 
 pub(crate) use driver::{ControllerStart, start};
 pub(crate) use handle::ControllerHandle;
+pub(crate) use members::MemberOutcome;
 pub(crate) use publisher::Published;
 pub(crate) use submit::LEADERLESS_MAX;
 

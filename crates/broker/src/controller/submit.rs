@@ -30,6 +30,22 @@ const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The backoff after the controller was unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
+/// What became of a command.
+#[derive(Debug)]
+pub(crate) struct Submission {
+    decided: Result<Decided, ErrorCode>,
+    /// Whether an attempt may have reached a controller, and got no reply. That attempt may have been committed.
+    pub(crate) has_lost_reply: bool,
+    deadline: tokio::time::Instant,
+}
+
+impl Submission {
+    /// The reply to the last attempt, if that was committed.
+    pub(crate) fn reply(&self) -> Option<&Reply> {
+        self.decided.as_ref().ok().map(|decided| &decided.reply)
+    }
+}
+
 impl ControllerHandle {
     /// Submits `command`, and waits until it is committed and this broker has applied it.
     ///
@@ -44,40 +60,66 @@ impl ControllerHandle {
     /// # Errors
     /// As [`ControllerHandle::submit`].
     pub(crate) async fn submit_within(&self, command: Command, leaderless_max: Duration) -> Result<Reply, ErrorCode> {
+        let submission = self.commit(&command, leaderless_max).await;
+        self.wait_until_applied(submission).await
+    }
+
+    /// The first half of [`ControllerHandle::submit_within`]: returns at the commit, or when it gives up.
+    pub(crate) async fn commit(&self, command: &Command, leaderless_max: Duration) -> Submission {
         let deadline = self.clock.deadline(REQUEST_TIMEOUT);
-        loop {
+        let mut has_lost_reply = false;
+
+        let decided = loop {
             let leader = self.status().leader;
             let outcome = if self.is_alone() || leader == Some(self.peers.node_id()) {
                 // A single node that is not elected yet queues the command until it is.
-                self.decide(command.clone()).await
+                Some(self.decide(command.clone()).await)
             } else if let Some(leader) = leader {
-                self.forward(leader, &command).await
+                Some(self.forward(leader, command).await)
             } else if self.leaderless_for() < leaderless_max {
-                Err(ErrorCode::NotController)
+                None
             } else {
                 // A caller that retries in a loop must not spin.
                 tokio::time::sleep(RETRY_BACKOFF).await;
-                return Err(ErrorCode::RequestTimedOut);
+                break Err(ErrorCode::RequestTimedOut);
             };
 
             let error = match outcome {
-                Ok(Decided { reply, index }) => {
-                    self.wait_until_applied(index, deadline).await?;
-                    return Ok(reply);
+                Some(Ok(decided)) => break Ok(decided),
+                Some(Err(error)) => {
+                    // The retry is then validated against an image that has this attempt's records.
+                    has_lost_reply = true;
+                    error
                 }
-                Err(error) => error,
+                None => ErrorCode::NotController,
             };
 
-            // The failed attempt may have been committed. The retry is then validated against an image that has its records.
             let is_retriable = matches!(error, ErrorCode::NotController | ErrorCode::NetworkException);
             if !is_retriable || self.is_stopped() || self.is_alone() {
-                return Err(error);
+                break Err(error);
             }
             if self.clock.has_passed(deadline) {
-                return Err(ErrorCode::RequestTimedOut);
+                break Err(ErrorCode::RequestTimedOut);
             }
 
             tokio::time::sleep(RETRY_BACKOFF).await;
+        };
+        Submission { decided, has_lost_reply, deadline }
+    }
+
+    /// The second half: returns the reply when this broker has applied the command.
+    ///
+    /// # Errors
+    /// As [`ControllerHandle::submit`].
+    pub(crate) async fn wait_until_applied(&self, submission: Submission) -> Result<Reply, ErrorCode> {
+        let Decided { reply, index } = submission.decided?;
+
+        let mut applied = self.applied.subscribe();
+        let waiting = applied.wait_for(|applied| *applied >= index);
+        match tokio::time::timeout_at(submission.deadline, waiting).await {
+            Ok(Ok(_)) => Ok(reply),
+            // The change is committed all the same: only this broker is behind.
+            Ok(Err(_)) | Err(_) => Err(ErrorCode::RequestTimedOut),
         }
     }
 
@@ -194,16 +236,5 @@ impl ControllerHandle {
             );
             ErrorCode::UnknownServerError
         })
-    }
-
-    /// Waits until this broker has applied the entry `index` of the metadata log.
-    async fn wait_until_applied(&self, index: i64, deadline: tokio::time::Instant) -> Result<(), ErrorCode> {
-        let mut applied = self.applied.subscribe();
-        let waiting = applied.wait_for(|applied| *applied >= index);
-        match tokio::time::timeout_at(deadline, waiting).await {
-            Ok(Ok(_)) => Ok(()),
-            // The change is committed all the same: only this broker is behind.
-            Ok(Err(_)) | Err(_) => Err(ErrorCode::RequestTimedOut),
-        }
     }
 }

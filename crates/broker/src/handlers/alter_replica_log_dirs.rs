@@ -49,7 +49,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             };
             if error == ErrorCode::None {
                 let what = format_args!("partition {topic}-{index} directory={name}");
-                broker.audit.changed(&request.session, "AlterReplicaLogDirs", what);
+                broker.audit.changed_at_once(&request.session, "AlterReplicaLogDirs", what);
             }
             AlterReplicaLogDirPartitionResult { partition_index: index, error_code: error.code() }
         };

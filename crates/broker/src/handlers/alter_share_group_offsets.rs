@@ -17,9 +17,9 @@ use stream_wire::alter_share_group_offsets::{
 };
 
 use super::request::Request;
-use super::share_groups::{admit, check_id, check_naming_rules, check_partition_count, error_fields};
+use super::share_groups::{admit, change_audited, check_id, check_naming_rules, check_partition_count, error_fields};
 use crate::broker::Broker;
-use crate::net::{Pending, Session};
+use crate::net::Pending;
 
 /// Partitions in one audit event.
 const AUDITED_PARTITIONS_MAX: usize = 50;
@@ -36,7 +36,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let (broker, request) = (Arc::clone(broker), request.clone());
     Pending::beginning(async move {
-        request.ready(&match alter(&broker, &request.session, body).await.map_err(error_fields) {
+        request.ready(&match alter(&broker, &request, body).await.map_err(error_fields) {
             Ok(responses) => AlterShareGroupOffsetsResponse { responses, ..Default::default() },
             Err((error_code, error_message)) => {
                 AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
@@ -47,10 +47,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 
 async fn alter(
     broker: &Broker,
-    session: &Session,
+    request: &Request,
     body: AlterShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, Rejection> {
-    let (group_id, image) = (&body.group_id, broker.image());
+    let (session, group_id, image) = (&request.session, &body.group_id, broker.image());
     admit(broker, session, Operation::Read, group_id).and(check_id(group_id))?;
     check_naming_rules(broker, group_id).await?;
     let (mut responses, mut offsets, mut audited) = (Vec::new(), BTreeMap::new(), Vec::new());
@@ -79,14 +79,9 @@ async fn alter(
         || broker.groups.submit(group_id, GroupCommand::TypeOf(group_id.clone())).wait().await
             != Ok(GroupReply::TypeOf(None))
     {
-        broker.groups.change_share_group(group_id, ShareChange::Reset(offsets)).await?;
-    }
-    for some in audited.chunks(AUDITED_PARTITIONS_MAX) {
-        broker.audit.changed(
-            session,
-            "AlterShareGroupOffsets",
-            format_args!("group {group_id} reset{}", some.concat()),
-        );
+        let texts = audited.chunks(AUDITED_PARTITIONS_MAX).map(|some| format!("reset{}", some.concat())).collect();
+        let change = ShareChange::Reset(offsets);
+        change_audited(broker, request, (group_id, change), ("AlterShareGroupOffsets", texts)).await?;
     }
     Ok(responses)
 }

@@ -18,7 +18,8 @@ use super::list_answer::ListAnswer;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::coordinators::shards::PendingReply;
-use crate::net::{Pending, Session};
+use crate::net::Pending;
+use crate::security::audit::{Attempt, AuditedChange};
 
 /// Who names more waits, and not those who ask the same coordinators.
 const GROUPS_AT_A_TIME: usize = 256;
@@ -32,37 +33,61 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let mut named = HashSet::new();
     let groups: Vec<Str> = body.groups_names.into_iter().filter(|group_id| named.insert(group_id.clone())).collect();
     drop(named);
-    let (broker, session, responder) = (Arc::clone(broker), request.session.clone(), request.responder);
+
+    let deleted = broker
+        .audit
+        .run(&request.session, request.body.len(), |change| delete_all(Arc::clone(broker), change, groups.clone()));
+    let responder = request.responder;
     Pending::beginning(async move {
-        let mut answer = ListAnswer::new(responder, &DeleteGroupsResponse::default(), groups.len());
-        for groups in groups.chunks(GROUPS_AT_A_TIME) {
-            let asked: Vec<_> = groups.iter().map(|group_id| ask(&broker, &session, group_id)).collect();
-            for (group_id, reply) in groups.iter().zip(asked) {
-                let reply = match reply {
-                    Some(reply) => reply.wait().await,
-                    None => Err(ErrorCode::GroupAuthorizationFailed),
-                };
-                let error = match reply {
-                    Ok(GroupReply::Delete(error)) => error,
-                    Ok(_) => ErrorCode::UnknownServerError,
-                    Err(error) => error,
-                };
-                if error.is_none() {
-                    broker.audit.changed(&session, "DeleteGroups", format_args!("group {group_id}"));
-                }
-                let group_id = group_id.clone();
-                answer.push(&DeletableGroupResult { group_id, error_code: error.code(), error_message: None });
-            }
+        let errors = deleted.await.unwrap_or_else(|error| vec![error.coordinator_code(); groups.len()]);
+
+        let mut response = ListAnswer::new(responder, &DeleteGroupsResponse::default(), groups.len());
+        for (group_id, error) in groups.into_iter().zip(errors) {
+            response.push(&DeletableGroupResult { group_id, error_code: error.code(), error_message: None });
         }
-        Pending::Ready(answer.finish())
+        Pending::Ready(response.finish())
     })
 }
 
-/// Has the group deleted, if the client may do that.
-fn ask(broker: &Broker, session: &Session, group_id: &Str) -> Option<PendingReply> {
-    if !broker.may(session, Operation::Delete, ResourceType::Group, group_id) {
-        return None;
+/// One code for each group, in their order.
+async fn delete_all(broker: Arc<Broker>, change: AuditedChange, groups: Vec<Str>) -> Vec<ErrorCode> {
+    let mut errors = Vec::with_capacity(groups.len());
+    for groups in groups.chunks(GROUPS_AT_A_TIME) {
+        let submitted: Vec<_> = groups.iter().map(|group_id| submit(&broker, &change, group_id)).collect();
+
+        for deletion in submitted {
+            errors.push(match deletion {
+                Ok((attempt, reply)) => complete(attempt, reply).await,
+                Err(error) => error,
+            });
+        }
     }
+    errors
+}
+
+/// Has the group deleted, if the client may do that here.
+fn submit<'a>(
+    broker: &Broker,
+    change: &'a AuditedChange,
+    group_id: &Str,
+) -> Result<(Attempt<'a>, PendingReply), ErrorCode> {
+    if !broker.may(change.session(), Operation::Delete, ResourceType::Group, group_id) {
+        return Err(ErrorCode::GroupAuthorizationFailed);
+    }
+    if !broker.groups.coordinates(group_id) {
+        return Err(ErrorCode::NotCoordinator);
+    }
+
+    let attempt = change.attempt("DeleteGroups", format_args!("group {group_id}"));
     let command = GroupCommand::Delete(DeleteGroup { group_id: group_id.clone() });
-    Some(broker.groups.submit(group_id, command))
+    Ok((attempt, broker.groups.submit(group_id, command)))
+}
+
+async fn complete(attempt: Attempt<'_>, reply: PendingReply) -> ErrorCode {
+    let error = match reply.wait().await {
+        Ok(GroupReply::Delete(error)) | Err(error) => error,
+        Ok(_) => ErrorCode::UnknownServerError,
+    };
+    attempt.end(error);
+    error
 }

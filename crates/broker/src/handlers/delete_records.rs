@@ -18,7 +18,7 @@ use std::time::Duration;
 use stream_log::{Log, LogError};
 use stream_metadata::{MetadataImage, features};
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::panics::{isolated, isolated_fn};
+use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, planted};
 use stream_wire::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
@@ -30,7 +30,8 @@ use tokio::time::timeout_at;
 use super::request::Request;
 use crate::broker::Broker;
 use crate::maintenance;
-use crate::net::{Pending, ResponseAction, Session};
+use crate::net::{Pending, ResponseAction};
+use crate::security::audit::{AuditedChange, ChangeError};
 use crate::storage::partitions::{Partition, error_map};
 
 /// Where a partition's log starts.
@@ -66,16 +67,22 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let deadline = broker.clock.deadline(Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0)));
     let waits = features::is_recovery_enabled(&image);
-    let awaited: Vec<_> = asked.iter().filter(|_| waits).cloned().collect();
-    // A task of its own: who leaves does not stop it halfway.
-    let deleting = tokio::spawn(isolated(delete(Arc::clone(broker), request.session.clone(), asked)));
+
+    let deleting = broker
+        .audit
+        .run(&request.session, request.body.len(), |change| delete(Arc::clone(broker), change, asked.clone()));
     let (broker, responder) = (Arc::clone(broker), request.responder);
     Pending::later(async move {
         match deleting.await {
             Ok(Ok(deleted)) => outcomes.extend(deleted),
-            Ok(Err(error)) | Err(error) => return ResponseAction::Close(format!("records were not deleted: {error}")),
+            Ok(Err(error)) => return ResponseAction::Close(format!("records were not deleted: {error}")),
+            Err(error) => {
+                let code = if error == ChangeError::Stopping { ErrorCode::NotLeaderOrFollower } else { error.code() };
+                outcomes.extend(asked.iter().map(|(partition, _)| (partition.id.clone(), Err(code))));
+            }
         }
-        for (partition, wanted) in awaited {
+
+        for (partition, wanted) in asked.into_iter().filter(|_| waits) {
             let Some(Ok(start)) = outcomes.get(&partition.id).copied() else { continue };
             let replicate = async {
                 let recorded =
@@ -139,7 +146,7 @@ fn advance(partition: &Partition, log: &mut Log, start: Offset) -> Start {
 /// Moves the starts of those logs that can have the one that was asked for.
 async fn delete(
     broker: Arc<Broker>,
-    session: Session,
+    change: AuditedChange,
     wanted: Vec<(Arc<Partition>, i64)>,
 ) -> Result<BTreeMap<TopicPartition, Start>, JoinError> {
     let mut outcomes = BTreeMap::new();
@@ -162,6 +169,15 @@ async fn delete(
             Err(error) => drop(outcomes.insert(partition.id.clone(), Err(error))),
         }
     }
+
+    // Records can be gone even if a later step fails: the start may be saved, or a full disk may have lost segments.
+    let audit_text = |partition: &Partition, start: Offset| format!("partition {} start={start}", partition.id);
+    let mut attempts = BTreeMap::<_, Vec<_>>::new();
+    for (partition, start) in &starts {
+        let attempt = change.attempt("DeleteRecords", audit_text(partition, *start));
+        attempts.entry(partition.id.clone()).or_default().push(attempt);
+    }
+
     let noting = Arc::clone(&broker);
     let (noted, others) = spawn_blocking(isolated_fn(move || note(&noting, starts))).await?;
     outcomes.extend(others.into_iter().map(|(partition, _)| (partition.id.clone(), Err(ErrorCode::KafkaStorageError))));
@@ -172,7 +188,10 @@ async fn delete(
     for (partition, start) in advancing {
         let start = start.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
         if let Ok(start) = start {
-            broker.audit.changed(&session, "DeleteRecords", format_args!("partition {} start={start}", partition.id));
+            change.changed("DeleteRecords", audit_text(&partition, start));
+            if let Some(attempt) = attempts.get_mut(&partition.id).and_then(Vec::pop) {
+                attempt.dismiss();
+            }
         }
         outcomes.insert(partition.id.clone(), start);
     }

@@ -15,9 +15,9 @@ use stream_wire::delete_share_group_offsets::{
 };
 
 use super::request::Request;
-use super::share_groups::{admit, check_id, check_partition_count, error_fields};
+use super::share_groups::{admit, change_audited, check_id, check_partition_count, error_fields};
 use crate::broker::Broker;
-use crate::net::{Pending, Session};
+use crate::net::Pending;
 
 /// Deletes a group's state in some topics.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -30,7 +30,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     }
     let (broker, request) = (Arc::clone(broker), request.clone());
     Pending::beginning(async move {
-        request.ready(&match delete(&broker, &request.session, body).await.map_err(error_fields) {
+        request.ready(&match delete(&broker, &request, body).await.map_err(error_fields) {
             Ok(responses) => DeleteShareGroupOffsetsResponse { responses, ..Default::default() },
             Err((error_code, error_message)) => {
                 DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
@@ -41,10 +41,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 
 async fn delete(
     broker: &Broker,
-    session: &Session,
+    request: &Request,
     body: DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, Rejection> {
-    let group_id = &body.group_id;
+    let (session, group_id) = (&request.session, &body.group_id);
     admit(broker, session, Operation::Delete, group_id).and(check_id(group_id))?;
     let is_allowed = |name| broker.may(session, Operation::Read, ResourceType::Topic, name);
     let allowed: Vec<bool> = body.topics.iter().map(|topic| is_allowed(&topic.topic_name)).collect();
@@ -66,12 +66,11 @@ async fn delete(
             error_message: message,
         });
     }
+
     if allowed.contains(&true) {
         let change = ShareChange::DeleteTopics(deleted.keys().copied().collect());
-        broker.groups.change_share_group(group_id, change).await?;
-    }
-    for topic in deleted.values() {
-        broker.audit.changed(session, "DeleteShareGroupOffsets", format_args!("group {group_id} topic {topic}"));
+        let texts = deleted.values().map(|topic| format!("topic {topic}")).collect();
+        change_audited(broker, request, (group_id, change), ("DeleteShareGroupOffsets", texts)).await?;
     }
     Ok(responses)
 }

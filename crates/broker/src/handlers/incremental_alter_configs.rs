@@ -124,7 +124,7 @@ fn alter_log_levels(
     levels::alter(&changes, validate_only).map_err(|message| (ErrorCode::InvalidConfig, message))?;
     for (logger, level) in changes.into_iter().filter(|_| !validate_only) {
         let change = level.map_or_else(|| "reset".to_owned(), |level| format!("set to {}", level.to_lowercase()));
-        broker.audit.changed(session, "IncrementalAlterConfigs", format!("log level of {logger} {change}"));
+        broker.audit.changed_at_once(session, "IncrementalAlterConfigs", format!("log level of {logger} {change}"));
     }
     Ok(())
 }
@@ -149,13 +149,30 @@ async fn give_up(
     dir: PathBuf,
     validate_only: bool,
 ) -> (ErrorCode, Option<String>) {
-    match broker.give_up_log_dir(dir.clone(), validate_only).await {
-        Ok(()) if validate_only => (ErrorCode::None, None),
-        Ok(()) => {
-            let what = format!("log directory {} given up", dir.display());
-            broker.audit.changed(session, "IncrementalAlterConfigs", what);
-            (ErrorCode::None, None)
+    let owner = Arc::clone(broker);
+    let given_up = broker.audit.run(session, 0, |change| async move {
+        if validate_only {
+            return owner.give_up_log_dir(dir, true).await;
         }
+
+        let attempt =
+            change.attempt("IncrementalAlterConfigs", format_args!("log directory {} given up", dir.display()));
+        let result = owner.give_up_log_dir(dir, false).await;
+        match &result {
+            Ok(()) => attempt.succeeded(),
+            // The new list may be on the disk all the same.
+            Err(GiveUpError::Unwritten(_)) => drop(attempt),
+            Err(_) => attempt.dismiss(),
+        }
+        result
+    });
+    let given_up = match given_up.await {
+        Ok(given_up) => given_up,
+        Err(error) => return (error.code(), Some(error.to_string())),
+    };
+
+    match given_up {
+        Ok(()) => (ErrorCode::None, None),
         Err(error @ GiveUpError::Unwritten(_)) => (ErrorCode::KafkaStorageError, Some(error.to_string())),
         Err(error @ (GiveUpError::Groups(_) | GiveUpError::Controller(_))) => {
             (ErrorCode::CoordinatorNotAvailable, Some(error.to_string()))

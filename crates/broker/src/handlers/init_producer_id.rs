@@ -77,12 +77,10 @@ async fn init_transactional(
     };
 
     let fenced = if init.producer.is_none() { producer_in_transaction(broker, id).await } else { None };
-    let reply = broker.transactions.coordinator.request(id, TxnCommand::InitProducer(init)).await;
-    if let Some(producer) = fenced
-        && reply == Err(ErrorCode::ConcurrentTransactions)
-    {
-        broker.audit.changed(session, "AbortTransaction", format_args!("transaction {id} producer={}", producer.get()));
-    }
+    let reply = match fenced {
+        Some(producer) => abort_and_init(broker, session, producer, init).await,
+        None => broker.transactions.coordinator.request(id, TxnCommand::InitProducer(init)).await,
+    };
 
     if reply == Err(ErrorCode::PolicyViolation)
         && let Some(index) = broker.transactions.coordinator.partition_of(id)
@@ -93,6 +91,30 @@ async fn init_transactional(
         TxnReply::Initialized(producer) => Ok(producer),
         _ => Err(ErrorCode::UnknownServerError),
     }
+}
+
+/// Sends a request that aborts the open transaction of `producer`, and audits that.
+async fn abort_and_init(
+    broker: &Broker,
+    session: &Session,
+    producer: ProducerId,
+    init: InitProducer,
+) -> Result<TxnReply, ErrorCode> {
+    let transactions = Arc::clone(&broker.transactions);
+    let id = init.transactional_id.clone();
+    let reply = broker.audit.run(session, id.len(), |change| async move {
+        let attempt = change.attempt("AbortTransaction", format_args!("transaction {id} producer={}", producer.get()));
+        let reply = transactions.coordinator.request(&id, TxnCommand::InitProducer(init)).await;
+
+        match reply {
+            Err(ErrorCode::ConcurrentTransactions) => attempt.succeeded(),
+            Err(error) => attempt.end(error),
+            // The transaction has ended by itself meanwhile.
+            Ok(_) => attempt.dismiss(),
+        }
+        reply
+    });
+    reply.await.unwrap_or_else(|error| Err(error.coordinator_code()))
 }
 
 /// The producer of the id's open transaction, if it has one.

@@ -23,7 +23,6 @@ use stream_metadata::controller::{CreateTopics, NewTopic, check_topic_name};
 use stream_metadata::{Command, MetadataImage, PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::TOPICS_MADE_BY_ASKING_MAX;
-use stream_types::panics::isolated;
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
@@ -74,8 +73,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     let session = request.session.clone();
     let responder = request.responder;
     Pending::later(async move {
-        // Spawned, so that a client disconnect leaves no topic out of the audit log.
-        let _ = tokio::spawn(isolated(create(Arc::clone(&broker), session.clone(), missing))).await;
+        create(&broker, &session, missing).await;
         responder.respond(&describe(&broker, &session, responder.version, &body))
     })
 }
@@ -171,11 +169,14 @@ fn new_topic(broker: &Broker, name: &str) -> NewTopic {
     }
 }
 
-async fn create(broker: Arc<Broker>, session: Session, topics: Vec<NewTopic>) {
+async fn create(broker: &Broker, session: &Session, topics: Vec<NewTopic>) {
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     let command = Command::CreateTopics(CreateTopics { topics, validate_only: false });
-    // Whatever it says, the description that follows tells what exists. A stopping broker gets no reply, even after a success.
-    if let Err(error) = broker.change(&session, command).await
+
+    // Whatever it says, the description that follows tells what exists. A stopping broker refuses the change or gets no
+    // reply, and a refusal for too many changes has its own warning.
+    if let Err(error) = broker.change(session, command).await
+        && !matches!(error, ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded)
         && !broker.stopping.is_requested()
     {
         tracing::warn!("automatic creation of {names:?} failed: {error}");

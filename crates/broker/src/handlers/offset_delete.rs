@@ -21,7 +21,8 @@ use stream_wire::offset_delete::{
 use super::by_topic::ByTopic;
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Pending, Session};
+use crate::net::Pending;
+use crate::security::audit::AuditedChange;
 
 /// Forgets committed offsets.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -43,34 +44,64 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             add(&mut refused, all_refused(topic.name.clone(), all, ErrorCode::TopicAuthorizationFailed));
         }
     }
-    let command = DeleteOffsets { group_id: body.group_id.clone(), topics };
-    let reply = broker.groups.submit(&body.group_id, GroupCommand::DeleteOffsets(command));
-    let (broker, session) = (Arc::clone(broker), request.session.clone());
+
+    let command = DeleteOffsets { group_id: body.group_id, topics };
+    let deleted =
+        broker.audit.run(&request.session, request.body.len(), |change| delete(Arc::clone(broker), change, command));
     let responder = request.responder;
     Pending::later(async move {
-        let failed = |error: ErrorCode| OffsetDeleteResponse { error_code: error.code(), ..Default::default() };
-        responder.respond(&match reply.wait().await {
-            Ok(GroupReply::DeleteOffsets(reply)) if reply.error.is_none() => {
-                note(&broker, &session, &body.group_id, &reply);
-                response(reply, refused)
-            }
-            Ok(GroupReply::DeleteOffsets(reply)) => failed(reply.error),
-            Ok(_) => failed(ErrorCode::UnknownServerError),
-            Err(error) => failed(error),
+        responder.respond(&match deleted.await.unwrap_or_else(|error| Err(error.coordinator_code())) {
+            Ok(reply) => response(reply, refused),
+            Err(error) => OffsetDeleteResponse { error_code: error.code(), ..Default::default() },
         })
     })
 }
 
-/// Tells the audit trail which offsets are gone.
-fn note(broker: &Broker, session: &Session, group_id: &str, reply: &DeleteOffsetsReply) {
+/// Has the coordinator delete the offsets, and audits those that are gone.
+async fn delete(
+    broker: Arc<Broker>,
+    change: AuditedChange,
+    command: DeleteOffsets,
+) -> Result<DeleteOffsetsReply, ErrorCode> {
+    let group_id = command.group_id.clone();
+    if !broker.groups.coordinates(&group_id) {
+        return Err(ErrorCode::NotCoordinator);
+    }
+
+    // One attempt for all topics, because a request can repeat a topic any number of times.
+    let topics: String = command.topics.iter().map(|topic| audit_text(&topic.name, &topic.partitions)).collect();
+    let attempt = change.attempt("OffsetDelete", format_args!("group {group_id}{topics}"));
+    let result = match broker.groups.submit(&group_id, GroupCommand::DeleteOffsets(command)).wait().await {
+        Ok(GroupReply::DeleteOffsets(reply)) if reply.error.is_none() => Ok(reply),
+        Ok(GroupReply::DeleteOffsets(reply)) => Err(reply.error),
+        Ok(_) => Err(ErrorCode::UnknownServerError),
+        Err(error) => Err(error),
+    };
+
+    match &result {
+        Ok(reply) => {
+            audit(&change, &group_id, reply);
+            attempt.dismiss();
+        }
+        Err(error) => attempt.end(*error),
+    }
+    result
+}
+
+/// One event for each topic that has lost offsets.
+fn audit(change: &AuditedChange, group_id: &str, reply: &DeleteOffsetsReply) {
     for topic in &reply.topics {
-        let gone = topic.partitions.iter().filter(|result| result.error.is_none());
-        let gone: Vec<String> = gone.map(|result| result.partition.to_string()).collect();
-        if !gone.is_empty() {
-            let what = format_args!("group {group_id} topic={} partitions={}", topic.name, gone.join(","));
-            broker.audit.changed(session, "OffsetDelete", what);
+        let deleted = topic.partitions.iter().filter(|result| result.error.is_none());
+        let deleted: Vec<PartitionIndex> = deleted.map(|result| result.partition).collect();
+        if !deleted.is_empty() {
+            change.changed("OffsetDelete", format_args!("group {group_id}{}", audit_text(&topic.name, &deleted)));
         }
     }
+}
+
+fn audit_text(topic: &str, partitions: &[PartitionIndex]) -> String {
+    let partitions: Vec<String> = partitions.iter().map(PartitionIndex::to_string).collect();
+    format!(" topic={topic} partitions={}", partitions.join(","))
 }
 
 fn sort_out(

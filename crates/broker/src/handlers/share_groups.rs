@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_codec::{Message, Str};
 use stream_coordinator::Rejection;
-use stream_coordinator::share::DISABLED;
+use stream_coordinator::share::{DISABLED, ShareChange};
 use stream_metadata::features;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::share::{ShareKey, StateOperation, StateResult, StoredState};
@@ -22,6 +22,32 @@ const RESPONSE_RANGES_MAX: usize = 500_000;
 
 /// Something for each partition of each topic.
 pub(super) type ByPartition<T> = Vec<(Uuid, Vec<(i32, T)>)>;
+
+/// Has the coordinator change a share group, with an audit event for each of `texts`.
+pub(super) async fn change_audited(
+    broker: &Broker,
+    request: &Request,
+    (group_id, share_change): (&Str, ShareChange),
+    (action, texts): (&'static str, Vec<String>),
+) -> Result<(), Rejection> {
+    if !broker.groups.coordinates(group_id) {
+        return Err(Rejection::new(ErrorCode::NotCoordinator, ""));
+    }
+
+    let (groups, group_id) = (Arc::clone(&broker.groups), group_id.clone());
+    let changed = broker.audit.run(&request.session, request.body.len(), |change| async move {
+        let attempt = |text| change.attempt(action, format_args!("group {group_id} {text}"));
+        let attempts: Vec<_> = texts.iter().map(attempt).collect();
+        let result = groups.change_share_group(&group_id, share_change).await;
+
+        let error = result.as_ref().map_or_else(|rejection| rejection.error, |()| ErrorCode::None);
+        for attempt in attempts {
+            attempt.end(error);
+        }
+        result
+    });
+    changed.await.unwrap_or_else(|error| Err(Rejection::new(error.coordinator_code(), error.to_string())))
+}
 
 /// Checks the permission on the group, and that share groups are enabled.
 pub(super) fn admit(broker: &Broker, session: &Session, operation: Operation, group_id: &str) -> Result<(), Rejection> {

@@ -36,15 +36,12 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         responder.respond(&match broker.change(&session, command).await {
             Ok(Reply::UnregisterBroker(Ok(_))) => {
                 // A voter stays one: that is another decision.
-                let _ = broker.remove_observer(&session, broker_id, WAIT).await;
+                let _ = broker.remove_unregistered_observer(&session, broker_id, WAIT).await;
                 UnregisterBrokerResponse { error_message: None, ..Default::default() }
             }
             // A controller-only node has no registration, and remains an observer after its vote was removed.
             Ok(Reply::UnregisterBroker(Err(error))) => match broker.remove_observer(&session, broker_id, WAIT).await {
-                Ok(true) => {
-                    broker.audit.changed(&session, "UnregisterController", format_args!("node {broker_id}"));
-                    UnregisterBrokerResponse { error_message: None, ..Default::default() }
-                }
+                Ok(true) => UnregisterBrokerResponse { error_message: None, ..Default::default() },
                 _ => refused(error.code, Some(error.message)),
             },
             Ok(_) => refused(ErrorCode::UnknownServerError, None),

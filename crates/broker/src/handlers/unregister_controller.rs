@@ -34,10 +34,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     Pending::later(async move {
         let id = NodeId(body.controller_id);
         responder.respond(&match unregister(&broker, &session, id).await {
-            Ok(()) => {
-                broker.audit.changed(&session, "UnregisterController", format_args!("node {id}"));
-                UnregisterControllerResponse { error_message: None, ..Default::default() }
-            }
+            Ok(()) => UnregisterControllerResponse { error_message: None, ..Default::default() },
             Err(error) => UnregisterControllerResponse {
                 error_code: error.code.code(),
                 error_message: Some(error.message.into()),

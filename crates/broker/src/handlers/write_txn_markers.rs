@@ -9,10 +9,8 @@
 
 use std::sync::Arc;
 
-use futures_util::future::OptionFuture;
 use stream_coordinator::{TxnMarker, TxnProducer};
 use stream_security::acl::Operation;
-use stream_types::panics::isolated;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition, limits};
 use stream_wire::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -21,7 +19,8 @@ use stream_wire::write_txn_markers::{
 
 use super::request::Request;
 use crate::broker::Broker;
-use crate::net::{Pending, ResponseAction, Session};
+use crate::net::Pending;
+use crate::security::audit::AuditedChange;
 
 /// Ends transactions in partitions that this broker leads.
 pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
@@ -39,59 +38,35 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     // Coordinators name the transaction version. A client can do that too, but lacks their ClusterAction.
     let is_coordinator = body.markers.iter().all(|marker| marker.transaction_version != 0)
         && broker.would_let_on_cluster(session, Operation::ClusterAction);
-    let operator = (!is_coordinator).then(|| session.clone());
-    let broker = Arc::clone(broker);
-    let responder = request.responder;
-    let write = async move {
-        let errors = write_all(&broker, &body).await;
-        if let Some(session) = &operator {
-            audit(&broker, session, &body, &errors);
-        }
-        responder.respond(&response(body, errors.into_iter()))
-    };
+    let (broker, responder) = (Arc::clone(broker), request.responder);
     if is_coordinator {
-        return Pending::later(write);
+        return Pending::later(async move {
+            let errors = write_all(&broker, &body, None).await;
+            responder.respond(&response(body, errors.into_iter()))
+        });
     }
 
-    // Spawned, so that a client disconnect leaves no marker out of the audit log.
-    Pending::later(async {
-        tokio::spawn(isolated(write)).await.unwrap_or_else(|error| ResponseAction::Close(error.to_string()))
+    let (owner, markers) = (Arc::clone(&broker), body.clone());
+    let written = broker
+        .audit
+        .run(session, request.body.len(), |change| async move { write_all(&owner, &markers, Some(&change)).await });
+    Pending::later(async move {
+        responder.respond(&match written.await {
+            Ok(errors) => response(body, errors.into_iter()),
+            Err(error) => response(body, std::iter::repeat(error.code())),
+        })
     })
 }
 
-fn audit(broker: &Broker, session: &Session, body: &WriteTxnMarkersRequest, errors: &[ErrorCode]) {
-    let mut errors = errors.iter();
-    for marker in &body.markers {
-        let action = if marker.transaction_result { "CommitTransaction" } else { "AbortTransaction" };
-        for topic in &marker.topics {
-            for index in &topic.partition_indexes {
-                if errors.next() == Some(&ErrorCode::None) {
-                    let what = format!("partition {}-{index} producer={}", topic.name, marker.producer_id);
-                    broker.audit.changed(session, action, what);
-                }
-            }
-        }
-    }
-}
-
-/// One code for each partition of each marker, in the request's order.
-async fn write_all(broker: &Arc<Broker>, body: &WriteTxnMarkersRequest) -> Vec<ErrorCode> {
+/// One code for each partition of each marker, in the request's order. `change` audits an operator's markers.
+async fn write_all(broker: &Broker, body: &WriteTxnMarkersRequest, change: Option<&AuditedChange>) -> Vec<ErrorCode> {
     let (mut errors, mut writes) = (Vec::new(), Vec::new());
     for marker in &body.markers {
         for topic in &marker.topics {
             // No topic has a longer name, and it is copied for each partition.
             let name = if topic.name.len() > limits::TOPIC_NAME_CHARS_MAX { "" } else { &topic.name };
             for index in &topic.partition_indexes {
-                let partition = TopicPartition::new(name, PartitionIndex(*index));
-                // Coordinators name the version, so this is an operator's abort. A mirror's transactions end in its source.
-                let is_refused = marker.transaction_version == 0 && broker.image().is_mirror(name);
-                let marker = match marker.transaction_version {
-                    // Without it, a marker with the next epoch may be that of the open transaction.
-                    0 => to_marker(marker),
-                    _ => broker.transactions.excluding_hanging(&partition, to_marker(marker)),
-                };
-                let write = (!is_refused).then(|| broker.transactions.append_marker(&partition, marker));
-                writes.push(async { OptionFuture::from(write).await.unwrap_or(ErrorCode::PolicyViolation) });
+                writes.push(write(broker, TopicPartition::new(name, PartitionIndex(*index)), marker, change));
                 if writes.len() == limits::TXN_MARKERS_IN_FLIGHT_MAX {
                     for write in writes.drain(..) {
                         errors.push(write.await);
@@ -105,6 +80,40 @@ async fn write_all(broker: &Arc<Broker>, body: &WriteTxnMarkersRequest) -> Vec<E
         errors.push(write.await);
     }
     errors
+}
+
+/// Submits one marker at the call. The future waits for its commit.
+fn write<'a>(
+    broker: &Broker,
+    partition: TopicPartition,
+    marker: &WritableTxnMarker,
+    change: Option<&'a AuditedChange>,
+) -> impl Future<Output = ErrorCode> + use<'a> {
+    let transactions = &broker.transactions;
+    let submitted = match marker.transaction_version {
+        // Coordinators name the version, so this is an operator's abort. A mirror's transactions end in its source.
+        0 if broker.image().is_mirror(&partition.topic) => Err(ErrorCode::PolicyViolation),
+        // Without the version, a marker with the next epoch may be that of the open transaction.
+        0 => transactions.submit_marker(&partition, to_marker(marker)),
+        _ => transactions.submit_marker(&partition, transactions.excluding_hanging(&partition, to_marker(marker))),
+    };
+
+    let mut attempt = None;
+    if let (Ok(_), Some(change)) = (&submitted, change) {
+        let action = if marker.transaction_result { "CommitTransaction" } else { "AbortTransaction" };
+        attempt = Some(change.attempt(action, format_args!("partition {partition} producer={}", marker.producer_id)));
+    }
+
+    async move {
+        let error = match submitted {
+            Ok(committed) => committed.await,
+            Err(error) => error,
+        };
+        if let Some(attempt) = attempt {
+            attempt.end(error);
+        }
+        error
+    }
 }
 
 fn to_marker(marker: &WritableTxnMarker) -> TxnMarker {

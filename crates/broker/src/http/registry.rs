@@ -139,34 +139,14 @@ pub(crate) async fn execute(broker: &Arc<Broker>, session: &Session, request: Re
     let user = RegistryUser { authorization: Arc::clone(&broker.authorization), session: session.clone() };
     user.authorize(&broker.schemas, &request).await?;
     let began = broker.clock.monotonic();
-    let result = broker.schemas.handle(&user, request.clone()).await;
+    let result = broker.schemas.handle(&broker.audit, &user, request.clone()).await;
     let spent = broker.clock.monotonic().since(began).as_secs_f64() * 100.0;
     let usage = broker.quotas.record(QuotaType::Request, session, None, spent);
     if !usage.throttle.is_zero() {
         tokio::time::sleep_until(broker.clock.deadline(usage.throttle)).await;
     }
-    let (mut response, is_changed) = result?;
-    user.filter(&request, &mut response);
-    if is_changed {
-        let (action, what) = audit_event(&request, &response);
-        broker.audit.changed(session, action, what);
-    }
-    Ok(response)
-}
 
-/// The action and the object of a change, for the audit log.
-fn audit_event(request: &Request, response: &Value) -> (&'static str, String) {
-    let subject = request.subject().map_or_else(|| "all subjects".to_owned(), |subject| format!("subject {subject}"));
-    match request {
-        Request::Register { .. } => {
-            ("RegisterSchema", format!("{subject} version={} id={}", response["version"], response["id"]))
-        }
-        Request::DeleteSubject { permanent, .. } | Request::DeleteVersion { permanent, .. } => {
-            ("DeleteSchema", format!("{subject} versions={response} permanent={permanent}"))
-        }
-        Request::SetMode { .. } => ("SetSchemaMode", format!("{subject} {response}")),
-        Request::DeleteMode { .. } => ("DeleteSchemaMode", subject),
-        Request::DeleteConfig { .. } => ("DeleteSchemaConfig", subject),
-        _ => ("SetSchemaConfig", format!("{subject} {response}")),
-    }
+    let mut response = result?;
+    user.filter(&request, &mut response);
+    Ok(response)
 }

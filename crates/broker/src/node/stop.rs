@@ -53,6 +53,9 @@ impl Node {
 
 /// Ends a node that still waits for the others. Its registration must be abandoned first, or it would fail with the controller.
 async fn before_joining(broker: &Broker) {
+    // A controller listener already accepts changes from super users.
+    broker.audit.drain().await;
+
     let controller = broker.controller.clone();
     // A panic in the controller has aborted the process already.
     let _ = tokio::task::spawn_blocking(move || controller.stop()).await;
@@ -75,6 +78,8 @@ async fn stop(
     // While this broker still serves and replicates, so that clients move without an outage.
     let is_handed_over = membership::controlled_shutdown(broker).await;
     broker.queues.finish_handovers().await;
+    // While this broker still applies metadata and coordinates, so that the changes in flight learn their outcomes.
+    broker.audit.drain().await;
     broker.stopping.request();
     broker.replication.stop();
     broker.groups.stop();

@@ -13,13 +13,14 @@ use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::has_version_4;
 use stream_metadata::image::grows_with_cluster;
 use stream_replica::{Absent, Phase, Search, Verdict};
+use stream_types::panics::Scope;
 use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex};
-use tokio::sync::oneshot;
 
 use super::repair::recover;
 use super::{LossCause, advance, end_restore, has_lost_disk, report_replica, tiered_loss, undeleted, verdict};
 use crate::broker::Broker;
 use crate::net::Session;
+use crate::security::audit::{AuditedChange, ChangeError};
 use crate::storage::partitions::Partition;
 
 /// A log that is busy for so many passes is left to a retry of the command.
@@ -87,23 +88,46 @@ impl Broker {
         let topic_id = self.image().topic(&request.topic).map(|topic| topic.id);
         let partition = topic_id.and_then(|topic_id| self.partitions.get(topic_id, PartitionIndex(request.partition)));
         let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let mut report = LossReport { is_leader: decides(&partition), ..LossReport::default() };
-        // Spawned, so that a client that disconnects does not give up the turn while the log is being changed.
-        let (broker, (sender, accepted)) = (Arc::clone(&self), oneshot::channel());
-        self.spawn("accept a loss", async move {
-            if let Err(error) = broker.accept(&partition, request.clone(), &mut report).await {
-                report.refusal = Some(error.to_string());
-            }
-            // One kind of loss at a time: a damaged local log may have to be accepted while the store is down.
-            if report.is_leader && report.refusal.is_none() && report.holes.is_empty() && report.obstacles.is_empty() {
-                Box::pin(tiered_loss::accept(&broker, &partition, request.dry_run, &mut report)).await;
-            }
-            if let Some(what) = audit_text(&request, &report) {
-                broker.audit.changed(&session, "AcceptLoss", what);
-            }
-            let _ = sender.send(report);
+
+        let broker = Arc::clone(&self);
+        let accepted = self.audit.run(&session, 0, |change| {
+            // It changes a log, so a panic ends the process. A disconnect does not give up the turn to repair halfway.
+            Scope::Critical(Some("accept a loss")).wrap(async move {
+                tokio::select! {
+                    biased;
+                    () = broker.stopping.requested() => Err(ErrorCode::UnknownServerError),
+                    report = broker.accept_and_audit(&change, &partition, &request) => Ok(report),
+                }
+            })
         });
-        accepted.await.map_err(|_| ErrorCode::UnknownServerError)
+        accepted.await.map_err(ChangeError::code)?
+    }
+
+    async fn accept_and_audit(
+        self: &Arc<Self>,
+        change: &AuditedChange,
+        partition: &Arc<Partition>,
+        request: &AcceptLoss,
+    ) -> LossReport {
+        let attempt =
+            (!request.dry_run).then(|| change.attempt("AcceptLoss", format_args!("partition {}", partition.id)));
+
+        let mut report = LossReport { is_leader: decides(partition), ..LossReport::default() };
+        if let Err(error) = self.accept(partition, request.clone(), &mut report).await {
+            report.refusal = Some(error.to_string());
+        }
+        // One kind of loss at a time: a damaged local log may have to be accepted while the store is down.
+        if report.is_leader && report.refusal.is_none() && report.holes.is_empty() && report.obstacles.is_empty() {
+            Box::pin(tiered_loss::accept(self, partition, request.dry_run, &mut report)).await;
+        }
+
+        if let Some(what) = audit_text(request, &report) {
+            change.changed("AcceptLoss", what);
+        }
+        if let Some(attempt) = attempt {
+            attempt.dismiss();
+        }
+        report
     }
 
     async fn accept(

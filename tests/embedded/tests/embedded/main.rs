@@ -2,6 +2,7 @@
 
 mod acks;
 mod alter_replica_log_dirs;
+mod audit;
 mod backup;
 mod backup_lag;
 mod backup_restart;

@@ -14,28 +14,54 @@ mod quorum;
 mod subscription_selectors;
 mod topics;
 
+use std::sync::Arc;
+
 use stream_metadata::{Command, Reply};
+use stream_rpc::to_json;
 use stream_types::ErrorCode;
 
 use super::Broker;
 use crate::controller::LEADERLESS_MAX;
 use crate::net::Session;
+use crate::security::audit::ChangeError;
 use authorize::Rejected;
 
 impl Broker {
     /// Submits what `session` may do of `command`. The reply lists the rejected entries after the others.
     ///
+    /// Once the command is submitted, it is completed and audited even if this future is dropped.
+    ///
     /// # Errors
-    /// If the whole command is denied; otherwise as [`crate::controller::ControllerHandle::submit`].
-    pub(crate) async fn change(&self, session: &Session, mut command: Command) -> Result<Reply, ErrorCode> {
+    /// If the whole command is denied, or not admitted; otherwise as [`crate::controller::ControllerHandle::submit`].
+    pub(crate) async fn change(&self, session: &Session, command: Command) -> Result<Reply, ErrorCode> {
+        self.change_with_detail(session, command, String::new()).await
+    }
+
+    /// As [`Broker::change`]. `detail` is what the audit event says beyond the command.
+    pub(crate) async fn change_with_detail(
+        &self,
+        session: &Session,
+        mut command: Command,
+        detail: String,
+    ) -> Result<Reply, ErrorCode> {
         let rejected = self.authorize_command(session, &mut command).await?;
         if let Rejected::Restore(error) = rejected {
             return Ok(Reply::RestoreTopic(Err(error)));
         }
 
-        let mut reply = self.controller.submit_within(command.clone(), LEADERLESS_MAX).await?;
-        self.audit.changed_by_command(session, &command, &reply);
+        let context = Arc::clone(&self.context);
+        let bytes = to_json(&command).len();
+        let submitted = self.audit.run(session, bytes, |change| async move {
+            let attempts = change.attempt_command(&command, &detail, &context.image());
+            let submission = context.controller.commit(&command, LEADERLESS_MAX).await;
 
+            // At the commit, because the wait for this broker's own image can still time out.
+            attempts.end(submission.reply(), submission.has_lost_reply);
+            submission
+        });
+        let submission = submitted.await.map_err(ChangeError::code)?;
+
+        let mut reply = self.controller.wait_until_applied(submission).await?;
         rejected.add_to(&mut reply);
         Ok(reply)
     }

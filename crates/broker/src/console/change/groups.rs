@@ -10,7 +10,7 @@ use stream_http::console::{Effect, Missing, Moved, Pinned, Refused, ResetTarget}
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 
-use super::{CHANGE_WAIT_MAX, Pages, authorize, no_topic, refusal, run, run_admin, sentence, try_run};
+use super::{CHANGE_WAIT_MAX, Pages, admit, authorize, no_topic, refusal, run, run_admin, sentence, try_run};
 use crate::monitoring::reports::HoldScope;
 
 type ResetScope = Result<(Destination, BTreeMap<(String, i32), i64>), Refused>;
@@ -121,25 +121,37 @@ fn destination(pages: &Pages, to: &ResetTarget) -> ResetScope {
 
 /// The coordinator cannot tell a reset from a consumer's commit, so the audit event is written here.
 fn commit(pages: &Pages, reset: &OffsetReset<'_>, plan: &ResetPlan) -> Result<(), Refused> {
+    let change = admit(pages)?;
+    let texts: Vec<String> =
+        plan.planned.chunks(AUDITED_PARTITIONS_MAX).map(|some| audit_text(reset.group, some)).collect();
+    let attempts: Vec<_> =
+        texts.iter().map(|text| change.attempt("OffsetCommit", format_args!("{text} unconfirmed"))).collect();
+
+    // Each partition has its own result, so after any failure the outcome is unknown.
     let result = try_run(reset.commit(&pages.client_within(CHANGE_WAIT_MAX), plan))?;
-    // Each partition has its own result, so any failure may have left some of them reset.
-    let outcome = if result.is_ok() { "" } else { " unconfirmed" };
-    // The reset of a share group is a request of its own, which its coordinator has audited.
-    for some in plan.planned.chunks(AUDITED_PARTITIONS_MAX).filter(|_| !reset.is_share || result.is_err()) {
-        let one = |Planned { topic, partition, committed, offset, .. }: &Planned| {
-            format!(
-                " {topic}-{partition}={}->{offset}",
-                committed.map_or_else(|| "none".to_owned(), |it| it.to_string())
-            )
-        };
-        let offsets: String = some.iter().map(one).collect();
-        let what = format_args!("group {} reset{offsets}{outcome}", reset.group);
-        pages.broker.audit.changed(&pages.session, "OffsetCommit", what);
+    if result.is_ok() {
+        for (text, attempt) in texts.iter().zip(attempts) {
+            // The reset of a share group is a request of its own, which its coordinator has audited.
+            if !reset.is_share {
+                change.changed("OffsetCommit", text);
+            }
+            attempt.dismiss();
+        }
     }
+
     result.map_err(|error| {
         let refused = refusal(error);
         Refused { why: format!("{} Some offsets may have been reset: check the group.", refused.why), ..refused }
     })
+}
+
+fn audit_text(group: &str, partitions: &[Planned]) -> String {
+    let mut text = format!("group {group} reset");
+    for Planned { topic, partition, committed, offset, .. } in partitions {
+        let committed = committed.map_or_else(|| "none".to_owned(), |committed| committed.to_string());
+        text.push_str(&format!(" {topic}-{partition}={committed}->{offset}"));
+    }
+    text
 }
 
 fn effect(plan: &ResetPlan) -> Effect {

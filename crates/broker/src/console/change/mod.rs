@@ -30,6 +30,7 @@ use stream_types::ErrorCode;
 use stream_wire::api::Request;
 
 use super::{Pages, dead_letters, remote, schemas};
+use crate::security::audit::AuditedChange;
 
 pub(super) use plan::change;
 pub(super) use produce::stored_record;
@@ -99,6 +100,11 @@ fn change_access(pages: &Pages, change: &AccessChange, executes: bool) -> Result
             quotas::change(pages, &QuotaEntity { parts: entity.clone() }, key, limit.as_deref(), executes)
         }
     }
+}
+
+/// Admits a change that the console audits itself, because the brokers see only a producer or a consumer.
+pub(super) fn admit(pages: &Pages) -> Result<AuditedChange, Refused> {
+    pages.broker.audit.admit(&pages.session, 0).map_err(|error| Refused::unavailable(sentence(&error.to_string())))
 }
 
 fn authorize_on_cluster(pages: &Pages, operation: Operation) -> Result<(), Refused> {

@@ -15,7 +15,7 @@ use stream_types::limits;
 use tokio::sync::mpsc;
 
 use super::encode::{Serialized, Serializer};
-use super::{Pages, authorize, no_topic, refusal, run, try_run};
+use super::{Pages, admit, authorize, no_topic, refusal, run, try_run};
 use crate::console::decoder::{Decoder, Part};
 use crate::features::registry::Freshness;
 use crate::storage::partitions::TopicSettings;
@@ -153,30 +153,37 @@ fn deliver(pages: &Pages, topic: &str, partition: i32, record: ProducerRecord) -
     let on_delivery = move |delivery: Delivery| _ = sender.try_send(delivery);
     let client = pages.client_within(DELIVERY_WAIT_MAX);
     let mut producer = run(Producer::start(client, ProducerOptions::default(), on_delivery))?;
-    let result = try_run(async {
+
+    let change = admit(pages)?;
+    let attempt = change.attempt("Produce", format_args!("partition {topic}-{partition} unconfirmed"));
+    let result: Result<i64, ClientError> = try_run(async {
         producer.send(topic, record).await?;
         producer.flush().await?;
         Ok(deliveries.recv().await.and_then(|delivery| delivery.result.ok()).unwrap_or(-1))
     })?;
     let may_be_stored = deliveries.try_recv().is_ok_and(|delivery| delivery.may_be_stored);
 
-    let audit = |outcome: &str| {
-        pages.broker.audit.changed(&pages.session, "Produce", format_args!("partition {topic}-{partition} {outcome}"));
-    };
-    match result {
+    let error = match result {
         Ok(offset) => {
-            audit(&format!("offset={offset}"));
-            Ok(offset)
+            change.changed("Produce", format_args!("partition {topic}-{partition} offset={offset}"));
+            attempt.dismiss();
+            return Ok(offset);
         }
         Err(error) if may_be_stored || error.is_in_doubt() => {
-            audit("unconfirmed");
             let why = refusal(error).why;
-            Err(Refused::unavailable(format!("{why} The record may have been written: check before you retry.")))
+            return Err(Refused::unavailable(format!(
+                "{why} The record may have been written: check before you retry."
+            )));
         }
-        Err(ClientError::Connect { reason, .. }) => {
+        Err(error) => error,
+    };
+
+    attempt.dismiss();
+    match error {
+        ClientError::Connect { reason, .. } => {
             Err(Refused::unavailable(format!("The leader of partition {topic}-{partition} is unavailable: {reason}.")))
         }
-        Err(error) => Err(refusal(error)),
+        error => Err(refusal(error)),
     }
 }
 

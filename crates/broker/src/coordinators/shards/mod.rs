@@ -131,6 +131,11 @@ impl<K: Kind> Coordinator<K> {
         }
     }
 
+    /// Whether this broker leads the shard of `key`. A command for any other is certain to change nothing.
+    pub(crate) fn coordinates(&self, key: &str) -> bool {
+        self.partition_of(key).is_some_and(|partition| self.led.lock().contains_key(&partition.get()))
+    }
+
     /// Hands `command` to every shard of this broker.
     pub(crate) fn submit_to_all(&self, command: &K::Command) -> Vec<PendingReply<K::Reply>> {
         self.submit_to_each(command).into_iter().map(|(_, reply)| reply).collect()

@@ -31,14 +31,30 @@ impl Transactions {
         partition: &TopicPartition,
         marker: TxnMarker,
     ) -> impl Future<Output = ErrorCode> + Send + use<> {
-        let (begun, deadline) = (self.begin_marker(partition, marker), self.context.clock.deadline(COMMIT_WAIT_MAX));
+        let submitted = self.submit_marker(partition, marker);
         async move {
-            match begun {
-                Ok(Some(write)) => tokio::time::timeout_at(deadline, write).await.unwrap_or(ErrorCode::RequestTimedOut),
-                Ok(None) => ErrorCode::None,
+            match submitted {
+                Ok(committed) => committed.await,
                 Err(error) => error,
             }
         }
+    }
+
+    /// As [`Transactions::append_marker`], for a caller that has to know whether the marker may be in the log.
+    ///
+    /// # Errors
+    /// If it was refused at once.
+    pub(crate) fn submit_marker(
+        &self,
+        partition: &TopicPartition,
+        marker: TxnMarker,
+    ) -> Result<impl Future<Output = ErrorCode> + Send + use<>, ErrorCode> {
+        let write = self.begin_marker(partition, marker)?;
+        let deadline = self.context.clock.deadline(COMMIT_WAIT_MAX);
+        Ok(async move {
+            let Some(write) = write else { return ErrorCode::None };
+            tokio::time::timeout_at(deadline, write).await.unwrap_or(ErrorCode::RequestTimedOut)
+        })
     }
 
     /// `None` if there is nothing to write.

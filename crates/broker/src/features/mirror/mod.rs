@@ -146,8 +146,14 @@ impl Mirrors {
 
     /// Returns what was refused, with the reasons.
     async fn submit(&self, command: AlterMirrors) -> Result<Vec<(String, String)>, Refusal> {
-        match self.context.controller.submit_within(Command::AlterMirrors(command), LEADERLESS_MAX).await {
-            Ok(Reply::AlterMirrors(reply)) => reply.map_err(|error| error.message.into()),
+        let controller = &self.context.controller;
+        let submission = controller.commit(&Command::AlterMirrors(command), LEADERLESS_MAX).await;
+        let has_lost_reply = submission.has_lost_reply;
+
+        match controller.wait_until_applied(submission).await {
+            Ok(Reply::AlterMirrors(Ok(refused))) if refused.is_empty() => Ok(refused),
+            // After a lost reply, the retry may be refused because the first attempt has made the change.
+            Ok(Reply::AlterMirrors(reply)) if !has_lost_reply => reply.map_err(|error| error.message.into()),
             Ok(_) | Err(_) => Err(Refusal::retriable(UNCONFIRMED)),
         }
     }

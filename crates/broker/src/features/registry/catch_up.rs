@@ -12,6 +12,7 @@ use stream_schema::registry::Request;
 use stream_types::{Monotonic, NodeId, Offset, Uuid};
 use tokio::time::{sleep, timeout};
 
+use super::forward::LeaderCall;
 use super::{Schemas, SchemasPartition};
 
 /// How long a round waits for the leader's end offset, and then for the replay.
@@ -88,7 +89,7 @@ impl Schemas {
                     return None;
                 }
             // Every release responds to any request with its end offset; this request is the cheapest.
-            } else if let Ok(Ok(served)) = self.route(Request::Contexts, ROUTE, None).await {
+            } else if let Ok(Ok(served)) = self.route(&LeaderCall::new(Request::Contexts), ROUTE, None).await {
                 return Some((served.topic, served.end));
             }
             sleep(RETRY_BACKOFF).await;

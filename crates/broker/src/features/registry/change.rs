@@ -7,6 +7,7 @@ use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Offset, PartitionIndex, Uuid};
 use tokio::task::spawn_blocking;
 
+use super::forward::STORE_ERROR;
 use super::{REPLAY_WAIT_MAX, Schemas, SchemasPartition, Served, check_failed, timed_out};
 use crate::coordinators::internal_topics;
 
@@ -69,7 +70,9 @@ impl Schemas {
                     "Invalid schema: it is larger than a record of _schemas may be (max.message.bytes)",
                 ));
             }
-            Err(error) => return Err(RegistryError::new(50001, format!("the change could not be stored: {error}"))),
+            Err(error) => {
+                return Err(RegistryError::new(STORE_ERROR, format!("the change could not be stored: {error}")));
+            }
         };
         self.wait_for(topic, end, REPLAY_WAIT_MAX).await;
         Ok(Some(Served { response: decision.answer, is_changed: true, topic, end }))

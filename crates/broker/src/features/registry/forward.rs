@@ -1,5 +1,6 @@
 //! Sends a registry request to the leader of `_schemas`.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,8 @@ const ROUTE: Route = Route { lane: Lane::SchemaChange, timeout: Duration::from_s
 /// Enough for an election.
 const RETRIES: u32 = 20;
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
+/// The registry's code for a change that could not be stored.
+pub(super) const STORE_ERROR: i32 = 50001;
 
 /// A request that the sending broker has authorized.
 #[derive(Debug, Serialize, Deserialize)]
@@ -53,30 +56,63 @@ impl NodeRequest for ForwardedRequest {
 }
 
 /// Turns [`ForwardedResponse::NotLeader`] into an error that the router retries.
-struct LeaderCall(ForwardedRequest);
+pub(super) struct LeaderCall {
+    request: ForwardedRequest,
+    /// How often a leader may have received the request, without a response that says what became of it.
+    lost_responses: AtomicU32,
+}
+
+impl LeaderCall {
+    pub(super) fn new(request: Request) -> LeaderCall {
+        LeaderCall { request: ForwardedRequest(request), lost_responses: AtomicU32::new(0) }
+    }
+
+    /// Whether an attempt may have stored a change that the last response does not report.
+    pub(super) fn has_lost_response(&self) -> bool {
+        self.lost_responses.load(Ordering::Relaxed) > 0
+    }
+
+    /// Counts one attempt as lost until it has a definite response. The router drops it when the leader changes.
+    async fn count<E>(
+        &self,
+        attempt: impl Future<Output = Result<Result<Served, RegistryError>, E>>,
+    ) -> Result<Result<Served, RegistryError>, E> {
+        self.lost_responses.fetch_add(1, Ordering::Relaxed);
+        let response = attempt.await?;
+
+        // A record that missed its commit is in the log all the same.
+        if !response.as_ref().is_err_and(|error| error.code == STORE_ERROR) {
+            self.lost_responses.fetch_sub(1, Ordering::Relaxed);
+        }
+        Ok(response)
+    }
+}
 
 impl Call for LeaderCall {
     type Response = Result<Served, RegistryError>;
 
     async fn send(&self, peer: Peer<'_>) -> Result<Self::Response, CallError> {
-        match self.0.send(peer).await? {
-            ForwardedResponse::Served(served) => Ok(Ok(served)),
-            ForwardedResponse::Rejected(code, message) => Ok(Err(RegistryError::new(code, message))),
-            ForwardedResponse::NotLeader => Err(CallError::rejected(ErrorCode::NotLeaderOrFollower)),
-        }
+        self.count(async {
+            match self.request.send(peer).await? {
+                ForwardedResponse::Served(served) => Ok(Ok(served)),
+                ForwardedResponse::Rejected(code, message) => Ok(Err(RegistryError::new(code, message))),
+                ForwardedResponse::NotLeader => Err(CallError::rejected(ErrorCode::NotLeaderOrFollower)),
+            }
+        })
+        .await
     }
 }
 
 impl Schemas {
     /// Has the leader serve the request, which may be this broker. The topic is created if it is missing.
-    pub(super) async fn call_leader(&self, request: Request) -> Result<Served, RegistryError> {
+    pub(super) async fn call_leader(&self, call: &LeaderCall) -> Result<Served, RegistryError> {
         InternalTopic::Schemas.ensure(&self.context).await.map_err(|error| match error.code {
             ErrorCode::RequestTimedOut | ErrorCode::NotController => {
                 timed_out("the topic _schemas could not be created")
             }
             _ => RegistryError::new(50001, format!("the topic {SCHEMAS_TOPIC} cannot be created: {error}")),
         })?;
-        self.route(request, ROUTE, Some(Backoff::new(RETRY_BACKOFF).retries(RETRIES))).await.map_err(|error| {
+        self.route(call, ROUTE, Some(Backoff::new(RETRY_BACKOFF).retries(RETRIES))).await.map_err(|error| {
             let problem = match error {
                 CallError::NoLeader => "the topic _schemas has no leader".to_owned(),
                 other => other.to_string(),
@@ -90,14 +126,16 @@ impl Schemas {
 
     pub(super) async fn route(
         &self,
-        request: Request,
+        call: &LeaderCall,
         route: Route,
         backoff: Option<Backoff>,
     ) -> Result<Result<Served, RegistryError>, CallError> {
-        let call = LeaderCall(ForwardedRequest(request));
-        let local =
-            || async { self.serve_as_leader(call.0.0.clone()).await.transpose().ok_or(ErrorCode::NotLeaderOrFollower) };
-        self.context.router.call_leader(&SchemasPartition::id(), route, backoff, &call, local).await
+        let local = || {
+            call.count(async {
+                self.serve_as_leader(call.request.0.clone()).await.transpose().ok_or(ErrorCode::NotLeaderOrFollower)
+            })
+        };
+        self.context.router.call_leader(&SchemasPartition::id(), route, backoff, call, local).await
     }
 
     /// Serves another broker's request.

@@ -12,6 +12,7 @@ mod read_on_leader;
 mod replay_local;
 mod replay_remote;
 mod schemas;
+mod submit;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use stream_types::{NodeId, Offset, PartitionIndex, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
 
 use crate::context::Context;
+use crate::security::audit::AuditTrail;
 use forward::Served;
 
 pub(crate) use access::RegistryUser;
@@ -62,20 +64,26 @@ impl Schemas {
         self.context.spawn("schema replay", replay_local::follow(Arc::clone(self)));
     }
 
-    /// Serves an authorized request. Returns the response, and whether the registry changed.
-    async fn serve(&self, user: &RegistryUser, request: Request) -> Result<(Value, bool), RegistryError> {
-        if !request.is_change() {
-            if let Some(SchemasPartition { topic, .. }) = SchemasPartition::find(&self.context)
-                && !self.wait_for(topic, Offset::ZERO, REPLAY_WAIT_MAX).await
-            {
-                return Err(timed_out("the records of _schemas are still being read"));
-            }
-            return Ok((self.read_current(user, request).await?, false));
+    /// Serves an authorized request, and audits a change.
+    pub(crate) async fn handle(
+        self: &Arc<Self>,
+        audit: &Arc<AuditTrail>,
+        user: &RegistryUser,
+        request: Request,
+    ) -> Result<Value, RegistryError> {
+        if let Some(existing) = self.look_up_if_protected(user, &request).await? {
+            return Ok(existing);
         }
-        let Served { response, is_changed, topic, end } = self.call_leader(request).await?;
-        // The client's next read here should see the change. It is stored even if this times out.
-        self.wait_for(topic, end, REPLAY_WAIT_MAX).await;
-        Ok((response, is_changed))
+        if request.is_change() {
+            return self.submit(audit, &user.session, request).await;
+        }
+
+        if let Some(SchemasPartition { topic, .. }) = SchemasPartition::find(&self.context)
+            && !self.wait_for(topic, Offset::ZERO, REPLAY_WAIT_MAX).await
+        {
+            return Err(timed_out("the records of _schemas are still being read"));
+        }
+        self.read_current(user, request).await
     }
 
     /// Reads with every acknowledged change. Without the leader it reads local state, but calls no id unknown.

@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::backup::{empty_topics, read_image};
 use super::{StoreState, claims};
+use crate::security::audit::AuditedChange;
 
 /// How often `backup now` repeats a backup that lacks a partition, whose leader was probably just elected.
 const RETRIES_MAX: u32 = 5;
@@ -101,7 +102,7 @@ impl StoreState {
     }
 
     /// Makes this cluster the writer of its store. It can be repeated after a failure at any step.
-    pub(crate) async fn take_over(&self, audit: impl FnOnce(String)) -> Result<Value, String> {
+    pub(crate) async fn take_over(&self, change: &AuditedChange) -> Result<Value, String> {
         let store = self.writable()?;
         // A broker that has just started may be about to find out that the store has what it has lost.
         if store.check_owner().await.is_ok() {
@@ -128,9 +129,12 @@ impl StoreState {
                     store.url()
                 ));
             }
+
+            let attempt = change.attempt("TakeOverStore", format_args!("store {}", store.url()));
             let generation = store.begin_takeover(claims::owner(&image)).await.map_err(|error| error.to_string())?;
             // The store has changed, even if a later step fails.
-            audit(format!("store {} generation={generation}", store.url()));
+            change.changed("TakeOverStore", format_args!("store {} generation={generation}", store.url()));
+            attempt.dismiss();
 
             self.context
                 .controller
@@ -144,15 +148,16 @@ impl StoreState {
     }
 
     /// Makes the archive name this cluster's store.
-    pub(crate) async fn take_over_archive(&self, audit: impl FnOnce(String)) -> Result<Value, String> {
+    pub(crate) async fn take_over_archive(&self, change: &AuditedChange) -> Result<Value, String> {
         let store = self.writable()?;
         let archive = claims::named_archive(&self.context, store)
             .ok_or("hanzo.archive.url is not set: the archive is a part of the store")?;
         store.renew_claim().await.map_err(|error| error.to_string())?;
         let is_changed = archive.check_archive_owner().await.is_err();
         if is_changed {
+            let attempt = change.attempt("TakeOverArchive", format_args!("archive {}", archive.url()));
             archive.take_over_archive().await.map_err(|error| error.to_string())?;
-            audit(format!("archive {}", archive.url()));
+            attempt.succeeded();
             tracing::info!("this cluster has taken over the archive {}", archive.url());
         }
         Ok(json!({"url": archive.url().to_string(), "changed": is_changed}))

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use serde_json::json;
+use serde_json::{Value, json};
 use stream_rpc::to_json;
 use stream_types::ErrorCode;
-use stream_types::panics::isolated;
 use stream_wire::node_message::MessageKind;
 
 use super::{Request, response};
 use crate::broker::Broker;
+use crate::features::store::StoreState;
 use crate::net::{Pending, Session};
 
 pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
@@ -20,34 +19,44 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
     };
 
     let wait = Duration::from_millis(wait_ms);
-    let work = serve(broker, request.session.clone(), kind, wait);
-    let responder = request.responder;
+    let (session, responder) = (request.session.clone(), request.responder);
     Pending::beginning(async move {
-        let content = if matches!(kind, MessageKind::TakeOverStore | MessageKind::TakeOverArchive) {
-            // Spawned, so that a client disconnect leaves no takeover out of the audit log.
-            tokio::spawn(isolated(work)).await.map_err(|_| ErrorCode::UnknownServerError)
-        } else {
-            Ok(work.await)
-        };
-        Pending::Ready(responder.respond(&response(content)))
+        let result = Box::pin(serve(broker, &session, kind, wait)).await;
+        let content = to_json(&result.unwrap_or_else(|message| json!({"error": message})));
+        Pending::Ready(responder.respond(&response(Ok(content))))
     })
 }
 
-async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, wait: Duration) -> Bytes {
-    let store = &broker.store;
-    let audit = |action, what: String| broker.audit.changed(&session, action, what);
-    let work = Box::pin(async {
-        match kind {
-            MessageKind::BackUpNow => store.back_up_now().await,
-            MessageKind::TakeOverStore => store.take_over(|what| audit("TakeOverStore", what)).await,
-            MessageKind::TakeOverArchive => store.take_over_archive(|what| audit("TakeOverArchive", what)).await,
-            _ => {
+async fn serve(broker: Arc<Broker>, session: &Session, kind: MessageKind, wait: Duration) -> Result<Value, String> {
+    let store = Arc::clone(&broker.store);
+    match kind {
+        MessageKind::BackUpNow => within(&store, wait, store.back_up_now()).await,
+        MessageKind::TakeOverStore | MessageKind::TakeOverArchive => {
+            let taken_over = broker.audit.run(session, 0, |change| async move {
+                if kind == MessageKind::TakeOverStore {
+                    within(&store, wait, store.take_over(&change)).await
+                } else {
+                    within(&store, wait, store.take_over_archive(&change)).await
+                }
+            });
+            taken_over.await.map_err(|error| error.to_string())?
+        }
+        _ => {
+            let list = async {
                 let _permit = broker.permits.backup_listings.acquire().await;
                 store.list_backups().await
-            }
+            };
+            within(&store, wait, list).await
         }
-    });
+    }
+}
 
-    let result = tokio::time::timeout(wait, work).await.unwrap_or_else(|_| Err(store.timeout_reason()));
-    to_json(&result.unwrap_or_else(|message| json!({"error": message})))
+/// Cancels `work` after the client's timeout.
+fn within(
+    store: &StoreState,
+    wait: Duration,
+    work: impl Future<Output = Result<Value, String>>,
+) -> impl Future<Output = Result<Value, String>> {
+    let work = Box::pin(work);
+    async move { tokio::time::timeout(wait, work).await.unwrap_or_else(|_| Err(store.timeout_reason())) }
 }

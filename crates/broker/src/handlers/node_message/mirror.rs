@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_mirror::api::{Change, ChangeRequest, Refusal, Status, VerifyRequest};
+use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status, VerifyRequest};
 use stream_mirror::peer::PeerRequest;
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
-use stream_types::panics::isolated;
 use stream_wire::node_message::MessageKind;
 
 use super::{Pending, Request, Session, response};
 use crate::broker::Broker;
 use crate::features::mirror::UNCONFIRMED;
+use crate::security::audit::AuditedChange;
 
 /// Any client can send a request to verify, and it is parsed before it is authorized.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
@@ -31,9 +31,10 @@ async fn serve(broker: Arc<Broker>, session: Session, kind: MessageKind, content
     match kind {
         _ if content.len() > REQUEST_BYTES_MAX => Err(ErrorCode::MessageTooLarge),
         MessageKind::MirrorChange => {
-            // Spawned, so that a client disconnect leaves no change out of the audit log.
-            let changing = tokio::spawn(isolated(change(broker, session, from_json(&content).ok_or(invalid)?)));
-            changing.await.map_err(|_| ErrorCode::UnknownServerError)
+            let request = from_json(&content).ok_or(invalid)?;
+            let start = |audited| change(Arc::clone(&broker), audited, request);
+            let changed = broker.audit.run(&session, content.len(), start).await;
+            Ok(to_json(&changed.unwrap_or_else(|error| Err(Refusal::retriable(error.to_string())))))
         }
         MessageKind::MirrorVerify => verify(&broker, &session, from_json(&content).ok_or(invalid)?).await,
         MessageKind::MirrorPromotions => Ok(to_json(&broker.mirrors.promotions().await?)),
@@ -77,10 +78,33 @@ fn hidden_names(broker: &Broker, session: &Session, status: &Status) -> BTreeSet
     hidden.map(|(_, name)| name.to_owned()).collect()
 }
 
-async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -> Bytes {
-    let changed = broker.mirrors.change(&request, (&session.principal, session.peer.ip())).await;
-    let is_done = !request.is_dry_run && changed.is_ok();
-    let (action, flag) = match &request.change {
+async fn change(broker: Arc<Broker>, audited: AuditedChange, request: ChangeRequest) -> Result<Changed, Refusal> {
+    let session = audited.session();
+    let work = broker.mirrors.change(&request, (&session.principal, session.peer.ip()));
+    let Some((action, flag)) = audit_action(&request) else { return work.await };
+
+    let attempt = audited.attempt(action, format_args!("{}{flag}", audit_object(&request)));
+    let result = work.await;
+
+    match (&result, &request.change) {
+        (Ok(_), Change::Skip { .. } | Change::ResumeGroups(_)) => attempt.succeeded(),
+        (Ok(changed), _) => {
+            audit_topics(&broker, &audited, &request, changed, (action, flag));
+            attempt.dismiss();
+        }
+        (Err(refusal), _) if refusal.message == UNCONFIRMED => drop(attempt),
+        (Err(_), _) => attempt.dismiss(),
+    }
+    result
+}
+
+/// The action of a request's events, and the flag at their end. A dry run and a renewal have no event.
+fn audit_action(request: &ChangeRequest) -> Option<(&'static str, &'static str)> {
+    if request.is_dry_run {
+        return None;
+    }
+
+    Some(match &request.change {
         Change::Start(options) if options.copy_again => ("StartMirror", " copy_again=true"),
         Change::Start(options) => ("StartMirror", if options.rejoin { " rejoin=true" } else { "" }),
         Change::Promote { .. } => ("PromoteMirror", ""),
@@ -88,47 +112,44 @@ async fn change(broker: Arc<Broker>, session: Session, request: ChangeRequest) -
         Change::Force => ("PromoteMirror", " force=true"),
         Change::Demote => ("DemoteTopic", ""),
         Change::UndoDemote => ("DemoteTopic", " undo=true"),
-        Change::RenewPromotion { .. } => return to_json(&changed),
-        Change::Skip { items, undo } if is_done => {
-            broker.audit.changed(&session, "SkipInMirror", format_args!("{} undo={undo}", items.join(",")));
-            return to_json(&changed);
-        }
-        Change::ResumeGroups(groups) if is_done => {
-            broker.audit.changed(&session, "ResumeMirror", format_args!("groups {}", groups.join(",")));
-            return to_json(&changed);
-        }
-        Change::Skip { .. } | Change::ResumeGroups(_) => return to_json(&changed),
-    };
-    if !request.is_dry_run && changed.as_ref().is_err_and(|refusal| refusal.message == UNCONFIRMED) {
-        let topics =
-            request.topics.as_ref().map_or("all topics".to_owned(), |names| format!("topics {}", names.join(",")));
-        broker.audit.changed(&session, action, format_args!("{topics}{flag} outcome=unknown"));
+        Change::Skip { undo, .. } => ("SkipInMirror", if *undo { " undo=true" } else { " undo=false" }),
+        Change::ResumeGroups(_) => ("ResumeMirror", ""),
+        Change::RenewPromotion { .. } => return None,
+    })
+}
+
+/// What the request names.
+fn audit_object(request: &ChangeRequest) -> String {
+    match (&request.change, &request.topics) {
+        (Change::Skip { items, .. }, _) => items.join(","),
+        (Change::ResumeGroups(groups), _) => format!("groups {}", groups.join(",")),
+        (_, Some(topics)) => format!("topics {}", topics.join(",")),
+        (_, None) => "all topics".to_owned(),
     }
-    if let Some(changed) = changed.as_ref().ok().filter(|_| !request.is_dry_run) {
-        changed
-            .topics
-            .iter()
-            .for_each(|topic| broker.audit.changed(&session, action, format_args!("topic {topic}{flag}")));
-        for removed in &changed.plan.removed {
-            broker.audit.changed(&session, action, format_args!("removed {removed}{flag}"));
-        }
-        if let Change::Start(options) = &request.change
-            && !options.skip.is_empty()
-        {
-            broker.audit.changed(&session, "SkipInMirror", format_args!("{} undo=false", options.skip.join(",")));
-        }
-        if matches!(request.change, Change::Start(_))
-            && request.topics.is_none()
-            && broker.image().mirror_source().all_except.is_some()
-        {
-            broker.audit.changed(
-                &session,
-                action,
-                format_args!("all topics of cluster {}", changed.plan.source_cluster_id),
-            );
-        }
+}
+
+/// One event for each thing that a start, a promotion or a demotion has changed.
+fn audit_topics(
+    broker: &Broker,
+    audited: &AuditedChange,
+    request: &ChangeRequest,
+    changed: &Changed,
+    (action, flag): (&'static str, &str),
+) {
+    for topic in &changed.topics {
+        audited.changed(action, format_args!("topic {topic}{flag}"));
     }
-    to_json(&changed)
+    for removed in &changed.plan.removed {
+        audited.changed(action, format_args!("removed {removed}{flag}"));
+    }
+
+    let Change::Start(options) = &request.change else { return };
+    if !options.skip.is_empty() {
+        audited.changed("SkipInMirror", format_args!("{} undo=false", options.skip.join(",")));
+    }
+    if request.topics.is_none() && broker.image().mirror_source().all_except.is_some() {
+        audited.changed(action, format_args!("all topics of cluster {}", changed.plan.source_cluster_id));
+    }
 }
 
 async fn verify(broker: &Broker, session: &Session, request: VerifyRequest) -> Result<Bytes, ErrorCode> {

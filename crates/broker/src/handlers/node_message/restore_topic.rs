@@ -9,7 +9,6 @@ use stream_metadata::Reply;
 use stream_rpc::{from_json, to_json};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
-use stream_types::panics::isolated;
 use stream_wire::node_message::MessageKind;
 
 use super::command_line::resource_name;
@@ -37,9 +36,7 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
             _ => {
                 let restore: RestoreTopic = from_json(&content).ok_or(ErrorCode::InvalidRequest)?;
                 authorize(&broker, &session, &restore)?;
-                // Spawned, so that a client disconnect leaves no restore out of the audit log.
-                let begun = tokio::spawn(isolated(begin(broker, session, restore))).await;
-                Ok(to_json(&begun.map_err(|_| ErrorCode::UnknownServerError)?))
+                Ok(to_json(&Box::pin(begin(broker, session, restore)).await))
             }
         }
     })
@@ -53,22 +50,16 @@ fn authorize(broker: &Broker, session: &Session, restore: &RestoreTopic) -> Resu
 
 async fn begin(broker: Arc<Broker>, session: Session, restore: RestoreTopic) -> Result<RestoreReport, RestoreRefusal> {
     let _permit = broker.permits.backup_listings.acquire().await;
-    let is_dry_run = restore.dry_run;
     let planned = tokio::time::timeout(PLANNING_MAX, Box::pin(broker.topic_restores.prepare(restore))).await;
     let (report, command) =
         planned.unwrap_or_else(|_| Err(RestoreRefusal::retriable(broker.store.timeout_reason())))?;
     let Some(command) = command else { return Ok(report) };
 
-    match broker.change(&session, command).await {
-        Ok(Reply::RestoreTopic(Err(error))) => return Err(RestoreRefusal::permanent(error.message)),
-        Err(code) => return Err(RestoreRefusal::retriable(format!("no controller responds: {code}"))),
-        Ok(_) => {}
+    let time = stream_admin::time::format_moment(report.timestamp);
+    let detail = format!(" source={} at={time}", report.topic);
+    match broker.change_with_detail(&session, command, detail).await {
+        Ok(Reply::RestoreTopic(Err(error))) => Err(RestoreRefusal::permanent(error.message)),
+        Err(code) => Err(RestoreRefusal::retriable(format!("no controller responds: {code}"))),
+        Ok(_) => Ok(report),
     }
-
-    if !is_dry_run {
-        let time = stream_admin::time::format_moment(report.timestamp);
-        let what = format!("topic {} source={} at={time}", report.name, report.topic);
-        broker.audit.changed(&session, "RestoreTopic", what);
-    }
-    Ok(report)
 }

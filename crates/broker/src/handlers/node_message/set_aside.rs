@@ -12,16 +12,22 @@ use stream_wire::node_message::MessageKind;
 
 use super::{Request, respond_blocking, response};
 use crate::broker::Broker;
-use crate::net::{Pending, Session};
+use crate::net::Pending;
+use crate::security::audit::{AuditedChange, ChangeError};
 
 pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: &[u8]) -> Pending {
     let Ok(paths) = serde_json::from_slice::<BTreeSet<String>>(content) else {
         return request.ready(&response(Err(ErrorCode::InvalidRequest)));
     };
+
     let session = request.session.clone();
+    let bytes = content.len();
     respond_blocking(request, broker.permits.peer_reads.clone(), move || {
-        let deleted = (kind == MessageKind::DeleteSetAside).then_some(&paths);
-        serve(&broker, deleted, &session).map(|copies| to_json(&copies)).map_err(|error| {
+        let is_deletion = kind == MessageKind::DeleteSetAside;
+        let change = is_deletion.then(|| broker.audit.admit(&session, bytes)).transpose().map_err(ChangeError::code)?;
+
+        let deleted = change.as_ref().map(|change| (change, &paths));
+        serve(&broker, deleted).map(|copies| to_json(&copies)).map_err(|error| {
             tracing::error!("cannot list or delete set-aside records: {error}");
             ErrorCode::KafkaStorageError
         })
@@ -31,8 +37,7 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
 /// A path only selects among the listed entries, so a request can reach no other file.
 fn serve(
     broker: &Broker,
-    deleted: Option<&BTreeSet<String>>,
-    session: &Session,
+    deleted: Option<(&AuditedChange, &BTreeSet<String>)>,
 ) -> Result<Vec<SetAsideCopy>, DiskError> {
     let (disk, offline, mut copies) = (broker.host.disk(), broker.log_dirs.offline(), Vec::new());
     let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);
@@ -40,11 +45,14 @@ fn serve(
         for Kept { entry, bytes, .. } in set_aside::list(&*disk, dir)? {
             let path = entry.dir.display().to_string();
             match deleted {
-                Some(paths) if !paths.contains(&path) => continue,
-                Some(_) => {
+                Some((_, paths)) if !paths.contains(&path) => continue,
+                Some((change, _)) => {
+                    let attempt = change.attempt("DeleteSetAside", format_args!("directory {path} bytes={bytes}"));
                     set_aside::delete(&*disk, &entry)?;
-                    tracing::info!("{} has deleted the {bytes} bytes that were set aside in {path}", session.principal);
-                    broker.audit.changed(session, "DeleteSetAside", format_args!("directory {path} bytes={bytes}"));
+
+                    let principal = &change.session().principal;
+                    tracing::info!("{principal} has deleted the {bytes} bytes that were set aside in {path}");
+                    attempt.succeeded();
                 }
                 None => {}
             }

@@ -7,7 +7,6 @@ use stream_codec::stored::streams_group::TopicInfo;
 use stream_metadata::controller::{CreateTopics, NewTopic};
 use stream_metadata::{ApiError, Command, Reply};
 use stream_types::ErrorCode;
-use stream_types::panics::isolated;
 
 use crate::broker::Broker;
 use crate::handlers::request::Request;
@@ -32,9 +31,10 @@ pub(super) async fn create(broker: &Arc<Broker>, request: &Request, topics: &[To
     if topics.is_empty() {
         return Err("Their creation is throttled by controller_mutation_rate.".to_owned());
     }
-    let (broker, command) = (Arc::clone(broker), Command::CreateTopics(CreateTopics { topics, validate_only: false }));
-    let creation = tokio::spawn(isolated(async move { broker.change(&session, command).await }));
-    let Ok(Ok(Ok(Reply::CreateTopics(reply)))) = tokio::time::timeout(WAIT_MAX, creation).await else {
+
+    let command = Command::CreateTopics(CreateTopics { topics, validate_only: false });
+    let Ok(Ok(Reply::CreateTopics(reply))) = tokio::time::timeout(WAIT_MAX, broker.change(&session, command)).await
+    else {
         return Err("The controller has not created them yet.".to_owned());
     };
     reply.topics.into_iter().try_for_each(|(name, result)| match result {

@@ -6,13 +6,14 @@ use stream_codec::stored::metadata::DelegationTokenRecord;
 use stream_metadata::acl::AclBinding;
 use stream_metadata::config_def;
 use stream_metadata::controller::{
-    AlterConfigsReply, AlterUserScramCredentials, AlterUserScramCredentialsReply, ApiError, ConfigChange,
-    ConfigOperation, CreateTopics, CreateTopicsReply, ElectionType, FeatureUpdate, NewTopic, QuotaChange,
+    AlterConfigsReply, AlterUserScramCredentials, ApiError, ConfigChange, ConfigOperation, CreateTopics,
+    CreateTopicsReply, ElectionType, FeatureUpdate, NewTopic, QuotaChange, RestoreTopic,
 };
 use stream_metadata::image::QuotaEntity;
 use stream_metadata::{Command, ConfigResource, ConfigResourceType, Reply};
 use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
 use stream_security::sasl::scram::ScramMechanism;
+use stream_types::TopicPartition;
 
 /// What stands for a value that nobody may read.
 const HIDDEN: &str = "(hidden)";
@@ -31,37 +32,31 @@ pub(super) fn of(command: &Command, reply: &Reply) -> (&'static str, Vec<String>
         (Command::CreatePartitions(asked), Reply::CreatePartitions(reply)) if !asked.validate_only => {
             let counts: HashMap<&str, i32> = asked.topics.iter().map(|topic| (&*topic.name, topic.count)).collect();
             let count = |name| counts.get(name).copied().unwrap_or(0);
-            let grown = granted(&reply.topics).map(|name| format!("topic {name} partitions={}", count(name)));
+            let grown = granted(&reply.topics).map(|name| partition_count(name, count(name)));
             ("CreatePartitions", grown.collect())
         }
-        (Command::AlterConfigs(asked), Reply::AlterConfigs(reply)) if !asked.validate_only => (
-            "AlterConfigs",
-            altered(&asked.resources, reply, |text, (key, value)| push_config(text, key, "=", value.as_deref())),
-        ),
+        (
+            Command::RestoreTopic(RestoreTopic::Begin { topic, validate_only: false, .. }),
+            Reply::RestoreTopic(Ok(_)),
+        ) => ("RestoreTopic", vec![format!("topic {}", topic.name)]),
+        (Command::AlterConfigs(asked), Reply::AlterConfigs(reply)) if !asked.validate_only => {
+            ("AlterConfigs", altered(&asked.resources, reply, push_value))
+        }
         (Command::IncrementalAlterConfigs(asked), Reply::IncrementalAlterConfigs(reply)) if !asked.validate_only => {
             ("IncrementalAlterConfigs", altered(&asked.resources, reply, push_change))
         }
         (Command::AlterUserScramCredentials(asked), Reply::AlterUserScramCredentials(reply)) => {
-            ("AlterUserScramCredentials", scram_users(asked, reply))
+            let done: HashSet<&str> = granted(&reply.users).collect();
+            ("AlterUserScramCredentials", scram_users(asked, |user| done.contains(user)))
         }
         (Command::ElectLeaders(asked), Reply::ElectLeaders(reply)) => {
-            let election = match asked.election {
-                ElectionType::Preferred => "preferred",
-                ElectionType::Unclean => "unclean",
-            };
             let elected = reply.partitions.iter().filter(|election| election.error.is_none());
-            let text = elected.map(|elected| format!("partition {} election={election}", elected.partition));
+            let text = elected.map(|elected| format!("partition {} {}", elected.partition, election(asked.election)));
             ("ElectLeaders", text.collect())
         }
         (Command::AlterPartitionReassignments(asked), Reply::AlterPartitionReassignments(reply)) => {
             let begun = asked.partitions.iter().zip(&reply.results).filter(|(_, result)| result.is_ok());
-            let text = begun.map(|(asked, _)| match &asked.replicas {
-                Some(replicas) => {
-                    let replicas: Vec<String> = replicas.iter().map(i32::to_string).collect();
-                    format!("partition {} replicas={}", asked.partition, replicas.join(","))
-                }
-                None => format!("partition {} reassignment taken back", asked.partition),
-            });
+            let text = begun.map(|(asked, _)| reassignment(&asked.partition, asked.replicas.as_deref()));
             ("AlterPartitionReassignments", text.collect())
         }
         (Command::CreateAcls(asked), Reply::CreateAcls(reply)) => {
@@ -82,6 +77,9 @@ pub(super) fn of(command: &Command, reply: &Reply) -> (&'static str, Vec<String>
         (Command::UnregisterBroker(asked), Reply::UnregisterBroker(Ok(_))) => {
             ("UnregisterBroker", vec![format!("broker {}", asked.broker_id)])
         }
+        (Command::UnregisterController(asked), Reply::UnregisterController(Ok(()))) => {
+            ("UnregisterController", vec![format!("node {}", asked.controller_id)])
+        }
         (Command::UpdateFeatures(asked), Reply::UpdateFeatures(Ok(()))) if !asked.validate_only => {
             ("UpdateFeatures", asked.updates.iter().map(new_level).collect())
         }
@@ -97,15 +95,32 @@ fn created(asked: &CreateTopics, reply: &CreateTopicsReply) -> Vec<String> {
         let Ok(created) = outcome else { continue };
         let (partitions, replicas) = (created.partition_count, created.replication_factor);
         let mut text = format!("topic {name} partitions={partitions} replicas={replicas}");
-        for (key, value) in wanted.get(name.as_str()).into_iter().flat_map(|topic| &topic.configs) {
-            push_config(&mut text, key, "=", value.as_deref());
+        for value in wanted.get(name.as_str()).into_iter().flat_map(|topic| &topic.configs) {
+            push_value(&mut text, value);
         }
         texts.push(text);
     }
     texts
 }
 
-fn new_level(update: &FeatureUpdate) -> String {
+pub(super) fn partition_count(topic: &str, count: i32) -> String {
+    format!("topic {topic} partitions={count}")
+}
+
+pub(super) fn election(kind: ElectionType) -> &'static str {
+    match kind {
+        ElectionType::Preferred => "election=preferred",
+        ElectionType::Unclean => "election=unclean",
+    }
+}
+
+pub(super) fn reassignment(partition: &TopicPartition, replicas: Option<&[i32]>) -> String {
+    let Some(replicas) = replicas else { return format!("partition {partition} reassignment taken back") };
+    let replicas: Vec<String> = replicas.iter().map(i32::to_string).collect();
+    format!("partition {partition} replicas={}", replicas.join(","))
+}
+
+pub(super) fn new_level(update: &FeatureUpdate) -> String {
     format!("feature {} level={}", update.name, update.level)
 }
 
@@ -128,9 +143,8 @@ pub(crate) fn acl_text(acl: &AclBinding<'_>) -> String {
     format!("acl {permission} {operation} on {resource} {pattern} {resource_name} for {principal} from {host}")
 }
 
-fn scram_users(asked: &AlterUserScramCredentials, reply: &AlterUserScramCredentialsReply) -> Vec<String> {
-    let done: HashSet<&str> = granted(&reply.users).collect();
-    let is_done = |user: &str| done.contains(user);
+/// Of the users for which `is_done` holds.
+pub(super) fn scram_users(asked: &AlterUserScramCredentials, is_done: impl Fn(&str) -> bool) -> Vec<String> {
     let name = |mechanism| ScramMechanism::from_code(mechanism).map_or("unknown", ScramMechanism::name);
     let gone = asked.deletions.iter().filter(|(user, _)| is_done(user));
     let gone = gone.map(|(user, mechanism)| format!("user {user} {} removed", name(*mechanism)));
@@ -153,14 +167,21 @@ fn altered<T>(
     let changes: HashMap<&ConfigResource, &Vec<T>> =
         asked.iter().map(|(resource, changes)| (resource, changes)).collect();
     for (resource, _) in reply.resources.iter().filter(|(_, outcome)| outcome.is_ok()) {
-        let mut text = format!("{} {}", kind_name(resource.kind), resource.name);
-        changes.get(resource).into_iter().copied().flatten().for_each(|change| push(&mut text, change));
-        texts.push(text);
+        let changes = changes.get(resource).map_or(&[][..], |changes| changes.as_slice());
+        texts.push(configs(resource, changes, &push));
     }
     texts
 }
 
-fn quotas(entity: &QuotaEntity, changes: &[QuotaChange]) -> String {
+pub(super) fn configs<T>(resource: &ConfigResource, changes: &[T], push: impl Fn(&mut String, &T)) -> String {
+    let mut text = format!("{} {}", kind_name(resource.kind), resource.name);
+    for change in changes {
+        push(&mut text, change);
+    }
+    text
+}
+
+pub(super) fn quotas(entity: &QuotaEntity, changes: &[QuotaChange]) -> String {
     let mut text = "quota".to_owned();
     for (kind, name) in entity {
         text.extend([" ", kind, "=", name.as_deref().unwrap_or("(default)")]);
@@ -172,7 +193,11 @@ fn quotas(entity: &QuotaEntity, changes: &[QuotaChange]) -> String {
     text
 }
 
-fn push_change(text: &mut String, change: &ConfigChange) {
+pub(super) fn push_value(text: &mut String, (key, value): &(String, Option<String>)) {
+    push_config(text, key, "=", value.as_deref());
+}
+
+pub(super) fn push_change(text: &mut String, change: &ConfigChange) {
     match change.operation {
         ConfigOperation::Set => push_config(text, &change.name, "=", change.value.as_deref()),
         ConfigOperation::Append => push_config(text, &change.name, "+=", change.value.as_deref()),

@@ -1,6 +1,6 @@
 //! One event, as a line of the log and as a record.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::mem::Discriminant;
 use std::net::{IpAddr, SocketAddr};
 
@@ -49,6 +49,19 @@ impl Event {
     /// An event of a connection whose principal is known.
     pub(super) fn of(session: &Session, what: What) -> Event {
         Event::new(Some(session.principal.clone()), Some(session.peer), &session.listener.name, what)
+    }
+
+    /// A change that the client of `session` has made.
+    pub(super) fn changed(session: &Session, action: &'static str, what: impl Display) -> Event {
+        Event::of(session, What::Changed { action, what: what.to_string() })
+    }
+
+    /// The same change, if it may or may not have happened. The mark is added after the text was shortened.
+    pub(super) fn with_unknown_outcome(mut self) -> Event {
+        if let What::Changed { what, .. } = &mut self.what {
+            what.push_str(" outcome=unknown");
+        }
+        self
     }
 
     /// The same for events that say the same, whatever port they come from.
@@ -193,6 +206,13 @@ mod tests {
         let what =
             What::Denied { operation: Operation::Read, resource_type: ResourceType::Topic, name: name.to_owned() };
         Event::new(Some(Principal::user("alice")), Some(([127, 0, 0, 1], port).into()), "SASL_SSL", what)
+    }
+
+    #[test]
+    fn a_long_text_keeps_the_mark_of_an_unknown_outcome() {
+        let what = What::Changed { action: "CreateAcls", what: "x".repeat(2 * TEXT_CHARS_MAX) };
+        let json = Event::new(None, None, "", what).with_unknown_outcome().json(5);
+        assert_eq!(json["what"], format!("{}… outcome=unknown", "x".repeat(TEXT_CHARS_MAX)));
     }
 
     #[test]

@@ -2,12 +2,16 @@
 //!
 //! - Each event is a line of the log under the target `audit`; with `hanzo.audit.topic` also a JSON record of that topic.
 //! - Nobody waits for the trail: what does not fit into its queue is dropped, and counted.
+//! - A change's event does not depend on its client, and an outcome that stays unknown is logged as such (`in_flight`).
 //! - The same denial or failure again within [`REPEATS_WINDOW`] is counted and reported once, at the window's end.
 //! - Names and keys only: a sensitive value is `(hidden)`, a password or token never comes here.
 
 mod append;
 mod changes;
+mod command;
 mod event;
+mod in_flight;
+mod intended;
 mod refusals;
 mod repeats;
 mod writer;
@@ -18,7 +22,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_metadata::{Command, Reply};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits;
 use tokio::sync::{mpsc, oneshot};
@@ -26,6 +29,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::clock::Clock;
 use crate::net::Session;
 use event::{Event, LOG_IN, What};
+use in_flight::InFlight;
 use refusals::Refusals;
 use repeats::Repeats;
 
@@ -33,6 +37,7 @@ use repeats::Repeats;
 pub(crate) use append::AuditBatch;
 pub(crate) use append::append_forwarded;
 pub(crate) use changes::acl_text;
+pub(crate) use in_flight::{Attempt, AuditedChange, ChangeError};
 pub(crate) use refusals::{Refused, Why};
 pub(crate) use writer::start;
 
@@ -47,6 +52,7 @@ pub(crate) struct AuditTrail {
     clock: Clock,
     repeats: Mutex<Repeats>,
     refusals: Mutex<Refusals>,
+    in_flight: Mutex<InFlight>,
     topic: Option<Topic>,
     counts: Counts,
 }
@@ -96,7 +102,8 @@ impl AuditTrail {
             let (queue, waiting) = mpsc::channel(limits::AUDIT_QUEUE_EVENTS_MAX);
             Topic { name, queue, waiting: Mutex::new(Some(waiting)) }
         });
-        AuditTrail { clock, repeats: Mutex::default(), refusals: Mutex::default(), topic, counts: Counts::default() }
+        let (repeats, refusals, in_flight, counts) = Default::default();
+        AuditTrail { clock, repeats, refusals, in_flight, topic, counts }
     }
 
     /// Somebody wanted what they may not.
@@ -126,15 +133,15 @@ impl AuditTrail {
         self.refusals.lock().all()
     }
 
-    /// Somebody changed something. `action` is Kafka's name of the request, `what` its object and what it became, such as
-    /// `topic orders partitions=3`.
-    pub(crate) fn changed(&self, session: &Session, action: &'static str, what: impl fmt::Display) {
-        self.change(Event::of(session, What::Changed { action, what: what.to_string() }));
+    /// Logs a change that the caller makes in the same step, without waiting for anything. Any other change needs
+    /// [`AuditTrail::run`].
+    pub(crate) fn changed_at_once(&self, session: &Session, action: &'static str, what: impl fmt::Display) {
+        self.change(Event::changed(session, action, what));
     }
 
     /// A user logged in to the console. The event lists the groups that the session keeps until it ends.
     pub(crate) fn logged_in(&self, session: &Session, how: &str) {
-        self.changed(session, LOG_IN, how);
+        self.changed_at_once(session, LOG_IN, how);
     }
 
     /// The broker itself changed something, because its configuration says so.
@@ -151,14 +158,6 @@ impl AuditTrail {
             authentication_failed: load(failed),
             changed: load(changed),
             dropped: load(dropped),
-        }
-    }
-
-    /// Everything that a command of `session` has changed.
-    pub(crate) fn changed_by_command(&self, session: &Session, command: &Command, reply: &Reply) {
-        let (action, changes) = changes::of(command, reply);
-        for what in changes {
-            self.changed(session, action, what);
         }
     }
 
