@@ -169,10 +169,10 @@ fn one_line(text: &str) -> String {
 /// What to do about an error.
 fn advice(error: &ClientError) -> &'static str {
     use ErrorCode::*;
-    const THROTTLED: &str =
-        "use a longer --timeout, or raise the quota: 'hanzo-stream configs describe --quotas' lists quotas";
     match error {
-        ClientError::NoAnswer { is_throttled: true, .. } => THROTTLED,
+        ClientError::NoAnswer { is_throttled: true, .. } => {
+            "use a longer --timeout, or raise the quota: 'hanzo-stream configs describe --quotas' lists quotas"
+        }
         ClientError::Connect { reason, .. } if reason.contains("TLS") => "",
         ClientError::Connect { .. } => "is a broker running there? --bootstrap-server HOST:PORT names another",
         ClientError::NoAnswer { .. } => {
@@ -191,7 +191,10 @@ fn advice(error: &ClientError) -> &'static str {
             Some(UnknownTopicOrPartition | UnknownTopicId) => {
                 "'hanzo-stream topics list' lists topics, and 'hanzo-stream topics create NAME' creates one"
             }
-            Some(ThrottlingQuotaExceeded) => THROTTLED,
+            Some(ThrottlingQuotaExceeded) => {
+                "a quota is used up, or the broker has too many changes in progress: use a longer --timeout; \
+                 'hanzo-stream configs describe --quotas' lists quotas"
+            }
             Some(TopicAlreadyExists) => "--if-not-exists ignores this error",
             Some(SecurityDisabled) => "the broker has no authorizer: set authorizer.class.name there",
             Some(ResourceNotFound) => "'hanzo-stream users list' lists users",

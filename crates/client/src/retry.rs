@@ -50,7 +50,10 @@ impl Retry {
             return self.after(error).await;
         }
 
-        if let ClientError::Refused { message, .. } = &mut error {
+        // Without a throttle time, the cause is no quota, but the broker's limit on the changes in flight.
+        if let ClientError::Refused { message, .. } = &mut error
+            && throttle_time_ms > 0
+        {
             *message = Some(format!("controller_mutation_rate allows the next change in {throttle_time_ms} ms"));
         }
         let throttle = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap_or(0));

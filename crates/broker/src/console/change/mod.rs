@@ -160,7 +160,14 @@ fn refusal(error: ClientError) -> Refused {
         _ if error.is_unreachable() || error.is_retriable() => Failure::Unavailable,
         _ => Failure::Invalid,
     };
-    Refused { failure, why: sentence(&error.to_string()) }
+
+    // Kafka's responses have no message for these.
+    let explanation = match error.code() {
+        Some(ErrorCode::ThrottlingQuotaExceeded) => " A quota is used up, or too many changes are in progress. Retry.",
+        Some(ErrorCode::NotController) => " The broker is stopping, or has lost its controller. Retry.",
+        _ => "",
+    };
+    Refused { failure, why: format!("{}{explanation}", sentence(&error.to_string())) }
 }
 
 /// Without the advice about commands that the command line adds.
