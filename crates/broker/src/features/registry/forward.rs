@@ -147,3 +147,34 @@ impl Schemas {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    type Response = Result<Result<Served, RegistryError>, ErrorCode>;
+
+    /// Whether a response counts as lost after this attempt, and a retry that finds no subject.
+    fn is_lost(attempt: impl Future<Output = Response>) -> bool {
+        let call = LeaderCall::new(Request::Contexts);
+        call.count(attempt).now_or_never();
+        call.count(ready(rejected(40401))).now_or_never();
+        call.has_lost_response()
+    }
+
+    fn rejected(code: i32) -> Response {
+        Ok(Err(RegistryError::new(code, "")))
+    }
+
+    #[test]
+    fn only_a_definite_response_rules_out_that_an_attempt_was_stored() {
+        assert!(!is_lost(ready(rejected(409))));
+        assert!(is_lost(ready(rejected(STORE_ERROR))));
+        assert!(is_lost(ready(Err(ErrorCode::NotLeaderOrFollower))));
+        assert!(is_lost(pending()), "the router has dropped it");
+    }
+}
