@@ -75,7 +75,7 @@ def differences(cluster: ProductionCluster, action: str, changes: list[Change]) 
 
 
 def test_every_changing_api_has_a_case(world):
-    advertised = {API_NAMES.get(api.api_key, "") for api in world.ask("ApiVersions", 3, client_software_name="t", client_software_version="1").api_keys}
+    advertised = {API_NAMES.get(api.api_key, "") for api in world.ask("ApiVersions", 0).api_keys}
     changing = {name for name in advertised if CHANGING_NAME.match(name)}
     assert len(changing) > 30
     assert changing - CHANGES.keys() - MEMBERSHIP - NOT_TESTED.keys() == set()
