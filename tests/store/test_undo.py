@@ -84,7 +84,8 @@ def test_a_deleted_topic_returns_on_a_secured_cluster(own_production, bucket):
     assert done.returncode == 0 and "orders restored" in done.stdout, done
     assert [read_committed(cluster.client(), Partition("orders", number)) for number in range(3)] == values
     assert archive.group_offset(cluster, "orders", "billing", 1) == 4
-    assert [line for broker in cluster.brokers.values() for line in broker.log_lines() if "RestoreTopic" in line and user in line]
+    [event] = [line for broker in cluster.brokers.values() for line in broker.log_lines() if "RestoreTopic" in line and user in line]
+    assert 'what="topic orders source=orders at=' in event
     cluster.command(*shlex.split(done.stdout.rpartition("until you run: hanzo-stream ")[2]), "--yes")
     described = cluster.command("topics", "describe", "orders")
     assert "86400000" in described and "4321" in described

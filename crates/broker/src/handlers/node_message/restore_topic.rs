@@ -16,6 +16,7 @@ use super::{Pending, Request, respond_later, serve};
 use crate::broker::Broker;
 use crate::features::topic_restore::RestorePeerRequest;
 use crate::net::Session;
+use crate::security::audit::AuditedChange;
 
 pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     if kind == MessageKind::RestorePeer {
@@ -36,7 +37,11 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
             _ => {
                 let restore: RestoreTopic = from_json(&content).ok_or(ErrorCode::InvalidRequest)?;
                 authorize(&broker, &session, &restore)?;
-                Ok(to_json(&Box::pin(begin(broker, session, restore)).await))
+
+                // The planning is a part of the change. It goes on after a disconnect, so it has to keep its permit.
+                let begun =
+                    broker.audit.run(&session, content.len(), |change| begin(Arc::clone(&broker), change, restore));
+                Ok(to_json(&begun.await.unwrap_or_else(|error| Err(RestoreRefusal::retriable(error.to_string())))))
             }
         }
     })
@@ -48,7 +53,11 @@ fn authorize(broker: &Broker, session: &Session, restore: &RestoreTopic) -> Resu
     if is_allowed { Ok(()) } else { Err(ErrorCode::TopicAuthorizationFailed) }
 }
 
-async fn begin(broker: Arc<Broker>, session: Session, restore: RestoreTopic) -> Result<RestoreReport, RestoreRefusal> {
+async fn begin(
+    broker: Arc<Broker>,
+    change: AuditedChange,
+    restore: RestoreTopic,
+) -> Result<RestoreReport, RestoreRefusal> {
     let _permit = broker.permits.backup_listings.acquire().await;
     let planned = tokio::time::timeout(PLANNING_MAX, Box::pin(broker.topic_restores.prepare(restore))).await;
     let (report, command) =
@@ -57,7 +66,7 @@ async fn begin(broker: Arc<Broker>, session: Session, restore: RestoreTopic) -> 
 
     let time = stream_admin::time::format_moment(report.timestamp);
     let detail = format!(" source={} at={time}", report.topic);
-    match broker.change_with_detail(&session, command, detail).await {
+    match broker.change_with_detail(change.session(), command, detail).await {
         Ok(Reply::RestoreTopic(Err(error))) => Err(RestoreRefusal::permanent(error.message)),
         Err(code) => Err(RestoreRefusal::retriable(format!("no controller responds: {code}"))),
         Ok(_) => Ok(report),
