@@ -44,6 +44,12 @@ DIFFERENT = {
     "aborted (old protocol)": dict.fromkeys(PREVIOUS_EPOCH, "PRODUCER_FENCED | CompleteAbort@2 | data@2 ABORT@2 aborted from 0 | -"),
     # Kafka appends a transactional batch without a producer id, which no marker can end.
     "odd ids and timeouts": {f"(init 3 times, produce v12) produce {v} pid=none": f"INVALID_RECORD | {ONE_OPEN}" for v in ("v11", "v12")},
+    # Kafka acknowledges a sequence of the previous transaction as a duplicate, and loses the batch.
+    "batches": {
+        "(init 3 times, add v3, produce v11) commit v3, add v3, produce v11 sequence=0": (
+            "NONE, NONE, UNKNOWN_PRODUCER_ID | Ongoing@2 own | data@2 COMMIT@2 | -"
+        )
+    },
     # Kafka adds the internal topic to the transaction before it refuses the batch.
     "partitions": {f"(init 3 times) produce v12 to={topic}": "INVALID_TOPIC | Empty@2 | - | -" for topic in ("offsets", "transactions")},
 }
