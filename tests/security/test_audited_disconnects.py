@@ -121,6 +121,10 @@ def test_changes_of_the_membership(own_production):
         """Of every node in the quorum, once it has a leader."""
         return wait_for(lambda: {row["node"]: row["role"] for row in quorum.describe(cluster, 1)["replicas"]}, SECONDS, "a leader")
 
+    def is_voter(number: int) -> bool:
+        """A removed voter is briefly not listed at all."""
+        return roles().get(number, "observer") != "observer"
+
     def transaction_version() -> int:
         with cluster.connect(FORWARDER) as connection:
             features = connection.ask("ApiVersions", 3, client_software_name="t", client_software_version="1").finalized_features
@@ -135,8 +139,8 @@ def test_changes_of_the_membership(own_production):
     assert_audited("UpdateFeatures", 2, FORWARDER, lowered, lambda: transaction_version() == 1, feature_updates=[update], **TIMEOUT)
 
     voter = {"cluster_id": None, "voter_id": 3, "voter_directory_id": NO_ID}
-    assert_audited("RemoveRaftVoter", 0, FORWARDER, "node 3", lambda: roles()[3] == "observer", **voter)
-    assert_audited("AddRaftVoter", 0, FORWARDER, "node 3", lambda: roles()[3] != "observer", listeners=[], **voter, **TIMEOUT)
+    assert_audited("RemoveRaftVoter", 0, FORWARDER, "node 3", lambda: not is_voter(3), **voter)
+    assert_audited("AddRaftVoter", 0, FORWARDER, "node 3", lambda: is_voter(3), listeners=[], **voter, **TIMEOUT)
 
     cluster.kill(FORWARDER)
     assert_audited("UnregisterController", 0, 1, "node 4", lambda: FORWARDER not in roles(), controller_id=FORWARDER)
