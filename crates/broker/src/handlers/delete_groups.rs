@@ -31,18 +31,18 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
     let mut named = HashSet::new();
-    let groups: Vec<Str> = body.groups_names.into_iter().filter(|group_id| named.insert(group_id.clone())).collect();
+    let groups: Arc<[Str]> = body.groups_names.into_iter().filter(|group_id| named.insert(group_id.clone())).collect();
     drop(named);
 
-    let deleted = broker
-        .audit
-        .run(&request.session, request.body.len(), |change| delete_all(Arc::clone(broker), change, groups.clone()));
+    let deleted = broker.audit.run(&request.session, request.body.len(), |change| {
+        delete_all(Arc::clone(broker), change, Arc::clone(&groups))
+    });
     let responder = request.responder;
     Pending::beginning(async move {
         let errors = deleted.await.unwrap_or_else(|error| vec![error.coordinator_code(); groups.len()]);
 
         let mut response = ListAnswer::new(responder, &DeleteGroupsResponse::default(), groups.len());
-        for (group_id, error) in groups.into_iter().zip(errors) {
+        for (group_id, error) in groups.iter().cloned().zip(errors) {
             response.push(&DeletableGroupResult { group_id, error_code: error.code(), error_message: None });
         }
         Pending::Ready(response.finish())
@@ -50,7 +50,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
 }
 
 /// One code for each group, in their order.
-async fn delete_all(broker: Arc<Broker>, change: AuditedChange, groups: Vec<Str>) -> Vec<ErrorCode> {
+async fn delete_all(broker: Arc<Broker>, change: AuditedChange, groups: Arc<[Str]>) -> Vec<ErrorCode> {
     let mut errors = Vec::with_capacity(groups.len());
     for groups in groups.chunks(GROUPS_AT_A_TIME) {
         let submitted: Vec<_> = groups.iter().map(|group_id| submit(&broker, &change, group_id)).collect();

@@ -12,6 +12,7 @@
 //!   the deletion goes on. It does not wait in an upgraded cluster before `hanzo.version` is raised.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ use super::request::Request;
 use crate::broker::Broker;
 use crate::maintenance;
 use crate::net::{Pending, ResponseAction};
-use crate::security::audit::{AuditedChange, ChangeError};
+use crate::security::audit::{Attempt, AuditedChange, ChangeError};
 use crate::storage::partitions::{Partition, error_map};
 
 /// Where a partition's log starts.
@@ -171,12 +172,7 @@ async fn delete(
     }
 
     // Records can be gone even if a later step fails: the start may be saved, or a full disk may have lost segments.
-    let audit_text = |partition: &Partition, start: Offset| format!("partition {} start={start}", partition.id);
-    let mut attempts = BTreeMap::<_, Vec<_>>::new();
-    for (partition, start) in &starts {
-        let attempt = change.attempt("DeleteRecords", audit_text(partition, *start));
-        attempts.entry(partition.id.clone()).or_default().push(attempt);
-    }
+    let mut attempts = attempt_all(&change, &starts);
 
     let noting = Arc::clone(&broker);
     let (noted, others) = spawn_blocking(isolated_fn(move || note(&noting, starts))).await?;
@@ -188,14 +184,32 @@ async fn delete(
     for (partition, start) in advancing {
         let start = start.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
         if let Ok(start) = start {
-            change.changed("DeleteRecords", audit_text(&partition, start));
-            if let Some(attempt) = attempts.get_mut(&partition.id).and_then(Vec::pop) {
-                attempt.dismiss();
+            change.changed("DeleteRecords", audit_text(&partition.id, start));
+            if let Entry::Occupied(open) = attempts.entry(partition.id.clone())
+                && start >= open.get().0
+            {
+                open.remove().1.dismiss();
             }
         }
         outcomes.insert(partition.id.clone(), start);
     }
     Ok(outcomes)
+}
+
+/// One attempt for each partition, with its highest start: a request can repeat a partition any number of times.
+fn attempt_all<'a>(change: &'a AuditedChange, starts: &Starts) -> BTreeMap<TopicPartition, (Offset, Attempt<'a>)> {
+    let mut highest = BTreeMap::new();
+    for (partition, start) in starts {
+        let known = highest.entry(&partition.id).or_insert(*start);
+        *known = (*known).max(*start);
+    }
+
+    let attempt = |id, start| change.attempt("DeleteRecords", audit_text(id, start));
+    highest.into_iter().map(|(id, start)| (id.clone(), (start, attempt(id, start)))).collect()
+}
+
+fn audit_text(partition: &TopicPartition, start: Offset) -> String {
+    format!("partition {partition} start={start}")
 }
 
 /// Whether the log would lose records that its archive still needs.

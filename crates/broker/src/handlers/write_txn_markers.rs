@@ -38,7 +38,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
     // Coordinators name the transaction version. A client can do that too, but lacks their ClusterAction.
     let is_coordinator = body.markers.iter().all(|marker| marker.transaction_version != 0)
         && broker.would_let_on_cluster(session, Operation::ClusterAction);
-    let (broker, responder) = (Arc::clone(broker), request.responder);
+    let (audit, broker, responder) = (&broker.audit, Arc::clone(broker), request.responder);
     if is_coordinator {
         return Pending::later(async move {
             let errors = write_all(&broker, &body, None).await;
@@ -46,12 +46,14 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         });
     }
 
-    let (owner, markers) = (Arc::clone(&broker), body.clone());
-    let written = broker
-        .audit
-        .run(session, request.body.len(), |change| async move { write_all(&owner, &markers, Some(&change)).await });
+    let body = Arc::new(body);
+    let markers = Arc::clone(&body);
+    let written = audit
+        .run(session, request.body.len(), |change| async move { write_all(&broker, &markers, Some(&change)).await });
     Pending::later(async move {
-        responder.respond(&match written.await {
+        let written = written.await;
+        let body = Arc::unwrap_or_clone(body);
+        responder.respond(&match written {
             Ok(errors) => response(body, errors.into_iter()),
             Err(error) => response(body, std::iter::repeat(error.code())),
         })

@@ -17,13 +17,12 @@ mod topics;
 use std::sync::Arc;
 
 use stream_metadata::{Command, Reply};
-use stream_rpc::to_json;
 use stream_types::ErrorCode;
 
 use super::Broker;
 use crate::controller::LEADERLESS_MAX;
 use crate::net::Session;
-use crate::security::audit::ChangeError;
+use crate::security::audit::{ChangeError, request_bytes};
 use authorize::Rejected;
 
 impl Broker {
@@ -50,13 +49,13 @@ impl Broker {
         }
 
         let context = Arc::clone(&self.context);
-        let bytes = to_json(&command).len();
-        let submitted = self.audit.run(session, bytes, |change| async move {
-            let attempts = change.attempt_command(&command, &detail, &context.image());
+        let submitted = self.audit.run(session, request_bytes(&command), |change| async move {
+            let command = Arc::new(command);
+            let attempt = change.attempt_command(Arc::clone(&command), detail, context.image());
             let submission = context.controller.commit(&command, LEADERLESS_MAX).await;
 
             // At the commit, because the wait for this broker's own image can still time out.
-            attempts.end(submission.reply(), submission.has_lost_reply);
+            attempt.end(submission.reply(), submission.has_lost_reply);
             submission
         });
         let submission = submitted.await.map_err(ChangeError::code)?;

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use serde_json::Value;
-use stream_rpc::to_json;
 use stream_schema::registry::{RegistryError, Request};
 
 use super::forward::{LeaderCall, Served};
 use super::{REPLAY_WAIT_MAX, Schemas};
 use crate::net::Session;
-use crate::security::audit::{AuditTrail, AuditedChange};
+use crate::security::audit::{AuditTrail, AuditedChange, request_bytes};
 
 impl Schemas {
     /// Returns the leader's response. The change is completed and audited even if this future is dropped.
@@ -20,7 +19,7 @@ impl Schemas {
         request: Request,
     ) -> Result<Value, RegistryError> {
         let schemas = Arc::clone(self);
-        let bytes = to_json(&request).len();
+        let bytes = request_bytes(&request);
         let served = audit.run(session, bytes, |change| async move { schemas.call_and_audit(&change, request).await });
         let Served { response, topic, end, .. } =
             served.await.map_err(|error| RegistryError::new(503, error.to_string()))??;

@@ -191,7 +191,8 @@ impl What {
     }
 }
 
-fn shorten(text: &mut String) {
+/// Doing it twice changes nothing.
+pub(super) fn shorten(text: &mut String) {
     if let Some((end, _)) = text.char_indices().nth(TEXT_CHARS_MAX) {
         text.truncate(end);
         text.push('…');

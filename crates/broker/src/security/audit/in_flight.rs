@@ -7,17 +7,18 @@
 //!   `outcome=unknown`, so an early return or a panic loses no event.
 //! - A stopping broker admits no more changes, waits for those in flight, and logs the remaining attempts as unknown.
 
-use std::collections::{BTreeMap, HashMap};
-use std::fmt;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
+use serde::Serialize;
 use stream_types::panics::isolated;
 use stream_types::{ErrorCode, limits};
 
 use super::AuditTrail;
-use super::event::Event;
+use super::event::{Event, shorten};
 use crate::net::Session;
 
 /// How long a stopping broker waits for the outcomes of its changes.
@@ -31,9 +32,18 @@ pub(super) struct InFlight {
     /// What the changes count against the limits. It has no entry of zero.
     bytes_by_principal: HashMap<String, usize>,
     bytes: usize,
-    /// The event of each open attempt, for the stop. It is removed once it was logged as unknown.
-    attempts: BTreeMap<u64, Event>,
+    /// The open attempts, for the stop. One that was logged as unknown is no longer here.
+    attempts: BTreeMap<u64, Arc<Announcement>>,
     next_attempt: u64,
+}
+
+/// Kafka's name of a request, and a text for each thing that it changes.
+pub(super) type Description = (&'static str, Vec<String>);
+
+/// What an attempt would change. It is described only when needed, because a request can have 200,000 entries.
+struct Announcement {
+    session: Session,
+    describe: Box<dyn Fn() -> Description + Send + Sync>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -72,7 +82,7 @@ pub(crate) struct AuditedChange {
 pub(crate) struct Attempt<'a> {
     trail: &'a AuditTrail,
     id: u64,
-    event: Event,
+    announcement: Arc<Announcement>,
 }
 
 impl AuditTrail {
@@ -118,9 +128,49 @@ impl AuditTrail {
         }
 
         let attempts = self.in_flight.lock().abandon();
-        for event in attempts.into_values() {
+        for announcement in attempts.values() {
+            self.log_unknown(announcement);
+        }
+    }
+
+    fn log_unknown(&self, announcement: &Announcement) {
+        for event in announcement.events() {
             self.change(event.with_unknown_outcome());
         }
+    }
+}
+
+/// The size of a decoded request, for a caller that no longer has its bytes.
+pub(crate) fn request_bytes(request: &impl Serialize) -> usize {
+    struct Counter(usize);
+
+    impl io::Write for Counter {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0 += bytes.len();
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    let mut counter = Counter(0);
+    // What cannot be encoded cannot be forwarded either, and that is reported there.
+    let _ = serde_json::to_writer(&mut counter, request);
+    counter.0
+}
+
+impl Announcement {
+    fn events(&self) -> impl Iterator<Item = Event> {
+        let (action, texts) = (self.describe)();
+        texts.into_iter().map(move |what| Event::changed(&self.session, action, what))
+    }
+}
+
+impl fmt::Debug for Announcement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Announcement").field("principal", &self.session.principal).finish_non_exhaustive()
     }
 }
 
@@ -150,16 +200,16 @@ impl InFlight {
     }
 
     /// Returns the attempt's id, and whether a stop will log it if it gets no outcome.
-    fn open_attempt(&mut self, event: &Event) -> (u64, bool) {
+    fn open_attempt(&mut self, announcement: &Arc<Announcement>) -> (u64, bool) {
         self.next_attempt += 1;
         let is_awaited = self.phase != Phase::Abandoned;
         if is_awaited {
-            self.attempts.insert(self.next_attempt, event.clone());
+            self.attempts.insert(self.next_attempt, Arc::clone(announcement));
         }
         (self.next_attempt, is_awaited)
     }
 
-    fn abandon(&mut self) -> BTreeMap<u64, Event> {
+    fn abandon(&mut self) -> BTreeMap<u64, Arc<Announcement>> {
         self.phase = Phase::Abandoned;
         std::mem::take(&mut self.attempts)
     }
@@ -194,12 +244,20 @@ impl AuditedChange {
     /// Announces a step, before it is submitted. `action` is Kafka's name of the request, and `what` its object and
     /// what that becomes, such as `topic orders partitions=3`. It must not contain a secret.
     pub(crate) fn attempt(&self, action: &'static str, what: impl fmt::Display) -> Attempt<'_> {
-        let event = Event::changed(&self.session, action, what);
-        let (id, is_awaited) = self.trail.in_flight.lock().open_attempt(&event);
+        let mut what = what.to_string();
+        shorten(&mut what);
+        what.shrink_to_fit();
+        self.attempt_all(move || (action, vec![what.clone()]))
+    }
+
+    /// Announces a step that changes any number of things together.
+    pub(super) fn attempt_all(&self, describe: impl Fn() -> Description + Send + Sync + 'static) -> Attempt<'_> {
+        let announcement = Arc::new(Announcement { session: self.session.clone(), describe: Box::new(describe) });
+        let (id, is_awaited) = self.trail.in_flight.lock().open_attempt(&announcement);
         if !is_awaited {
-            self.trail.change(event.clone().with_unknown_outcome());
+            self.trail.log_unknown(&announcement);
         }
-        Attempt { trail: &self.trail, id, event }
+        Attempt { trail: &self.trail, id, announcement }
     }
 
     /// Logs a result that has another text than its attempt. Call it before the attempt is dismissed.
@@ -217,8 +275,25 @@ impl Drop for AuditedChange {
 impl Attempt<'_> {
     /// Logs the step as it was announced.
     pub(crate) fn succeeded(self) {
-        self.trail.change(self.event.clone());
+        for event in self.announcement.events() {
+            self.trail.change(event);
+        }
         self.dismiss();
+    }
+
+    /// Ends an attempt whose outcome is known only for the `confirmed` texts, which the caller has logged.
+    pub(super) fn end_partly(self, confirmed: Vec<String>) {
+        let (action, texts) = (self.announcement.describe)();
+        let is_open = self.trail.in_flight.lock().attempts.remove(&self.id).is_some();
+        // A result can have another text than its announcement.
+        if !is_open || confirmed.len() >= texts.len() {
+            return;
+        }
+
+        let confirmed: HashSet<String> = confirmed.into_iter().collect();
+        for what in texts.into_iter().filter(|what| !confirmed.contains(what)) {
+            self.trail.change(Event::changed(&self.announcement.session, action, what).with_unknown_outcome());
+        }
     }
 
     /// Ends the attempt without an event: nothing has changed, or [`AuditedChange::changed`] has logged it.
@@ -245,9 +320,9 @@ impl Attempt<'_> {
 
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
-        let open = self.trail.in_flight.lock().attempts.remove(&self.id);
-        if let Some(event) = open {
-            self.trail.change(event.with_unknown_outcome());
+        let is_open = self.trail.in_flight.lock().attempts.remove(&self.id).is_some();
+        if is_open {
+            self.trail.log_unknown(&self.announcement);
         }
     }
 }

@@ -37,7 +37,7 @@ use repeats::Repeats;
 pub(crate) use append::AuditBatch;
 pub(crate) use append::append_forwarded;
 pub(crate) use changes::acl_text;
-pub(crate) use in_flight::{Attempt, AuditedChange, ChangeError};
+pub(crate) use in_flight::{Attempt, AuditedChange, ChangeError, request_bytes};
 pub(crate) use refusals::{Refused, Why};
 pub(crate) use writer::start;
 
