@@ -55,6 +55,7 @@ fn a_change_whose_reply_is_lost_is_logged_as_unknown_although_its_retry_fails() 
         let cluster = Cluster::new(&[1, 2], &[3, 4, 5], NO_TIMEOUTS);
         cluster.start_all().await;
         cluster.create_topic("orders", &[&[2]], "").await;
+        cluster.produce("orders", 0, "first").await;
         assert_eq!(delete(&cluster, "missing").await, Some(ErrorCode::UnknownTopicOrPartition));
         let controller =
             retry("a controller is active", async || cluster.client.describe_quorum().await).await.leader_id;
@@ -101,6 +102,8 @@ fn a_deletion_of_a_group_is_unknown_only_if_its_coordinator_has_accepted_it() {
         let cluster = with_orders(NO_TIMEOUTS, &[1], "").await;
         crate::standby::commit(&cluster, "readers", "orders", 0).await;
         cluster.elect("__consumer_offsets", 0, 1).await;
+        // This returns when broker 1 has loaded the group, and broker 2 has resigned.
+        crate::standby::commit(&cluster, "readers", "orders", 0).await;
         let delete = async |node| {
             let request = DeleteGroupsRequest { groups_names: vec!["readers".into()] };
             ErrorCode::from_code(call(&cluster, node, 2, &request).await.expect("it responds").results[0].error_code)
