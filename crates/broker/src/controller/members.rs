@@ -39,11 +39,10 @@ impl ControllerHandle {
     ///
     /// It fails with DUPLICATE_VOTER if it votes already, and with REQUEST_TIMED_OUT if it did not come in time.
     pub(crate) async fn add_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> MemberOutcome {
-        let mut is_asked = false;
-        self.change_members(wait, |status| {
+        self.change_members(wait, |status, is_proposed| {
             if find(&status.voters, node, directory).is_some() {
                 let message = format!("node {node} is a voter already");
-                return if is_asked {
+                return if is_proposed {
                     Ok(Left::Nothing)
                 } else {
                     Err(ApiError::new(ErrorCode::DuplicateVoter, message))
@@ -57,7 +56,6 @@ impl ControllerHandle {
             if observer.log_end_offset < status.high_watermark {
                 return Ok(Left::Wait(format!("node {node} is still catching up with the metadata log")));
             }
-            is_asked = true;
             Ok(Left::Propose(MemberChange::Promote(observer.replica)))
         })
         .await
@@ -68,15 +66,14 @@ impl ControllerHandle {
     /// It fails with VOTER_NOT_FOUND if it is not a voter, and with INVALID_REQUEST if it is the last, or if too many
     /// of the others do not respond.
     pub(crate) async fn remove_voter(&self, node: NodeId, directory: Uuid, wait: Duration) -> MemberOutcome {
-        let mut is_asked = false;
         let patience = self.clock.deadline(SILENCE_MAX);
         // A voter that has just died has fetched recently, so only fetches from now on count.
         let mut begun: Option<(Option<NodeId>, Monotonic)> = None;
-        self.change_members(wait, |status| {
+        self.change_members(wait, |status, is_proposed| {
             let Some(voter) = find(&status.voters, node, directory) else {
                 let with_directory = if directory.is_zero() { "" } else { " with this directory id" };
                 let message = format!("node {node} is not a voter{with_directory}");
-                return if is_asked {
+                return if is_proposed {
                     Ok(Left::Nothing)
                 } else {
                     Err(ApiError::new(ErrorCode::VoterNotFound, message))
@@ -97,7 +94,6 @@ impl ControllerHandle {
                     false => Ok(Left::Wait(message)),
                 };
             }
-            is_asked = true;
             Ok(Left::Propose(MemberChange::RemoveVoter(voter.replica)))
         })
         .await
@@ -107,7 +103,7 @@ impl ControllerHandle {
     ///
     /// It fails with INVALID_REQUEST if the node has a vote.
     pub(crate) async fn forget_observer(&self, node: NodeId, wait: Duration) -> MemberOutcome {
-        self.change_members(wait, |status| {
+        self.change_members(wait, |status, _| {
             if find(&status.voters, node, Uuid::ZERO).is_some() {
                 let message = format!("node {node} is a voter in the metadata quorum: remove it from the voters first");
                 return Err(ApiError::new(ErrorCode::InvalidRequest, message));
@@ -118,11 +114,12 @@ impl ControllerHandle {
         .await
     }
 
-    /// Checks the quorum and proposes the next step, until the change is complete.
+    /// Checks the quorum and proposes the next step, until the change is complete. `left` is also told whether the
+    /// change has been proposed.
     async fn change_members(
         &self,
         wait: Duration,
-        mut left: impl FnMut(&QuorumStatus) -> Result<Left, ApiError>,
+        mut left: impl FnMut(&QuorumStatus, bool) -> Result<Left, ApiError>,
     ) -> MemberOutcome {
         let deadline = self.clock.deadline(wait.min(WAIT_MAX));
         let mut reason = "the metadata quorum has no leader".to_owned();
@@ -130,7 +127,7 @@ impl ControllerHandle {
 
         let result = loop {
             if let Ok(status) = self.status_of_leader().await {
-                match left(&status) {
+                match left(&status, is_proposed) {
                     Err(error) => break Err(error),
                     Ok(Left::Nothing) => break Ok(()),
                     Ok(Left::Wait(what)) => reason = what,
