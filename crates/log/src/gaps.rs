@@ -8,7 +8,6 @@
 //! and their followers copy such gaps, so an uncompacted log records them first.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use stream_types::Offset;
 
@@ -88,7 +87,7 @@ impl Log {
             view.segments.iter().skip(view.segment_index(view.synced)).cloned().collect()
         };
         for segment in unsynced {
-            segment.sync(self.shared_journal().map(Arc::as_ref)).context("sync", &segment.log_path())?;
+            segment.sync().context("sync", &segment.log_path())?;
         }
         self.compacted_end.raise_to(&HeldDir::open(&**self.disk(), self.dir())?, base_offset)
     }

@@ -298,6 +298,7 @@ mod tests {
     use std::sync::mpsc::{self, Sender};
 
     use super::*;
+    use crate::disk::FileId;
 
     /// Tells which thread has closed it.
     #[derive(Debug)]
@@ -320,6 +321,14 @@ mod tests {
 
         fn sync_data(&self) -> io::Result<()> {
             Ok(())
+        }
+
+        fn id(&self) -> io::Result<FileId> {
+            Ok(FileId { device: 0, inode: 0 })
+        }
+
+        fn link_count(&self) -> io::Result<u64> {
+            Ok(1)
         }
 
         fn set_len(&self, _len: u64) -> io::Result<()> {

@@ -15,8 +15,8 @@ use stream_types::{Offset, WallMillis};
 
 use crate::compact::Files;
 use crate::disk::{Disk, DiskFile};
+use crate::error::is_no_space;
 use crate::index::{Index, OffsetEntry, TimeEntry};
-use crate::journal::{Journal, sync_file};
 use crate::name;
 use crate::open_files::{KeptFile, wait_for_descriptor};
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step, WALK_CHUNK_BYTES};
@@ -175,10 +175,10 @@ impl Segment {
     }
 
     /// Syncs the file. That it cannot be opened for lack of descriptors is no failure, and one that was removed needs no sync.
-    pub(crate) fn sync(&self, journal: Option<&Journal>) -> io::Result<()> {
+    pub(crate) fn sync(&self) -> io::Result<()> {
         match wait_for_descriptor(|| self.file()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && self.is_retired() => Ok(()),
-            file => sync_file(journal, &*file?),
+            file => sync_segment_file(&*file?),
         }
     }
 
@@ -404,4 +404,10 @@ fn scan_for(mut scanner: Scanner, mut next_offset: Offset, offset: Offset) -> io
         };
         return Err(io::Error::new(io::ErrorKind::InvalidData, DamagedBatch { position, source }));
     }
+}
+
+/// Syncs a segment of a log. Its failure is never a lack of space, which callers would wait out: the kernel has dropped
+/// records, so the log directory has to go offline.
+pub(crate) fn sync_segment_file(file: &dyn DiskFile) -> io::Result<()> {
+    file.sync_data().map_err(|error| if is_no_space(&error) { io::Error::other(error) } else { error })
 }

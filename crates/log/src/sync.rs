@@ -17,7 +17,7 @@ use crate::disk::throttle::DiskThrottle;
 use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_no_space};
 use crate::held_dir::HeldDir;
-use crate::journal::{ENTRY_BYTES_MAX, Entry, FirstBatch, Journal, JournalWork, SegmentId, sync_file};
+use crate::journal::{ENTRY_BYTES_MAX, Entry, FirstBatch, Journal, JournalWork, SegmentId};
 use crate::log::Log;
 use crate::name;
 use crate::partition_metadata;
@@ -120,7 +120,7 @@ type MetadataFile = Arc<dyn DiskFile>;
 
 /// Files and directories to sync. Report success to [`Log::synced`], and failure to [`Log::set_offline`].
 ///
-/// Never retry it: after a failed fsync the kernel has dropped the data, and a second one would succeed.
+/// Never retry it: after a failed fsync the kernel has dropped the data.
 #[derive(Debug)]
 pub struct SyncWork {
     /// The log is durable up to here once the work is done.
@@ -140,8 +140,6 @@ pub struct SyncWork {
     /// Of the active segment, if only appends have changed it.
     unsynced_bytes: u64,
     pub(crate) journal: Option<JournalWork>,
-    /// The log's journal, which may have earlier entries of these files.
-    log_journal: Option<Arc<Journal>>,
 }
 
 impl SyncWork {
@@ -223,12 +221,11 @@ impl SyncWork {
     fn try_run(&self) -> Result<(), DiskError> {
         assert!(!self.needs_volume, "what has no files is synced with its volume");
 
-        let journal = self.log_journal.as_deref();
         for file in &self.files {
-            sync_file(journal, &**file).context("sync a file in", &self.dir)?;
+            file.sync_data().context("sync a file in", &self.dir)?;
         }
         if let Some(segment) = &self.active {
-            segment.sync(journal).context("sync", &segment.log_path())?;
+            segment.sync().context("sync", &segment.log_path())?;
         }
 
         // A new file survives a crash only if its name does, and the name of its directory.
@@ -306,10 +303,6 @@ impl Log {
     /// Lets small appends become durable in the log directory's journal. [`Journal::release`] comes before the log is opened.
     pub fn share_journal(&mut self, journal: Arc<Journal>, partition: PartitionIndex) {
         self.journal = Some((journal, partition));
-    }
-
-    pub(crate) fn shared_journal(&self) -> Option<&Arc<Journal>> {
-        self.journal.as_ref().map(|(journal, _)| journal)
     }
 
     /// The journal entry that can replace this log's next fsync, if there is one.
@@ -393,7 +386,6 @@ impl Log {
             needs_volume: false,
             unsynced_bytes: 0,
             journal: None,
-            log_journal: self.shared_journal().cloned(),
         }
     }
 

@@ -15,7 +15,7 @@ use crate::append::{Group, Placed, Undo};
 use crate::disk::{DiskFile, read_up_to};
 use crate::error::{AppendError, Context, DiskError, is_no_space};
 use crate::index::{OffsetEntry, TimeEntry};
-use crate::journal::{FirstBatch, sync_file};
+use crate::journal::FirstBatch;
 use crate::log::{Active, Log};
 use crate::reader::Place;
 use crate::segment::MaxTimestamp;
@@ -172,8 +172,7 @@ impl Log {
 
         // A truncation must be durable before its range is written again, or a crash could leave a mix of old and new bytes.
         if self.sync_before_write {
-            let journal = self.shared_journal().map(Arc::as_ref);
-            let synced = sync_file(journal, &*file).context("sync", &self.active.segment.log_path());
+            let synced = file.sync_data().context("sync", &self.active.segment.log_path());
             synced.map_err(|error| self.take_offline(&error))?;
             self.sync_before_write = false;
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use stream_client::{Client, ClientConfig};
 use stream_config::{Arguments, ServerConfig};
 use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 
 use crate::disk::{DirFailure, Jitter, Operation, Pause};
 use crate::eventually;
@@ -314,7 +314,14 @@ impl Cluster {
     /// in any case.
     pub fn fail_next_sync(&self, node: i32, path: &'static str) {
         self.note(format_args!("the next fsync of *{path}* fails on {node}"));
-        self.machine(node, |machine| machine.host.gate.fail_next_sync(path, machine.host.disk.clone()));
+        self.machine(node, |machine| machine.host.gate.fail_next_sync(path, machine.host.disk.clone(), Fault::Io));
+    }
+
+    /// As [`Cluster::fail_next_sync`], with ENOSPC.
+    pub fn fail_next_sync_for_space(&self, node: i32, path: &'static str) {
+        self.note(format_args!("the next fsync of *{path}* finds no space on {node}"));
+        let disk = self.disk(node);
+        self.machine(node, |machine| machine.host.gate.fail_next_sync(path, disk, Fault::NoSpaceAtSync));
     }
 
     /// Whether that has happened.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use stream_log::disk::memory::{Fault, MemoryDisk};
-use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
 use stream_sim::random::Random;
 use tokio::sync::Notify;
 
@@ -61,11 +61,14 @@ struct State {
     script: Option<Script>,
     /// How many operations the script holds.
     held: usize,
+    /// How many it has held so far, and how many of those [`Pause::release_oldest`] has let go.
+    paused: usize,
+    released: usize,
     jitter: Option<Jitter>,
     /// Instead of [`VIRTUAL_SYNC_MAX`].
     sync_max: Option<Duration>,
     /// The next fsync of a file whose path contains this text fails on this disk.
-    failing_sync: Option<(&'static str, MemoryDisk)>,
+    failing_sync: Option<(&'static str, MemoryDisk, Fault)>,
     has_failed_sync: bool,
 }
 
@@ -101,6 +104,17 @@ impl Pause {
         eventually("a disk operation is paused", async || self.is_reached()).await;
     }
 
+    /// Waits until this many operations have been held, including those that were released.
+    pub async fn reached_times(&self, count: usize) {
+        eventually("the disk operations are paused", async || self.0.state.lock().paused >= count).await;
+    }
+
+    /// Lets the operation go on that has been held longest.
+    pub fn release_oldest(&self) {
+        self.0.state.lock().released += 1;
+        self.0.changed.notify_all();
+    }
+
     /// Whether one is held now.
     pub fn is_reached(&self) -> bool {
         self.0.state.lock().held > 0
@@ -109,7 +123,11 @@ impl Pause {
 
 impl Drop for Pause {
     fn drop(&mut self) {
-        self.0.state.lock().script = None;
+        let mut state = self.0.state.lock();
+        state.script = None;
+        state.paused = 0;
+        state.released = 0;
+        drop(state);
         self.0.changed.notify_all();
     }
 }
@@ -140,8 +158,10 @@ impl Gate {
         self.state.lock().sync_max = Some(longest);
     }
 
-    pub(crate) fn fail_next_sync(&self, path: &'static str, disk: MemoryDisk) {
-        self.state.lock().failing_sync = Some((path, disk));
+    pub(crate) fn fail_next_sync(&self, path: &'static str, disk: MemoryDisk, fault: Fault) {
+        let mut state = self.state.lock();
+        state.failing_sync = Some((path, disk, fault));
+        state.has_failed_sync = false;
     }
 
     pub(crate) fn has_failed_sync(&self) -> bool {
@@ -221,7 +241,10 @@ impl Gate {
         let mut state = self.state.lock();
         if state.script.as_mut().is_some_and(|script| script.0(operation, path, is_done)) {
             state.held += 1;
-            self.changed.wait_while(&mut state, |state| state.script.is_some() && !state.is_closed);
+            state.paused += 1;
+            let number = state.paused;
+            self.changed
+                .wait_while(&mut state, |state| state.script.is_some() && !state.is_closed && state.released < number);
             state.held -= 1;
         }
         // A read is served from the page cache, also on threads that must not block.
@@ -361,16 +384,24 @@ impl DiskFile for Gated<dyn DiskFile> {
     fn sync_data(&self) -> io::Result<()> {
         let failing = {
             let mut state = self.gate.state.lock();
-            let failing = state.failing_sync.take_if(|(path, _)| self.path.to_string_lossy().contains(*path));
+            let failing = state.failing_sync.take_if(|(path, ..)| self.path.to_string_lossy().contains(*path));
             state.has_failed_sync |= failing.is_some();
             failing
         };
         self.gate.run(Operation::Sync, &self.path, || {
-            if let Some((_, disk)) = failing {
-                disk.inject(disk.operations(), Fault::Io);
+            if let Some((_, disk, fault)) = failing {
+                disk.inject(disk.operations(), fault);
             }
             self.inner.sync_data()
         })
+    }
+
+    fn id(&self) -> io::Result<FileId> {
+        self.inner.id()
+    }
+
+    fn link_count(&self) -> io::Result<u64> {
+        self.inner.link_count()
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -44,6 +44,7 @@ fn check_files(disk: &dyn Disk, dir: &Path) {
     file.allocate(12, 100_000).expect("allocates");
     assert_eq!(file.len().expect("has a length"), 12, "allocation does not change the length");
     file.sync_data().expect("syncs");
+    assert_eq!(file.id().expect("has an id"), other.id().expect("has an id"));
     let mut buffer = [0; 4];
     assert_eq!(file.read_at(&mut buffer, 100).expect("reads nothing"), 0);
     assert!(super::read_exact(&*file, &mut buffer, 10).is_err());
@@ -58,6 +59,9 @@ fn check_names(disk: &dyn Disk, dir: &Path) {
     replaced.write_at(b"old", 0).expect("writes");
     disk.rename(&from, &to).expect("renames");
     assert_eq!(disk.read(&to, 100).expect("reads"), b"new");
+    assert_ne!(file.id().expect("has an id"), replaced.id().expect("has an id"));
+    assert_eq!(file.link_count().expect("has names"), 1);
+    assert_eq!(replaced.link_count().expect("has no name"), 0);
     assert_eq!(read_all(&*replaced), b"old", "a replaced file serves its handles");
     assert_eq!(disk.rename(&from, &to).expect_err("not there").kind(), io::ErrorKind::NotFound);
     disk.remove(&to).expect("removes");

@@ -18,7 +18,7 @@ use stream_types::{WallMillis, planted};
 
 use super::platform::{self, Advice};
 use super::uncached::UncachedFile;
-use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
+use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId, TrustedRanges};
 use crate::open_files::{wait_for_descriptor, with_room};
 
 /// Buffers that one pwritev may be given (Linux: IOV_MAX).
@@ -62,17 +62,17 @@ struct OsFile {
 
 /// What this process has locked, by device and inode: the lock that a JVM takes excludes other processes only, and closing any
 /// descriptor of the file gives it up.
-static LOCKED: Mutex<Vec<(u64, u64)>> = Mutex::new(Vec::new());
+static LOCKED: Mutex<Vec<FileId>> = Mutex::new(Vec::new());
 
-fn identity(file: &Metadata) -> (u64, u64) {
-    (file.dev(), file.ino())
+fn identity(file: &Metadata) -> FileId {
+    FileId { device: file.dev(), inode: file.ino() }
 }
 
 #[derive(Debug)]
 struct OsLock {
     /// The lock goes with the descriptor.
     file: Option<File>,
-    identity: (u64, u64),
+    identity: FileId,
 }
 
 impl DiskLock for OsLock {}
@@ -352,6 +352,14 @@ impl DiskFile for OsFile {
 
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
+    }
+
+    fn id(&self) -> io::Result<FileId> {
+        self.file.metadata().map(|metadata| identity(&metadata))
+    }
+
+    fn link_count(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.nlink())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
 use dir::MemoryDir;
 use volume::MemoryVolume;
 
@@ -38,6 +38,8 @@ pub enum Fault {
     NoSpace,
     /// The disk is full after half of the bytes.
     HalfWritten,
+    /// As `NoSpace`, but a file's sync fails too and drops its data, as on NFS and other file systems that allocate late.
+    NoSpaceAtSync,
 }
 
 /// What a crash does to operations that were not synced.
@@ -77,6 +79,8 @@ struct Inode {
     pending: Vec<Change>,
     /// The position of a sector that cannot be read until it is written.
     bad_sector: Option<usize>,
+    /// A volume sync has dropped changes. As on Linux, the file's next sync reports that too.
+    has_unreported_error: bool,
 }
 
 /// A name: a file's inode, or `None` for a directory.
@@ -213,7 +217,7 @@ impl World {
         match self.begin()? {
             None | Some(Fault::PowerLoss) => Ok(()),
             Some(Fault::Io) => Err(io::Error::other("injected input/output error")),
-            Some(Fault::NoSpace | Fault::HalfWritten) => Err(io::ErrorKind::StorageFull.into()),
+            Some(Fault::NoSpace | Fault::HalfWritten | Fault::NoSpaceAtSync) => Err(io::ErrorKind::StorageFull.into()),
         }
     }
 
@@ -518,7 +522,7 @@ impl DiskFile for MemoryFile {
             let free = world.free().saturating_sub(inode.current.len() as u64 * u64::from(world.capacity.is_some()));
             let (len, error) = match fault {
                 Some(Fault::Io) => (0, Some(io::Error::other("injected input/output error"))),
-                Some(Fault::NoSpace) => (0, Some(io::ErrorKind::StorageFull.into())),
+                Some(Fault::NoSpace | Fault::NoSpaceAtSync) => (0, Some(io::ErrorKind::StorageFull.into())),
                 Some(Fault::HalfWritten) => (bytes.len() / 2, Some(io::ErrorKind::StorageFull.into())),
                 _ if grows > free => {
                     let fits = bytes.len().saturating_sub((grows - free) as usize);
@@ -539,16 +543,29 @@ impl DiskFile for MemoryFile {
 
     fn sync_data(&self) -> io::Result<()> {
         self.with(|world, inode| {
-            let fault = world.begin()?;
+            let mut fault = world.begin()?;
+            if std::mem::take(&mut inode.has_unreported_error) {
+                fault = Some(Fault::Io);
+            }
             let pending = std::mem::take(&mut inode.pending);
-            if fault == Some(Fault::Io) {
-                return Err(io::Error::other("injected sync error"));
+            match fault {
+                Some(Fault::Io) => return Err(io::Error::other("injected sync error")),
+                Some(Fault::NoSpaceAtSync) => return Err(io::ErrorKind::StorageFull.into()),
+                _ => {}
             }
             for change in &pending {
                 apply(&mut inode.durable, change);
             }
             Ok(())
         })
+    }
+
+    fn id(&self) -> io::Result<FileId> {
+        Ok(FileId { device: 0, inode: self.inode })
+    }
+
+    fn link_count(&self) -> io::Result<u64> {
+        self.with(|world, _| Ok(world.names.values().filter(|inode| **inode == Some(self.inode)).count() as u64))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -6,7 +6,8 @@
 //! - A creation, rename or removal is seen at once; it survives a crash once [`Disk::sync_dir`] of the
 //!   directory has returned. A rename is atomic: after a crash there is the old file or the new one.
 //! - A file that is removed or replaced while a handle is open goes on serving that handle.
-//! - After a failed sync nothing may be assumed of the bytes written since the last good one.
+//! - After a failed sync nothing may be assumed of the bytes written since the last good one, even if a later sync
+//!   succeeds. [`watched::WatchedDisk`] makes those fail too, so everything that writes logs goes through it.
 
 #[doc(hidden)]
 pub mod conformance;
@@ -39,6 +40,15 @@ pub struct DirEntry {
     pub name: String,
     /// Whether it is a directory, or a symbolic link to one. A broken link counts too: its disk may not be mounted yet.
     pub is_dir: bool,
+}
+
+/// Identifies a file under all its names and handles. A new file may get the id of one that was removed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct FileId {
+    /// The file system.
+    pub device: u64,
+    /// The file's number in it.
+    pub inode: u64,
 }
 
 /// A directory that is ours for as long as the value lives.
@@ -177,6 +187,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn write_vectored_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes the file's bytes and length durable (fdatasync).
     fn sync_data(&self) -> io::Result<()>;
+    /// Which file this is.
+    fn id(&self) -> io::Result<FileId>;
+    /// How many names the file has: 0 once it is removed.
+    fn link_count(&self) -> io::Result<u64>;
     /// Cuts or extends the file; also gives back what was allocated beyond its end.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Size of the file (bytes).

@@ -5,7 +5,7 @@ use std::os::fd::BorrowedFd;
 
 use parking_lot::Mutex;
 
-use super::DiskFile;
+use super::{DiskFile, FileId};
 
 /// The size of every read from the disk. A sync that queues behind one waits for about a millisecond.
 const WINDOW_BYTES: usize = 256 * 1024;
@@ -76,6 +76,14 @@ impl<F: DiskFile> DiskFile for UncachedFile<F> {
 
     fn sync_data(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn id(&self) -> io::Result<FileId> {
+        self.file.id()
+    }
+
+    fn link_count(&self) -> io::Result<u64> {
+        self.file.link_count()
     }
 
     fn set_len(&self, _: u64) -> io::Result<()> {

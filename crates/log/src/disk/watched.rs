@@ -1,20 +1,28 @@
-//! A disk that notices operations which do not return, and applies each log directory's [`DiskThrottle`].
+//! A disk that remembers failed fsyncs (`fsyncs`), notices operations which do not return, and applies each log
+//! directory's [`DiskThrottle`].
 //!
 //! An operation counts itself in one of two generations, which costs two atomic additions and no clock. [`InFlight::tick`] starts a
 //! new generation only when the older one is empty, so the ticks that it has to wait measure the age of the oldest operation.
 //! Operations whose duration grows with a whole volume or directory tree are not counted.
 
+mod fsyncs;
+#[cfg(test)]
+mod tests;
+
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use stream_types::WallMillis;
 
 use super::throttle::DiskThrottle;
-use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, TrustedRanges};
+use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId, TrustedRanges};
+use fsyncs::{Fsync, Fsyncs, Target};
+
+pub(crate) use fsyncs::is_earlier_failure;
 
 /// A smaller read counts as this much, because volumes limit operations too. A smaller write is not worth a sync.
 const BULK_BYTES_MIN: usize = 256 * 1024;
@@ -27,6 +35,7 @@ pub struct InFlight {
     current: AtomicUsize,
     waited_ticks: AtomicU32,
     throttle: Arc<DiskThrottle>,
+    fsyncs: Fsyncs,
 }
 
 impl InFlight {
@@ -48,6 +57,32 @@ impl InFlight {
         count.fetch_sub(1, Ordering::Relaxed);
         result
     }
+
+    /// Runs an operation that takes a file's name away. The failure of a file without another name ends with it.
+    fn unlink(
+        &self,
+        open: impl FnOnce() -> io::Result<Arc<dyn DiskFile>>,
+        operation: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let failure = self.failure_of_last_link(open);
+        self.run(operation)?;
+        if let Some(failure) = failure {
+            self.fsyncs.forget(failure);
+        }
+        Ok(())
+    }
+
+    /// A file that cannot be examined keeps its failure, which only turns volume syncs off.
+    fn failure_of_last_link(&self, open: impl FnOnce() -> io::Result<Arc<dyn DiskFile>>) -> Option<Fsync> {
+        if !self.fsyncs.has_failures() {
+            return None;
+        }
+
+        self.run(|| {
+            let file = open().ok()?;
+            if file.link_count().ok()? > 1 { None } else { self.fsyncs.failure_of(&*file) }
+        })
+    }
 }
 
 /// Passes every operation on to another disk, and counts it for its log directory.
@@ -64,6 +99,25 @@ impl WatchedDisk {
         // One directory may be mounted inside another.
         dirs.sort_by(|(one, _), (other, _)| other.cmp(one));
         WatchedDisk { inner, dirs, elsewhere: Arc::default() }
+    }
+
+    /// A disk without log directories, for work that needs only the handling of failed fsyncs.
+    pub fn over(inner: impl Disk + 'static) -> Arc<dyn Disk> {
+        Arc::new(WatchedDisk::new(Arc::new(inner), Vec::new()))
+    }
+
+    /// The failures that end when this directory is removed.
+    fn failures_below(&self, dir: &Path) -> Vec<Fsync> {
+        let mut failures = Vec::new();
+        for entry in self.inner.list(dir).unwrap_or_default() {
+            let path = dir.join(entry.name);
+            if entry.is_dir {
+                failures.extend(self.failures_below(&path));
+            } else {
+                failures.extend(self.at(dir).failure_of_last_link(|| self.inner.open(&path)));
+            }
+        }
+        failures
     }
 
     fn at(&self, path: &Path) -> &Arc<InFlight> {
@@ -85,7 +139,7 @@ impl Disk for WatchedDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(Watched::opened(self.at(path), || self.inner.create(path))?))
+        Ok(Arc::new(Watched::created(self.at(path), || self.inner.create(path))?))
     }
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {
@@ -101,7 +155,10 @@ impl Disk for WatchedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.at(to).run(|| self.inner.rename(from, to))
+        if from == to {
+            return self.at(to).run(|| self.inner.rename(from, to));
+        }
+        self.at(to).unlink(|| self.inner.open(to), || self.inner.rename(from, to))
     }
 
     fn link(&self, original: &Path, link: &Path) -> io::Result<()> {
@@ -109,11 +166,17 @@ impl Disk for WatchedDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.at(path).run(|| self.inner.remove(path))
+        self.at(path).unlink(|| self.inner.open(path), || self.inner.remove(path))
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        self.inner.remove_dir_all(dir)
+        let fsyncs = &self.at(dir).fsyncs;
+        let failures = if fsyncs.has_failures() { self.failures_below(dir) } else { Vec::new() };
+        self.inner.remove_dir_all(dir)?;
+        for failure in failures {
+            fsyncs.forget(failure);
+        }
+        Ok(())
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -125,7 +188,7 @@ impl Disk for WatchedDisk {
     }
 
     fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
-        self.inner.volume(dir)
+        Ok(Arc::new(WatchedVolume { inner: self.inner.volume(dir)?, in_flight: Arc::clone(self.at(dir)) }))
     }
 
     fn modified(&self, path: &Path) -> Option<WallMillis> {
@@ -145,12 +208,32 @@ impl Disk for WatchedDisk {
     }
 }
 
+#[derive(Debug)]
+struct WatchedVolume {
+    inner: Arc<dyn DiskVolume>,
+    in_flight: Arc<InFlight>,
+}
+
+impl DiskVolume for WatchedVolume {
+    fn sync_all(&self) -> io::Result<()> {
+        self.in_flight.fsyncs.run(Target::Volume, || self.inner.sync_all())
+    }
+
+    /// One failed file fails every volume sync, even a temporary one that found no space. The others can still be
+    /// synced one by one.
+    fn is_reliable(&self) -> bool {
+        self.inner.is_reliable() && !self.in_flight.fsyncs.has_failures()
+    }
+}
+
 /// An open file or directory.
 #[derive(Debug)]
 struct Watched<T: ?Sized> {
     inner: Arc<T>,
     in_flight: Arc<InFlight>,
     reads_ahead: AtomicBool,
+    /// Looked up at the first fsync.
+    id: OnceLock<FileId>,
 }
 
 impl<T: ?Sized> Watched<T> {
@@ -159,6 +242,7 @@ impl<T: ?Sized> Watched<T> {
             inner: in_flight.run(open)?,
             in_flight: Arc::clone(in_flight),
             reads_ahead: AtomicBool::new(true),
+            id: OnceLock::new(),
         })
     }
 }
@@ -169,15 +253,18 @@ impl DiskDir for Watched<dyn DiskDir> {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(Watched::opened(&self.in_flight, || self.inner.create(name))?))
+        Ok(Arc::new(Watched::created(&self.in_flight, || self.inner.create(name))?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.in_flight.run(|| self.inner.rename(from, to))
+        if from == to {
+            return self.in_flight.run(|| self.inner.rename(from, to));
+        }
+        self.in_flight.unlink(|| self.inner.open(to), || self.inner.rename(from, to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.in_flight.run(|| self.inner.remove(name))
+        self.in_flight.unlink(|| self.inner.open(name), || self.inner.remove(name))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -186,6 +273,22 @@ impl DiskDir for Watched<dyn DiskDir> {
 }
 
 impl Watched<dyn DiskFile> {
+    /// The file is new or emptied, so it has no contents that a failure could stick to.
+    fn created(in_flight: &Arc<InFlight>, create: impl FnOnce() -> io::Result<Arc<dyn DiskFile>>) -> io::Result<Self> {
+        let file = Watched::opened(in_flight, create)?;
+        file.forget_failure();
+        Ok(file)
+    }
+
+    fn forget_failure(&self) {
+        let fsyncs = &self.in_flight.fsyncs;
+        if fsyncs.has_failures()
+            && let Some(failure) = fsyncs.failure_of(self)
+        {
+            fsyncs.forget(failure);
+        }
+    }
+
     /// The kernel's read-ahead needs no permit, so it is off from a file's first throttled read until the limit ends.
     fn adjust_read_ahead(&self, is_throttled: bool, range: Range<u64>) {
         let reads_ahead = self.reads_ahead.load(Ordering::Relaxed);
@@ -219,7 +322,26 @@ impl DiskFile for Watched<dyn DiskFile> {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.in_flight.run(|| self.inner.sync_data())
+        let target = Target::File(self.id()?);
+        let result = self.in_flight.fsyncs.run(target, || self.in_flight.run(|| self.inner.sync_data()));
+
+        // The file was removed before it failed, so no later removal would end the failure.
+        if result.is_err() && self.link_count().is_ok_and(|count| count == 0) {
+            self.forget_failure();
+        }
+        result
+    }
+
+    fn id(&self) -> io::Result<FileId> {
+        if let Some(id) = self.id.get() {
+            return Ok(*id);
+        }
+        let id = self.in_flight.run(|| self.inner.id())?;
+        Ok(*self.id.get_or_init(|| id))
+    }
+
+    fn link_count(&self) -> io::Result<u64> {
+        self.in_flight.run(|| self.inner.link_count())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -269,23 +391,5 @@ impl DiskFile for Watched<dyn DiskFile> {
 
     fn trusted(&self) -> Option<&TrustedRanges> {
         self.inner.trusted()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_disk_that_is_always_busy_is_not_hung() {
-        let in_flight = InFlight::default();
-        assert_eq!([(); 4].map(|()| in_flight.run(|| in_flight.tick())), [0; 4]);
-    }
-
-    #[test]
-    fn operations_that_return_do_not_hide_one_that_hangs() {
-        let in_flight = InFlight::default();
-        assert_eq!(in_flight.run(|| [(); 4].map(|()| in_flight.run(|| in_flight.tick()))), [0, 1, 2, 3]);
-        assert_eq!(in_flight.tick(), 0);
     }
 }

@@ -10,6 +10,7 @@ use stream_types::{Offset, PartitionIndex, Uuid, planted};
 
 use super::format::{BLOCK_BYTES, FrameBuffer, HEADER_POSITIONS, Header, SegmentId};
 use super::{Journal, Journaled, Ring};
+use crate::disk::watched::is_earlier_failure;
 use crate::disk::{Disk, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_out_of_descriptors};
 use crate::open_files::wait_for_descriptor;
@@ -31,18 +32,11 @@ impl Journal {
         };
         let paths: Vec<PathBuf> = self.segments.lock().values_mut().map(Journaled::start_sync).collect();
 
-        // After a failed fsync, another may succeed although the data is lost. The entries are then the only copy.
+        // In a directory that has failed, the entries may be the only copy.
         self.check_online()?;
         let volume = volume.as_ref().expect("the volume is open before the journal has entries");
         if !planted::is("journal-reused-before-segment-sync") {
             sync_segments(&*self.disk, &**volume, &self.dir, &paths).map_err(|error| self.sync_failed(&error))?;
-        }
-
-        // That fsync may also be one that another thread has not reported yet.
-        if !self.own_syncs.wait_for_success() {
-            let reason = "the fsync of a segment failed".to_owned();
-            self.health.fail(&reason);
-            return Err(LogError::Offline { reason });
         }
 
         if let Some(ring) = &mut *self.ring.lock() {
@@ -114,7 +108,11 @@ pub(super) fn sync_segments(
     paths: &[PathBuf],
 ) -> Result<(), DiskError> {
     if paths.len() >= LOGS_WORTH_A_VOLUME_SYNC && volume.is_reliable() {
-        return volume.sync_all().context("sync", log_dir);
+        match volume.sync_all() {
+            // That may be a temporary file on a full disk. If it is one of these segments, its own sync fails below.
+            Err(error) if is_earlier_failure(&error) => {}
+            result => return result.context("sync", log_dir),
+        }
     }
 
     for path in paths {

@@ -13,7 +13,6 @@ mod checkpoint;
 mod commit;
 mod format;
 mod guard;
-mod own_syncs;
 mod prepare;
 mod replay;
 mod write_back;
@@ -30,12 +29,10 @@ use crate::disk::throttle::DiskThrottle;
 use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{DiskError, LogError};
 use format::{FrameBuffer, Header};
-use own_syncs::OwnSyncs;
 
 pub(crate) use commit::{ENTRY_BYTES_MAX, JournalWork};
 pub(crate) use format::{Entry, FirstBatch, SegmentId};
 pub use guard::GUARDED_VERSION;
-pub(crate) use own_syncs::sync_file;
 pub use replay::{Replayed, needs_replay, replay};
 
 /// The journal's name in its log directory.
@@ -72,7 +69,6 @@ pub struct Journal {
     ring: Mutex<Option<Ring>>,
     /// The segments that have entries ahead of the tail.
     segments: Mutex<BTreeMap<SegmentId, Journaled>>,
-    own_syncs: OwnSyncs,
     appended_batches: AtomicU64,
     appended_bytes: AtomicU64,
 }
@@ -109,7 +105,6 @@ impl Journal {
             volume: Mutex::default(),
             ring: Mutex::default(),
             segments: Mutex::default(),
-            own_syncs: OwnSyncs::default(),
             appended_batches: AtomicU64::new(0),
             appended_bytes: AtomicU64::new(0),
         }

@@ -38,7 +38,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Rounds continue meanwhile. This has its own handle, so that it cannot consume the report of a round's write error.
+    /// Rounds continue meanwhile, so this does without the ring's lock and its handle.
     fn write_zeros(&self, position: u64, bytes: u64) -> Result<(), LogError> {
         assert!(bytes.is_multiple_of(BLOCK_BYTES), "the journal grows by whole blocks");
         let file = self.disk.open(&self.path).context("open", &self.path)?;

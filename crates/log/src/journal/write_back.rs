@@ -24,10 +24,7 @@ impl Journal {
     /// When the sync fails, which has taken the directory offline.
     pub fn write_back(&self) -> Result<(), LogError> {
         let bytes = self.segments.lock().values().map(|segment| segment.unsynced_bytes).max().unwrap_or(0);
-        // Before the lock below, which a log that forces a checkpoint needs.
         let _permit = self.throttle().and_then(|throttle| throttle.acquire(Bulk::Background, bytes));
-        // A write error is reported only once. No checkpoint may run between its report and the directory going offline.
-        let _volume = self.volume.lock();
         self.check_online()?;
         let mut segments = self.segments.lock();
         let busy = segments.values_mut().filter(|segment| segment.needs_write_back());

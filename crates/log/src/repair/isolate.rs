@@ -19,10 +19,9 @@ use crate::delete::Cause;
 use crate::disk::{Disk, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
-use crate::journal::{Journal, sync_file};
 use crate::log::{Active, Log};
 use crate::name;
-use crate::segment::Segment;
+use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAside, SetAsideReason, SetAsideWriter};
 use crate::transaction::{AbortedIndex, IndexEntry, encode, read_index, save_index};
 
@@ -69,7 +68,7 @@ impl RepairPlan {
             }
             dir.replace(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
         }
-        self.wrong_epochs.iter().try_for_each(|batch| self.correct_epoch(batch, None))?;
+        self.wrong_epochs.iter().try_for_each(|batch| self.correct_epoch(batch))?;
         let mut file = self.listed.clone();
         file.holes = self.losses.iter().filter_map(Loss::hole).collect();
         file.save(&*self.disk, &self.dir)?;
@@ -90,13 +89,12 @@ impl RepairPlan {
         Ok(set_aside)
     }
 
-    /// The segment of an open log may have entries in its `journal`, which must learn of a failed fsync.
-    fn correct_epoch(&self, batch: &WrongEpoch, journal: Option<&Journal>) -> Result<(), DiskError> {
+    fn correct_epoch(&self, batch: &WrongEpoch) -> Result<(), DiskError> {
         let path = name::path(&self.dir, batch.segment, name::LOG);
         let file = self.disk.open(&path).context("open", &path)?;
         let deletion = Cause::Accepted.permit(batch.offset..batch.offset, &self.dir)?;
         let written = deletion.overwrite(&*file, &batch.expected.get().to_be_bytes(), batch.position + EPOCH_AT as u64);
-        written.and_then(|()| sync_file(journal, &*file)).context("write", &path)
+        written.and_then(|()| sync_segment_file(&*file)).context("write", &path)
     }
 
     /// A split copies everything from the first damaged byte on.
@@ -183,7 +181,7 @@ impl RepairPlan {
         // Stray bytes at the very beginning leave a run that has taken the original's name.
         if split.staged.first().is_none_or(|(base, _)| *base > split.base) {
             let truncated = deletion.truncate(&*original.file, split.kept_bytes);
-            truncated.and_then(|()| original.file.sync_data()).context("truncate", &path)?;
+            truncated.and_then(|()| sync_segment_file(&*original.file)).context("truncate", &path)?;
         }
         // An entry in two files counts once, and a segment without indexes is only slower.
         if let Some(kept) = &split.kept_aborts {
@@ -233,7 +231,7 @@ impl Log {
             return Ok(Isolation::Outdated);
         }
         if let [batch] = plan.wrong_epochs[..] {
-            let corrected = plan.correct_epoch(&batch, self.shared_journal().map(Arc::as_ref));
+            let corrected = plan.correct_epoch(&batch);
             corrected.map_err(|error| self.storage_failed(error))?;
             self.reader.suspects.lock().remove(&batch.segment);
         }

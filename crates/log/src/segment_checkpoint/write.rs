@@ -130,18 +130,21 @@ impl CheckpointWork {
         Some(StagedCheckpoint { work: self, file })
     }
 
-    /// The kernel reports a write error once, so the log's own sync of an index would no longer see it.
     fn unless_failed(&self, result: Result<(), DiskError>) -> Option<()> {
         result.inspect_err(|error| self.health.iter().for_each(|health| health.fail(&error.to_string()))).ok()
     }
 }
 
 impl StagedCheckpoint {
-    /// A failure takes the log directory offline.
+    /// A failure takes the log directory offline, unless only the staged file found no space.
     pub fn sync(self) -> Option<SyncedCheckpoint> {
         let StagedCheckpoint { work, file } = self;
-        for file in work.unsynced_indexes.iter().chain([&file]) {
+        for file in &work.unsynced_indexes {
             work.unless_failed(file.sync_data().context("sync a file in", &work.dir.path("")))?;
+        }
+        match file.sync_data().context("sync a file in", &work.dir.path("")) {
+            Err(error) if error.is_no_space() => return None,
+            synced => work.unless_failed(synced)?,
         }
         if !work.unsynced_indexes.is_empty() {
             // An index file may be new.

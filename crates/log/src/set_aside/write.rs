@@ -14,6 +14,7 @@ use crate::name;
 use crate::partition_metadata::read_topic_id;
 use crate::reader::LogReader;
 use crate::scan::WALK_CHUNK_BYTES;
+use crate::segment::sync_segment_file;
 
 /// Leaves room for the rest of a directory's name.
 const TOPIC_BYTES_MAX: usize = 160;
@@ -88,7 +89,7 @@ impl<'a> SetAsideWriter<'a> {
         let deletion = Cause::Copied.permit(base_offset..name::OFFSET_MAX, self.dir)?;
         self.store(base_offset, bytes, |to| {
             let file = disk.open(&from)?;
-            file.sync_data()?;
+            sync_segment_file(&*file)?;
             match deletion.rename(disk, &from, to) {
                 // The partition's directory is a link to another disk. The caller removes the file.
                 Err(error) if error.kind() == io::ErrorKind::CrossesDevices => copy_to(disk, &*file, 0..bytes, to, 0),

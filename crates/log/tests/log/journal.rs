@@ -9,8 +9,9 @@ use stream_codec::batch::EPOCH_AT;
 use stream_log::delete::{Cause, Mark};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_log::disk::watched::WatchedDisk;
 use stream_log::journal::{self, Journal, JournalConfig, Replayed};
-use stream_log::{AppendOrigin, DirHealth, Log, LogError, SyncWork};
+use stream_log::{AppendOrigin, DirHealth, LOGS_WORTH_A_VOLUME_SYNC, Log, LogError, SyncWork};
 use stream_types::{Offset, PartitionIndex, WallMillis};
 
 const DATA: &str = "data";
@@ -46,6 +47,8 @@ const WORKLOADS: [&[Step]; 3] = [
 struct Node {
     memory: MemoryDisk,
     disk: Arc<dyn Disk>,
+    /// The disk of the first process, whose failed fsyncs end with it.
+    watched: Arc<dyn Disk>,
     health: Arc<DirHealth>,
     journal: Arc<Journal>,
     logs: Vec<Log>,
@@ -66,13 +69,14 @@ impl Node {
     fn with_ring(seed: u64, blocks: u64) -> Node {
         let memory = MemoryDisk::new(seed);
         let disk: Arc<dyn Disk> = Arc::new(memory.clone());
+        let watched = WatchedDisk::over(memory.clone());
         disk.create_dir(DATA.as_ref()).and_then(|()| disk.sync_dir("".as_ref())).expect("creates");
         disk.replace(META.as_ref(), FORMATTED).expect("formats");
         let health = Arc::new(DirHealth::new(|| {}));
-        let journal = Arc::new(Journal::new(&disk, DATA.as_ref(), &health));
+        let journal = Arc::new(Journal::new(&watched, DATA.as_ref(), &health));
         journal.enable(JournalConfig { bytes_max: blocks * BLOCK, disk_reserve_bytes: 0, id: seed });
         let (logs, appended, acknowledged, journaled) = Default::default();
-        let mut node = Node { memory, disk, health, journal, logs, appended, acknowledged, journaled };
+        let mut node = Node { memory, disk, watched, health, journal, logs, appended, acknowledged, journaled };
         node.logs = vec![node.create_log(0), node.create_log(1)];
         node
     }
@@ -86,7 +90,7 @@ impl Node {
     fn create_log(&self, index: usize) -> Log {
         let partition = PartitionIndex(index as i32);
         self.journal.release(TOPIC_ID, partition).expect("releases");
-        let mut log = create(&self.disk, &dir(index), config());
+        let mut log = create(&self.watched, &dir(index), config());
         log.share_health(Arc::clone(&self.health));
         log.share_journal(Arc::clone(&self.journal), partition);
         log.sync_now().expect("syncs");
@@ -177,7 +181,7 @@ fn a_fault_at_any_operation_loses_no_acknowledged_record() {
         let whole = Node::after(steps);
         assert!(whole.journaled >= 5, "the workload uses the journal");
         for at in Node::new(1).memory.operations()..=whole.memory.operations() {
-            for fault in [Fault::PowerLoss, Fault::Io, Fault::HalfWritten] {
+            for fault in [Fault::PowerLoss, Fault::Io, Fault::HalfWritten, Fault::NoSpaceAtSync] {
                 for (seed, loss) in (at * 4..).zip([Loss::Everything, Loss::Nothing, Loss::Random, Loss::Random]) {
                     let mut node = Node::new(seed);
                     node.memory.inject(at, fault);
@@ -389,5 +393,40 @@ fn a_checkpoint_frees_no_entry_after_a_failed_fsync_of_a_truncation_or_a_repair(
             let checkpoint = node.journal.checkpoint();
             node.crash_and_check(Loss::Everything, &format!("{name}, a fault after {after}, then {checkpoint:?}"));
         }
+    }
+}
+
+#[test]
+fn a_segment_whose_fsync_finds_no_space_takes_its_directory_offline() {
+    let mut node = Node::after(&[Maintain, Round(50), Round(60), Round(70)]);
+    let segment = dir(0).join("00000000000000000000.log");
+    node.memory.damage(&segment, |content| content[EPOCH_AT + 3] ^= 1).expect("it is there");
+    let plan = node.logs[0].reader().survey_all().expect("surveys");
+
+    // The repair writes the epoch, and then syncs it.
+    node.memory.inject(node.memory.operations() + 1, Fault::NoSpaceAtSync);
+    let error = node.logs[0].isolate(&plan, WallMillis(0)).map(drop).expect_err("the fsync fails");
+    assert!(node.health.failure().is_some(), "{error}");
+}
+
+#[test]
+fn a_checkpoint_of_many_segments_fails_only_for_one_of_them() {
+    for (failed, is_segment) in [("t-0/leader-epoch-checkpoint.tmp", false), ("t-0/00000000000000000000.log", true)] {
+        let mut node = Node::with_ring(1, 64);
+        node.run(&[Maintain, Round(9)]).expect("no fault is injected");
+        for index in 2..LOGS_WORTH_A_VOLUME_SYNC {
+            let mut log = node.create_log(index);
+            append(&mut log, records("journaled", 1, 0));
+            assert_eq!(node.commit(&[log.take_sync().expect("has work")]).expect("commits"), [true]);
+        }
+
+        let path = Path::new(DATA).join(failed);
+        let file = node.watched.open(&path).or_else(|_| node.watched.create(&path)).expect("opens");
+        node.memory.inject(node.memory.operations(), Fault::NoSpaceAtSync);
+        assert!(file.sync_data().is_err());
+
+        assert_eq!(node.journal.checkpoint().is_err(), is_segment, "{failed}");
+        assert_eq!(node.health.failure().is_some(), is_segment, "{failed}");
+        node.crash_and_check(Loss::Everything, failed);
     }
 }

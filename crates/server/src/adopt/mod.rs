@@ -26,10 +26,10 @@ mod undo;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
+use stream_log::disk::watched::WatchedDisk;
 use stream_types::WallMillis;
 
 pub(crate) use at_start::adopt_at_start;
@@ -80,7 +80,7 @@ pub fn run(arguments: &AdoptArguments) -> ExitCode {
 }
 
 fn adopt(arguments: &AdoptArguments) -> Result<(), AdoptError> {
-    let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+    let disk = WatchedDisk::over(FileDisk);
     if let Some(dir) = survey::adopted_before(&*disk, &arguments.dirs)? {
         return already_adopted(&*disk, arguments, dir);
     }
@@ -135,7 +135,7 @@ fn undo(arguments: &AdoptArguments) -> Result<(), AdoptError> {
         return Err(AdoptError::Kept { dir: undo.metadata_dir().to_owned(), reason });
     }
     if goes_back {
-        let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+        let disk = WatchedDisk::over(FileDisk);
         undo.carry_out(&disk, WallMillis(clock::wall_millis()), hand_over)?;
         report::print_undo(&undo, *format, true, false).map_err(AdoptError::Output)?;
     }

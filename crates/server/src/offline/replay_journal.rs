@@ -2,6 +2,7 @@
 
 use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
+use stream_log::disk::watched::WatchedDisk;
 use stream_log::journal::needs_replay;
 use stream_log::log_dir;
 use stream_partition::dirs;
@@ -14,26 +15,27 @@ use super::stopped_node::{lock_all, print_line, restore_owner};
 /// # Errors
 /// When a directory is not that of a stopped node, a journal is damaged, or the storage fails.
 pub fn replay_journal(config: &ServerConfig, dry_run: bool) -> Result<(), OfflineError> {
+    let disk = WatchedDisk::over(FileDisk);
     for dir in &config.log_dirs {
-        if !dir.is_dir() || log_dir::read_meta_properties(&FileDisk, dir)?.is_none() {
+        if !dir.is_dir() || log_dir::read_meta_properties(&*disk, dir)?.is_none() {
             return Err(OfflineError::Refused(format!(
                 "{} has no meta.properties: name the node's directories with --config or --data-dir",
                 dir.display()
             )));
         }
     }
-    let _locks = lock_all(&FileDisk, &config.log_dirs)?;
+    let _locks = lock_all(&*disk, &config.log_dirs)?;
     let mut damage = Vec::new();
     for dir in &config.log_dirs {
-        let outcome = if !needs_replay(&FileDisk, dir)? {
+        let outcome = if !needs_replay(&*disk, dir)? {
             "nothing to replay".to_owned()
         } else if dry_run {
             "needs replay; this was a dry run".to_owned()
         } else {
-            let replayed = dirs::replay_journal(&FileDisk, dir)?;
+            let replayed = dirs::replay_journal(&*disk, dir)?;
             restore_owner(dir)?;
             damage.extend(replayed.damage_message(dir));
-            if needs_replay(&FileDisk, dir)? {
+            if needs_replay(&*disk, dir)? {
                 return Err(OfflineError::Journal(format!(
                     "{} is full: free some space and run this again",
                     dir.display()

@@ -10,6 +10,7 @@ use stream_broker::offline::data_dir::{self, METADATA_DIR};
 use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_log::disk::file::FileDisk;
+use stream_log::disk::watched::WatchedDisk;
 use stream_log::disk::{Disk, DiskLock};
 use stream_log::{LogError, log_dir};
 use stream_metadata::{MetadataImage, encode_entry};
@@ -34,7 +35,7 @@ pub(super) struct StoppedNode {
 impl StoppedNode {
     /// Locks and reads `log.dirs`, and changes nothing. The node's identity is that of the directories.
     pub(super) fn open(config: &ServerConfig) -> Result<StoppedNode, OfflineError> {
-        let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+        let disk = WatchedDisk::over(FileDisk);
         let Some(holder) = config.log_dirs.iter().find(|dir| dir.join(METADATA_DIR).is_dir()) else {
             let dirs: Vec<String> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
             return Err(OfflineError::Refused(format!(

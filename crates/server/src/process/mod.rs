@@ -14,6 +14,8 @@ use stream_broker::logging;
 use stream_broker::{Node, NodeError, notify_systemd, serve_capture};
 use stream_config::{Arguments, CaptureProcessConfig, ServerConfig};
 use stream_host::Host;
+use stream_log::disk::file::FileDisk;
+use stream_log::disk::watched::WatchedDisk;
 
 use self::limits::{leave_no_core, raise_file_limit};
 use self::signals::StopSignals;
@@ -109,7 +111,7 @@ fn record_cluster(service: Service, node: &Node) {
 
 /// Takes the data directories over from Apache Kafka, if they are Kafka's.
 fn adopt(config: &ServerConfig) -> Result<Option<String>, NodeError> {
-    adopt_at_start(&linux_host().disk(), config).map_err(|error| {
+    adopt_at_start(&WatchedDisk::over(FileDisk), config).map_err(|error| {
         let failure = if error.is_storage() { NodeError::storage(&error) } else { NodeError::configuration(&error) };
         NodeError { is_retriable: error.may_pass(), ..failure }
     })

@@ -10,6 +10,7 @@ mod decisions;
 mod deletion;
 mod divergence;
 mod elections;
+mod failed_fsync;
 mod groups;
 mod idle_partitions;
 mod kafka_parity;

@@ -22,6 +22,7 @@ impl World {
                 }
             }
             inode.current = inode.durable.clone();
+            inode.has_unreported_error = false;
         }
         self.inodes = inodes;
     }

@@ -21,6 +21,7 @@ impl DiskVolume for MemoryVolume {
         let is_lost = world.begin()? == Some(Fault::Io);
         let names = std::mem::take(&mut world.pending_names);
         for inode in world.inodes.values_mut() {
+            inode.has_unreported_error |= is_lost && !inode.pending.is_empty();
             for change in std::mem::take(&mut inode.pending) {
                 if !is_lost {
                     apply(&mut inode.durable, &change);

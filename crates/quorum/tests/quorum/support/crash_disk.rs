@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume};
+use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
 
 /// SplitMix64: small, and the same everywhere.
 #[derive(Clone, Debug)]
@@ -284,6 +284,14 @@ impl DiskFile for CrashFile {
             inode.durable = inode.now.clone();
         }
         Ok(())
+    }
+
+    fn id(&self) -> io::Result<FileId> {
+        Ok(FileId { device: 0, inode: self.inode as u64 })
+    }
+
+    fn link_count(&self) -> io::Result<u64> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -20,13 +20,12 @@ mod target;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use stream_broker::offline::{LastRestore, data_dir};
 use stream_client::clock;
 use stream_config::ServerConfig;
-use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
+use stream_log::disk::watched::WatchedDisk;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::features::has_version_4;
 use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
@@ -332,7 +331,7 @@ fn follow_archive(
 
 /// Writes what a copy of a stopped single node would hold.
 fn write_node(config: &ServerConfig, store: &Store, plan: &Plan) -> Result<Ended, OfflineError> {
-    let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+    let disk = WatchedDisk::over(FileDisk);
     let cluster_id = plan.image.cluster_id().to_owned();
     let data_dir = data_dir::format(&*stream_broker::linux_host(), config, Some(cluster_id.clone()))
         .map_err(OfflineError::write)?;

@@ -14,6 +14,7 @@ use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_log::disk::Disk;
 use stream_log::disk::file::FileDisk;
+use stream_log::disk::watched::WatchedDisk;
 use stream_log::log_dir;
 use stream_metadata::restore::{SKIPPED_EPOCHS, skip_ahead};
 use stream_metadata::{MetadataImage, encode_entry, features, suspended_deletion};
@@ -50,7 +51,7 @@ pub fn recover_metadata(
     source: Option<MetadataSource>,
     dry_run: bool,
 ) -> Result<(), OfflineError> {
-    let disk: Arc<dyn Disk> = Arc::new(FileDisk);
+    let disk = WatchedDisk::over(FileDisk);
     let _locks = lock_all(&*disk, &config.log_dirs)?;
     let dirs = Directories::find(&*disk, config)?;
     let Some(mut salvage) = read_damaged(&disk, config, &dirs)? else {
