@@ -20,6 +20,7 @@ use stream_log::{DiskError, Extent, LogError};
 use stream_types::{Offset, PartitionIndex, TopicPartition};
 
 use super::notes::{FILE_BYTES_MAX, Notes, parse_topic_id};
+use super::spare;
 
 /// The file's name.
 pub const EXTENTS: &str = "hanzo-extents";
@@ -55,11 +56,13 @@ pub(super) fn write(disk: &dyn Disk, dir: &Path, notes: &Notes) -> Result<(), Lo
     }
     let _ = writeln!(text, "{:08x}", crc32c(text.as_bytes()));
     let path = dir.join(EXTENTS);
-    Ok(disk.replace(&path, text.as_bytes()).map_err(|source| DiskError {
-        operation: "replace",
-        path,
-        source: Arc::new(source),
-    })?)
+    spare::replace(disk, &path, text.as_bytes())?;
+    reserve(disk, dir)
+}
+
+/// Keeps the space with which the file can be written on a full disk.
+pub(super) fn reserve(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
+    Ok(spare::reserve(disk, &dir.join(EXTENTS))?)
 }
 
 fn parse(text: &str) -> Option<Notes> {

@@ -8,6 +8,7 @@ use stream_log::journal::Journal;
 use stream_log::{DirHealth, DiskError, LogError, delete, log_dir};
 use stream_types::TopicPartition;
 
+use super::extents_file;
 use super::missing::MissingDirs;
 use super::notes::{Notes, load_notes};
 use super::previous_run::PreviousRun;
@@ -43,6 +44,7 @@ impl LoadedDir {
         let partitions = log_dir::partitions(&**disk, path)?;
         let mut damaged_checkpoints = Vec::new();
         let (notes, removed_logs) = load_notes(&**disk, path, &partitions, &mut damaged_checkpoints)?;
+        extents_file::reserve(&**disk, path)?;
         let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
 
         let volume = disk.volume(path).map_err(|source| DiskError {

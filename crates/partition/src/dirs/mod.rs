@@ -19,6 +19,7 @@ mod reassigned;
 mod recover;
 mod relocate;
 mod repair;
+mod spare;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -50,6 +51,7 @@ pub use reassigned::{Confirmation, ReassignedLog, ReassignedState};
 pub use recover::{recover, recover_with};
 pub use relocate::Relocation;
 pub use repair::plan_repair;
+pub use spare::SPARE_SUFFIX;
 
 /// How many replicas that have yet to arrive can have a preferred directory.
 const PREFERRED_MAX: usize = 20_000;

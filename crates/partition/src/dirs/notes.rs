@@ -253,7 +253,8 @@ impl Notes {
         Ok(())
     }
 
-    /// On a full disk the file goes, because retention has to delete segments that it lists.
+    /// If even its spare has no room, the file goes: retention has to delete segments that it lists, and a stale one
+    /// would bring deleted records back.
     fn write_extents(&mut self, disk: &dyn Disk, dir: &Path, after: &Notes) -> Result<(), LogError> {
         let is_same = self.offsets == after.offsets && self.extents == after.extents;
         if is_same && !self.is_ahead && !self.outdated.contains(EXTENTS) {

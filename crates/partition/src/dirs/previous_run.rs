@@ -16,7 +16,7 @@ use stream_log::{DiskError, LogError};
 use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
 
-use super::{LogDirs, OneDir};
+use super::{LogDirs, OneDir, spare};
 use crate::Replica;
 
 const RUN_MARKER: &str = "hanzo-broker-epoch";
@@ -134,8 +134,10 @@ impl LogDirs {
         for dir in self.dirs.iter().filter(|dir| dir.previous.marker.is_some()) {
             let ids = std::iter::once(&incarnation_id).chain(&dir.previous.failed_starts).take(STARTS_MAX);
             let text: String = ids.map(|id| format!("{id}\n")).collect();
-            // Without the file the next process is only trusted less.
-            let _ = self.disk.replace(&dir.held.path.join(STARTS), text.as_bytes());
+            if spare::replace(&*self.disk, &dir.held.path.join(STARTS), text.as_bytes()).is_err() {
+                // Without any epoch the next process is only trusted less.
+                self.remove_old_marker(dir);
+            }
         }
     }
 
@@ -150,14 +152,19 @@ impl LogDirs {
                 // The old marker would make a full disk look like a backup.
                 let _ = remove_auxiliary(&*self.disk, &path);
             }
-            let _ = remove_auxiliary(&*self.disk, &dir.held.path.join(STARTS));
+
+            let starts = dir.held.path.join(STARTS);
+            let _ = remove_auxiliary(&*self.disk, &starts);
+            // The next start may find the disk full.
+            let _ = spare::reserve(&*self.disk, &starts);
         }
     }
 
-    /// A log is about to be created. If the broker crashes before it registers, that empty log must not pass for the previous one.
+    /// For when the previous process's marker would mislead the next one. If a log is created and the broker crashes
+    /// before it registers, for example, that empty log must not pass for the previous one.
     pub(super) fn remove_old_marker(&self, dir: &OneDir) {
         if dir.previous.has_old_marker.swap(false, Ordering::AcqRel) {
-            // A disk that fails here fails to create the log too.
+            // A disk that fails here fails the writes that follow too.
             let _ = remove_run_marker(&*self.disk, &dir.held.path);
         }
     }

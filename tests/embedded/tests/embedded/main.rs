@@ -11,6 +11,7 @@ mod deletion;
 mod divergence;
 mod elections;
 mod failed_fsync;
+mod full_disk;
 mod groups;
 mod idle_partitions;
 mod kafka_parity;

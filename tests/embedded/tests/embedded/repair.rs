@@ -530,45 +530,6 @@ fn a_missing_segment_is_still_reported_after_a_crash_on_a_full_disk() {
 }
 
 #[test]
-fn retention_on_a_full_disk_is_no_loss_after_two_crashes() {
-    on_virtual_host(async || {
-        let cluster = one_node("").await;
-        write_segments(&cluster, &[1], "").await;
-        cluster.set_disk_full(1, true);
-        cluster.alter_config(&ConfigResource::topic("orders"), "retention.bytes=1").await;
-        cluster.wait_for_line("the log starts at 12").await;
-        for _ in 0..2 {
-            cluster.kill(&[1]).await;
-            cluster.start(&[1]).await;
-        }
-        cluster.wait_until_healthy().await;
-        assert_eq!(cluster.logged("are missing"), [""; 0]);
-    });
-}
-
-#[test]
-fn retention_on_a_full_disk_is_no_loss_after_another_topics_checkpoint() {
-    on_virtual_host(async || {
-        let cluster = one_node("log.flush.offset.checkpoint.interval.ms=600000").await;
-        write_segments(&cluster, &[1], "").await;
-        cluster.create_topic("other", &[&[1]], "").await;
-        cluster.stop(&[1]).await;
-        cluster.start(&[1]).await;
-        cluster.produce("other", 0, "purged").await;
-        cluster.set_disk_full(1, true);
-        cluster.alter_config(&ConfigResource::topic("orders"), "retention.bytes=1").await;
-        cluster.wait_for_line("the log starts at 12").await;
-        cluster.wait_for_line("cannot write the checkpoint files").await;
-        cluster.set_disk_full(1, false);
-        delete_records(&cluster, 1, "other", 1).await;
-        cluster.kill(&[1]).await;
-        cluster.start(&[1]).await;
-        assert_eq!(cluster.logged("are missing"), [""; 0], "nothing is missing");
-        cluster.wait_until_healthy().await;
-    });
-}
-
-#[test]
 fn a_follower_that_has_lost_its_records_and_their_epochs_rejoins_after_an_election() {
     on_virtual_host(async || {
         let cluster = crate::acks::with_orders("", &[1, 2, 3], "min.insync.replicas=2").await;

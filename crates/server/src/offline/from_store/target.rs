@@ -17,7 +17,7 @@ use stream_log::disk::file::FileDisk;
 use stream_log::disk::{DirEntry, Disk, DiskLock};
 use stream_log::log_dir::{CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, parse_partition_dir};
 use stream_partition::dirs::known::KNOWN_DIRS;
-use stream_partition::dirs::{EXTENTS, TOPIC_IDS};
+use stream_partition::dirs::{EXTENTS, SPARE_SUFFIX, TOPIC_IDS};
 use stream_store::backup::Spool;
 
 use crate::offline::error::OfflineError;
@@ -199,6 +199,7 @@ fn entries(dir: &Path) -> Result<Vec<DirEntry>, OfflineError> {
 
 fn is_written_by_restore(entry: &DirEntry) -> bool {
     let name = entry.name.strip_suffix(".tmp").unwrap_or(&entry.name);
+    let name = name.strip_suffix(SPARE_SUFFIX).unwrap_or(name);
     [METADATA_DIR, KNOWN_DIRS, TOPIC_IDS, EXTENTS, LastRestore::FILE].contains(&name)
         || name.ends_with("-offset-checkpoint")
         || [META_PROPERTIES, CLEAN_SHUTDOWN].contains(&name)
