@@ -13,7 +13,7 @@ from lib.wire import Connection
 from lib.workload import SETTINGS, Workload
 
 pytestmark = pytest.mark.timeout(400)
-FEATURES = {"hanzo.version": 5, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
+FEATURES = {"hanzo.version": 6, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
 
 
 def patient(cluster):
@@ -98,7 +98,7 @@ def test_features_are_enabled_by_a_command_once_every_node_is_known(own_cluster)
     cluster.command("cluster", "brokers", "--forget", "3", broker=1)
     raised = json.loads(cluster.command("cluster", "upgrade", "--output", "json", broker=1))
     features = [{"feature": name, "from": 0, "to": level} for name, level in FEATURES.items()]
-    assert raised == {"feature": "hanzo.version", "from": 0, "to": 5, "dry_run": False, "features": features}
+    assert raised == {"feature": "hanzo.version", "from": 0, "to": 6, "dry_run": False, "features": features}
     assert "cluster upgrade" not in status()
 
 

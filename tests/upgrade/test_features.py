@@ -9,7 +9,7 @@ from lib.router import SECONDS, Router, error_name
 from lib.transactional import TransactionalProducer
 from lib.wire import Connection
 
-FEATURES = {"hanzo.version": 5, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
+FEATURES = {"hanzo.version": 6, "transaction.version": 2, "group.version": 1, "share.version": 2, "streams.version": 1}
 
 
 def refusals(cluster: Cluster) -> list[str | None]:

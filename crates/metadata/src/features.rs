@@ -49,8 +49,11 @@ const EVIDENCE_LEVEL: i16 = 4;
 /// The level of [`HANZO_VERSION`] that enables what release 0.7.0 cannot read or honour.
 const SUBNET_LEVEL: i16 = 5;
 
+/// The level of [`HANZO_VERSION`] that enables what release 0.8.0 cannot read or honour.
+const RESTORE_POINT_LEVEL: i16 = 6;
+
 /// The highest level of [`HANZO_VERSION`] that this release supports.
-pub const HANZO_VERSION_LATEST: i16 = SUBNET_LEVEL;
+pub const HANZO_VERSION_LATEST: i16 = RESTORE_POINT_LEVEL;
 
 /// Lowest and highest level of each feature, and the level of a new cluster.
 const FEATURES: &[(&str, i16, i16, i16)] = &[
@@ -105,6 +108,11 @@ pub fn has_version_4(image: &MetadataImage) -> bool {
 /// Whether no node of release 0.7.0 can be in the cluster.
 pub fn has_version_5(image: &MetadataImage) -> bool {
     image.features().get(HANZO_VERSION).is_some_and(|level| *level >= SUBNET_LEVEL)
+}
+
+/// Whether no node of release 0.8.0 can be in the cluster.
+pub fn has_version_6(image: &MetadataImage) -> bool {
+    image.features().get(HANZO_VERSION).is_some_and(|level| *level >= RESTORE_POINT_LEVEL)
 }
 
 /// Refuses `what` while a node of release 0.4.0 could not read it, or would ignore it.
@@ -182,7 +190,7 @@ pub fn are_streams_groups_enabled(image: &MetadataImage) -> bool {
 /// The features that an upgraded cluster has not enabled yet, by name.
 pub fn disabled(image: &MetadataImage) -> Vec<&'static str> {
     let enabled = [
-        (HANZO_VERSION, has_version_5(image)),
+        (HANZO_VERSION, has_version_6(image)),
         (TRANSACTION_VERSION, are_transactions_enabled(image)),
         (GROUP_VERSION, are_consumer_groups_enabled(image)),
         (SHARE_VERSION, are_share_dead_letters_enabled(image)),
