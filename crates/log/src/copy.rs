@@ -22,6 +22,7 @@ use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
 use crate::name;
 use crate::partition_metadata;
+use crate::producer::write_restore_point;
 use crate::reader::LogReader;
 use crate::segment::Segment;
 use crate::sync::Dirty;
@@ -141,6 +142,9 @@ impl LogCopy {
         self.write(&name::file(end, name::SNAPSHOT), &producers)?;
         self.write(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.write(name::MOVES, moves.to_string().as_bytes())?;
+        if let Some(point) = log.reader.restore_point() {
+            write_restore_point(&*self.disk, &self.dir, point)?;
+        }
         if let Some(text) = log.reader.empty_offsets.text() {
             self.write(crate::empty_offsets::FILE_NAME, text.as_bytes())?;
         }

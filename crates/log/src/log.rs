@@ -247,6 +247,7 @@ impl Log {
             empty_offsets: EmptyOffsets::default(),
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
             producers: Mutex::new(parts.producers),
+            restore: Mutex::default(),
             hints: Mutex::new(VecDeque::new()),
             suspects: Mutex::default(),
             unfit_repair: Mutex::default(),

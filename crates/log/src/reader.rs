@@ -24,7 +24,7 @@ use crate::error::ReadError;
 use crate::extent::Continuity;
 use crate::offset_file::OffsetFile;
 use crate::open::Recovered;
-use crate::producer::{ActiveProducer, Producers, Verdict};
+use crate::producer::{ActiveProducer, Producers, RestoreState, Verdict};
 use crate::read::Hint;
 use crate::segment::Segment;
 use crate::segment_checkpoint::CheckpointState;
@@ -153,6 +153,8 @@ pub struct LogReader {
     pub(crate) tombstone_horizon: Arc<OffsetFile>,
     /// Changed by the writer only, for as long as a batch is compared.
     pub(crate) producers: Mutex<Producers>,
+    /// Changed by the writer only.
+    pub(crate) restore: Mutex<RestoreState>,
     /// Where sequential readers will go on.
     pub(crate) hints: Mutex<VecDeque<Hint>>,
     /// Base offsets of segments in which a read has met damage.

@@ -59,6 +59,7 @@ impl Log {
         let first = group.batches.first().map_or(group.next_offset, |placed| placed.header.base_offset);
         let log_end = self.log_end();
         assert!(first >= log_end, "a batch is placed at or after the log's end");
+        self.track_restore_point(group).map_err(|error| self.write_failed(error))?;
         if self.must_roll(group, log_end, now) {
             self.roll_before(group, first, now).map_err(|error| self.write_failed(error))?;
         }

@@ -175,9 +175,17 @@ impl<Token> Replica<Token> {
         state.resume_after_remote(replica_config.node, log);
         state.apply_missed_deletion(replica_config.node, log);
         log.set_promotion_offset(state.assignment.promotion_offset());
+        log.set_restore_point(state.assignment.restore_point);
         state.open(now, replica_config, &reader, synced);
         self.note_role(&state);
         assert!(self.reader.set(reader).is_ok(), "a replica is opened once");
+        drop(state);
+
+        // New replicas open by the thousand, so an empty log leaves this to its first append. After a failure the point
+        // applies all the same, and the next assignment retries.
+        if log.reader().log_end() > Offset::ZERO {
+            let _ = log.save_restore_point();
+        }
     }
 
     /// The epoch in which this broker leads; -1 when it does not.

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering as Memory;
 use stream_log::{LogReader, RemoteRange};
 use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, RecoveryState, SyncNeed};
 use stream_types::mirror::MirrorRole;
-use stream_types::recovery::{AcceptedLoss, Election, TruncationCauses};
+use stream_types::recovery::{AcceptedLoss, Election, RestorePoint, TruncationCauses};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};
 
 use crate::append::{PendingAppend, Refusal};
@@ -38,6 +38,8 @@ pub struct Assignment {
     pub election: Option<Election>,
     /// `None` for an ordinary topic.
     pub mirror: Option<MirrorRole>,
+    /// `None` if the partition was never restored, and below `hanzo.version` 6.
+    pub restore_point: Option<RestorePoint>,
     /// Why this replica may truncate committed records.
     pub truncation: TruncationCauses,
 }
@@ -57,6 +59,7 @@ impl Assignment {
             eligible: Vec::new(),
             election: None,
             mirror: None,
+            restore_point: None,
             truncation: TruncationCauses::default(),
         }
     }
@@ -292,6 +295,7 @@ impl<Token> Writer<'_, Token> {
             state.apply_missed_deletion(replica_config.node, log);
         }
         log.set_promotion_offset(state.assignment.promotion_offset());
+        log.set_restore_point(state.assignment.restore_point);
         let reader = log.reader();
         let synced = reader.synced_offset();
         let effects = state.apply_role(now, &reader, synced, &mut self.replica.gaps.lock());

@@ -40,6 +40,18 @@ pub struct AcceptedLoss {
     pub offset: Offset,
 }
 
+/// Where a log ended when it was restored from a backup. Replicas forget the sequences of the batches before it.
+///
+/// Of two points the greater one counts. The order compares the epoch first, as for logs.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct RestorePoint {
+    /// The leader epoch of the last restored record; [`LeaderEpoch::NONE`] if that is unknown. A batch of a later epoch
+    /// was written after the restore, even if an unclean election has put it below `offset`.
+    pub last_epoch: LeaderEpoch,
+    /// The log end offset.
+    pub offset: Offset,
+}
+
 /// What the metadata records about truncations of one replica. The default permits any.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct TruncationCauses {
@@ -75,6 +87,8 @@ pub struct LocalLog {
     pub is_following: bool,
     /// Whether its files are known to be damaged.
     pub is_damaged: bool,
+    /// `None` if its log was never restored, or is not open.
+    pub restore_point: Option<RestorePoint>,
 }
 
 /// What a broker found in its log directories at startup. A restored disk makes such claims too, so the controller checks them.

@@ -311,6 +311,7 @@ pub(super) fn assignment(
         eligible: partition.eligible_or_last_known(),
         election: partition.recovery.election,
         mirror: image.mirror_role(topic.id, index),
+        restore_point: partition.recovery.restore_point,
         truncation: image.truncation_causes(topic, index, broker.node_id()),
     }
 }

@@ -398,6 +398,8 @@ messages! {
         @4 archive_gap_timestamp: i64 = -1;
         @5 lost_beginning_start: i64 = -1;
         @6 lost_beginning_end: i64 = -1;
+        @7 restore_last_epoch: i32 = -1;
+        @8 restore_offset: i64 = -1;
     }
     RecoveryReplica {
         broker_id: i32;

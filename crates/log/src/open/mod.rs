@@ -135,7 +135,9 @@ impl Log {
         let compacted_end = verify::load_offset(&*disk, dir, name::COMPACTED_END, known, false)?;
         let (contents, tombstone_horizon) = list(&*disk, dir, recovery, &compacted_end)?;
         let (has_start_file, has_samples) = (contents.remote_start.is_some(), contents.has_samples);
+        let restored_at = contents.restored_at;
         let mut log = Log::open_contents(disk, dir, topic_id, config, recovery, contents, now)?;
+        log.load_restore_point(restored_at);
         if has_samples {
             log.reader.dedup.get_or_init(Box::default);
         }

@@ -22,6 +22,7 @@ use crate::transaction::{AbortedTransaction, Ended, IndexEntry, OpenState, OpenT
 pub(crate) use check::Verdict;
 pub(crate) use entry::{BatchRecord, Entry};
 pub(crate) use load::{Replay, Snapshots, list_snapshots};
+pub(crate) use restored::{RestoreState, write_restore_point};
 pub(crate) use snapshot::check_snapshot;
 pub use verification::VerificationGuard;
 

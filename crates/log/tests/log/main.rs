@@ -18,6 +18,7 @@ mod open_files;
 #[path = "../../../../tests/lib/own_process.rs"]
 mod own_process;
 mod repair;
+mod restore_point;
 mod segment_checkpoint;
 mod set_aside;
 mod support;

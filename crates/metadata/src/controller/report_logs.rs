@@ -5,12 +5,14 @@
 //! - Without a leader, it enters the log comparison, and may complete the election (KIP-966).
 //! - From a sole replica whose log is lost, it begins such an election.
 //!
+//! From `hanzo.version` 6 on, any report can also record the replica's restore point, so that the others learn it.
+//!
 //! A report for another partition epoch is ignored: the broker repeats it.
 
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
-use stream_types::recovery::{AcceptedLoss, Election, LogPosition};
+use stream_types::recovery::{AcceptedLoss, Election, LogPosition, RestorePoint};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
 
 use super::leadership::change_of;
@@ -58,6 +60,9 @@ pub struct LogReport {
     /// Whether the operator has given up the disk of this sole replica. Release 0.6.0 ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lost: bool,
+    /// The log's restore point, if the metadata lacks it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_point: Option<RestorePoint>,
 }
 
 impl LogReport {
@@ -72,6 +77,7 @@ impl LogReport {
             offline: Vec::new(),
             is_damaged: false,
             is_lost: true,
+            restore_point: None,
         }
     }
 }
@@ -96,6 +102,13 @@ impl Controller {
             if partition.partition_epoch != report.partition_epoch {
                 continue;
             }
+
+            // Each recovery record replaces the previous one, so those below have to include the restore point.
+            let restored = self.with_restore_point(partition, report);
+            records
+                .extend(restored.as_ref().map(|restored| restored.recovery.to_record(topic.id, report.index).into()));
+            let partition = restored.as_ref().unwrap_or(partition);
+
             match report.directory {
                 Some(directory) if !broker.log_dirs.contains(&directory) => {}
                 Some(directory) if directory != assigned => {
@@ -121,6 +134,15 @@ impl Controller {
             }
         }
         Decision { records, reply: Ok(broker.epoch) }
+    }
+
+    /// The partition with the reported restore point, if that is new.
+    fn with_restore_point(&self, partition: &PartitionImage, report: &LogReport) -> Option<PartitionImage> {
+        let point = report.restore_point.filter(|point| self.image.is_new_restore_point(partition, *point))?;
+
+        let mut restored = partition.clone();
+        restored.recovery.restore_point = Some(point);
+        Some(restored)
     }
 
     fn assign_directory(

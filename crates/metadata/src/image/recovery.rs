@@ -5,15 +5,16 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::{PartitionRecoveryRecord, RecoveryReplica};
-use stream_types::recovery::{AcceptedLoss, Election, LogPosition, TruncationCauses};
+use stream_types::recovery::{AcceptedLoss, Election, LogPosition, RestorePoint, TruncationCauses};
 use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis};
 
 use super::{ArchiveGap, MetadataImage, PartitionImage, TopicImage};
 use crate::error::MetadataError;
-use crate::features::{has_version_4, is_recovery_enabled};
+use crate::features::{has_version_4, has_version_6, is_recovery_enabled};
 use crate::restore::end_of_earlier_history;
 
-/// The recovery state of one partition. It is empty while all replicas are in sync and their logs were never compared.
+/// The recovery state of one partition. It is empty while all replicas are in sync, and their logs were never compared
+/// or restored.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PartitionRecovery {
     /// Holds no default values.
@@ -26,6 +27,8 @@ pub struct PartitionRecovery {
     pub archive_gap: Option<ArchiveGap>,
     /// Offsets that the log start has passed because they were lost, and not deleted. A standby keeps them.
     pub lost_beginning: Option<Range<Offset>>,
+    /// The latest that a replica has reported, from `hanzo.version` 6 on.
+    pub restore_point: Option<RestorePoint>,
 }
 
 /// What is known about the log of one replica.
@@ -146,6 +149,8 @@ impl PartitionRecovery {
             archive_gap_timestamp: self.archive_gap.map_or(-1, |gap| gap.timestamp.0),
             lost_beginning_start: self.lost_beginning.as_ref().map_or(-1, |lost| lost.start.get()),
             lost_beginning_end: self.lost_beginning.as_ref().map_or(-1, |lost| lost.end.get()),
+            restore_last_epoch: self.restore_point.map_or(-1, |point| point.last_epoch.get()),
+            restore_offset: self.restore_point.map_or(-1, |point| point.offset.get()),
         }
     }
 
@@ -199,6 +204,10 @@ impl PartitionRecovery {
         });
         recovery.lost_beginning = (record.lost_beginning_start >= 0)
             .then_some(Offset(record.lost_beginning_start)..Offset(record.lost_beginning_end));
+        recovery.restore_point = (record.restore_offset >= 0).then_some(RestorePoint {
+            last_epoch: LeaderEpoch(record.restore_last_epoch),
+            offset: Offset(record.restore_offset),
+        });
         Ok(recovery)
     }
 }
@@ -245,6 +254,15 @@ impl MetadataImage {
         partition.isr.contains(&follower)
             || self.offline_replicas(partition).all(|offline| offline != follower)
             || !is_recovery_enabled(self)
+    }
+
+    /// Whether the partition's metadata has to take over a replica's restore point. Without an epoch, other replicas
+    /// could not tell whether it belongs to their history. An epoch that was never issued is damaged, and would outrank
+    /// every later restore.
+    pub(crate) fn is_new_restore_point(&self, partition: &PartitionImage, point: RestorePoint) -> bool {
+        let is_usable =
+            (0..=partition.leader_epoch.get()).contains(&point.last_epoch.get()) && point.offset > Offset::ZERO;
+        is_usable && Some(point) > partition.recovery.restore_point && has_version_6(self)
     }
 
     /// Why `replica` may truncate committed records.

@@ -10,7 +10,7 @@ use stream_types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use crate::Command;
 use crate::controller::{LogReport, ReportLogs};
-use crate::features::is_recovery_enabled;
+use crate::features::{has_version_6, is_recovery_enabled};
 use crate::image::{DiskState, MetadataImage, PartitionImage, RecordLoss, TopicImage};
 
 /// Follows the metadata on one broker.
@@ -68,7 +68,8 @@ impl LogReporter {
         let mut topic_ids = std::mem::take(&mut self.pending);
         topic_ids.extend(changes.changed.iter().map(|topic| topic.id));
         let has_moved = std::mem::replace(&mut self.moves, moves) != moves;
-        if has_moved || image.brokers != before.brokers || !is_recovery_enabled(&before) {
+        let is_upgraded = !is_recovery_enabled(&before) || has_version_6(image) != has_version_6(&before);
+        if has_moved || image.brokers != before.brokers || is_upgraded {
             topic_ids.extend(image.topics().iter().map(|topic| topic.id));
         }
         let mut partitions = Vec::new();
@@ -134,7 +135,9 @@ impl LogReporter {
             && partition.isr.len() == 1
             && self.image.offline_replicas(partition).count() + 1 < partition.replicas.len();
         let is_position_needed = partition.leader.is_none() || !offline.is_empty() || has_witness;
-        if is_assigned && !is_position_needed {
+        let restore_point = local.and_then(|local| local.restore_point);
+        let restore_point = restore_point.filter(|point| self.image.is_new_restore_point(partition, *point));
+        if is_assigned && !is_position_needed && restore_point.is_none() {
             return None;
         }
         self.pending.insert(topic_id);
@@ -142,6 +145,8 @@ impl LogReporter {
         // The replica may take up its role later than the broker publishes the image.
         let is_ready = match partition.leader {
             None => local.position.is_none() || (local.leading_epoch == LeaderEpoch::NONE && !local.is_following),
+            // Only the restore point counts. After a restore below `hanzo.version` 6, the leader may not have it.
+            Some(leader) if is_assigned && leader != self.node => true,
             Some(_) if is_assigned => local.leading_epoch == partition.leader_epoch,
             Some(_) => directory.is_some() || blocks_others,
         };
@@ -156,6 +161,7 @@ impl LogReporter {
             offline,
             is_damaged,
             is_lost: false,
+            restore_point,
         })
     }
 }

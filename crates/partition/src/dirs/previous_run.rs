@@ -199,6 +199,7 @@ impl LogDirs {
             leading_epoch,
             is_following,
             is_damaged,
+            restore_point: replica.reader().and_then(|reader| reader.restore_point()),
         }
     }
 }

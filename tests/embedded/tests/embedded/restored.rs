@@ -1,12 +1,14 @@
-//! What a cluster has right after a restore: a backup of the chosen history, and its deduplication window.
+//! What a cluster has right after a restore: a backup of the chosen history, its deduplication window, and producers
+//! that continue wherever the log goes.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use stream_client::wall_millis;
+use bytes::Bytes;
+use stream_client::{ConfigResource, wall_millis};
 use stream_codec::batch::BatchBuilder;
-use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host};
-use stream_types::WallMillis;
+use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host, produce_request, retry};
+use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use tokio::time::sleep;
 
 use crate::backup::{CONTINUOUS, at, lose_volume, set_store_down, values};
@@ -106,6 +108,185 @@ fn repeats_are_found_after_a_restore_but_only_within_the_window_and_of_restored_
             }
             let again: Vec<String> = cluster.read("orders", 0).await.into_values().skip(3).collect();
             assert_eq!(again, ["expired", "lost"], "repeats");
+        }
+    });
+}
+
+/// The next batch of one idempotent producer, which outlives every cluster.
+fn idempotent(sequence: i32) -> Bytes {
+    let builder = BatchBuilder::new().producer(ProducerId(7), ProducerEpoch(0), Sequence(sequence));
+    batch_at(builder, wall_millis(), "key", &format!("sequence {sequence}"))
+}
+
+/// Kills broker 1 after it has acknowledged `sequence` and the next one. Its backup has only the first.
+async fn lose_last_batch(cluster: &Cluster, scratch: &Scratch, sequence: i32) {
+    cluster.produce_batch("orders", 0, &idempotent(sequence)).await;
+    cluster.back_up(&[1]).await;
+
+    set_store_down(scratch, "store", true);
+    cluster.produce_batch("orders", 0, &idempotent(sequence + 1)).await;
+    cluster.kill(&[1]).await;
+    set_store_down(scratch, "store", false);
+}
+
+/// A cluster whose broker 1 is restored with sequence 0, while the producer is about to send sequence 2.
+async fn restored_cluster(scratch: &Scratch, brokers: &[i32], voters: &[i32], settings: &str) -> Cluster {
+    let settings = format!("{CONTINUOUS} {} {settings}", scratch.store("store"));
+    let original = one_node(&settings).await;
+    original.create_topic("orders", &[&[1]], "").await;
+    lose_last_batch(&original, scratch, 0).await;
+
+    let restored = Cluster::new(brokers, voters, &settings);
+    restored.start_from_store(scratch).await;
+    restored
+}
+
+async fn replicate_to(cluster: &Cluster, replicas: &[i32]) {
+    cluster.reassign("orders", 0, replicas).await;
+    cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == replicas.len()).await;
+}
+
+/// The leader must accept `sequence`, and then recognise its retry.
+async fn assert_producer_continues(cluster: &Cluster, leader: i32, sequence: i32) {
+    let request = produce_request("orders", 0, &idempotent(sequence));
+    let produce = async || match cluster.try_to_produce(leader, 12, &request).await {
+        Err(error) if error.code() != Some(ErrorCode::OutOfOrderSequenceNumber) => Err(error),
+        result => Ok(result),
+    };
+
+    let offset =
+        retry("the leader responds", produce).await.expect("the sequences from before the restore are forgotten");
+    let retried = retry("the leader responds", produce).await.expect("a retry is accepted");
+    assert_eq!(retried, offset, "the retry is stored twice");
+}
+
+#[test]
+fn a_producer_continues_after_a_restored_log_has_moved_to_another_disk() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = restored_cluster(&scratch, &[1], &[1], "log.dirs={dir}/a,{dir}/b").await;
+        cluster.wait_until_healthy().await;
+
+        let is_in_a = cluster.partition_dir(1, "orders-0").starts_with("/in-memory/a");
+        let target = if is_in_a { "/in-memory/b" } else { "/in-memory/a" };
+        cluster.client.alter_replica_log_dir(1, ("orders", 0), target).await.expect("the directory exists");
+        cluster.wait_for_line("has moved to log directory").await;
+
+        cluster.kill(&[1]).await;
+        cluster.start(&[1]).await;
+        assert_producer_continues(&cluster, 1, 2).await;
+    });
+}
+
+#[test]
+fn a_producer_continues_on_a_new_replica_of_a_restored_log() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = restored_cluster(&scratch, &[1, 2], &[1], "").await;
+
+        replicate_to(&cluster, &[1, 2]).await;
+        cluster.elect("orders", 0, 2).await;
+        assert_producer_continues(&cluster, 2, 2).await;
+    });
+}
+
+#[test]
+fn a_producer_continues_when_the_restored_replica_is_gone_and_a_disk_is_replaced() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = restored_cluster(&scratch, &[1, 2, 3], &[1], "").await;
+        cluster.reassign("orders", 0, &[2, 3]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.replicas == [2, 3]).await;
+
+        cluster.kill(&[3]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.isr == [2]).await;
+        cluster.replace_disk(3);
+        cluster.start(&[3]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await;
+
+        cluster.elect("orders", 0, 3).await;
+        assert_producer_continues(&cluster, 3, 2).await;
+    });
+}
+
+#[test]
+fn a_new_replica_learns_the_latest_of_two_restores() {
+    on_virtual_host(async || {
+        for is_only_the_partition_lost in [false, true] {
+            let scratch = Scratch::create();
+            let cluster = restored_cluster(&scratch, &[1, 2], &[1], "").await;
+            lose_last_batch(&cluster, &scratch, 2).await;
+
+            if is_only_the_partition_lost {
+                cluster.remove_partition(1, "orders-0");
+                cluster.start(&[1]).await;
+            } else {
+                cluster.kill(&[2]).await;
+                cluster.replace_disk(2);
+                cluster.start_from_store(&scratch).await;
+            }
+            assert_eq!(values(&cluster, "orders").await, at(&[(0, "sequence 0"), (1, "sequence 2")]));
+
+            replicate_to(&cluster, &[1, 2]).await;
+            cluster.elect("orders", 0, 2).await;
+            assert_producer_continues(&cluster, 2, 4).await;
+            cluster.kill(&[1, 2]).await;
+        }
+    });
+}
+
+#[test]
+fn a_producer_continues_on_a_new_replica_after_a_restore_to_a_time() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let settings = format!("{CONTINUOUS} {}", scratch.store("store"));
+        let original = one_node(&settings).await;
+        original.create_topic("orders", &[&[1]], "").await;
+        original.produce_batch("orders", 0, &idempotent(0)).await;
+        original.wait_for_tail(&[1]).await;
+        let chosen = WallMillis(wall_millis());
+        eventually("the chosen time has passed", async || wall_millis() > chosen.0 + 1_000).await;
+        original.produce_batch("orders", 0, &idempotent(1)).await;
+        original.wait_for_tail(&[1]).await;
+        original.kill(&[1]).await;
+
+        let cluster = Cluster::new(&[1, 2], &[1], &settings);
+        cluster.restore_disk(&scratch, false, Some(chosen)).await;
+        cluster.start_all().await;
+        assert_eq!(values(&cluster, "orders").await, at(&[(0, "sequence 0")]));
+
+        replicate_to(&cluster, &[1, 2]).await;
+        cluster.elect("orders", 0, 2).await;
+        assert_producer_continues(&cluster, 2, 2).await;
+    });
+}
+
+#[test]
+fn a_retry_is_recognised_below_the_restore_point_after_an_unclean_election() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = restored_cluster(&scratch, &[1, 2, 3], &[1, 2, 3], "").await;
+        cluster.wait_for_quorum().await;
+        replicate_to(&cluster, &[1, 2]).await;
+        cluster.alter_config(&ConfigResource::topic("orders"), "unclean.leader.election.enable=true").await;
+
+        // Broker 2 leads with an empty log, and assigns the restored offset again.
+        cluster.kill(&[1, 2]).await;
+        cluster.remove_partition(2, "orders-0");
+        cluster.start(&[2]).await;
+        let batch = idempotent(2);
+        assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0);
+
+        // Broker 1 truncates below its restore point, and replicates that batch.
+        cluster.start(&[1]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await;
+
+        for leader in [1, 2] {
+            cluster.stop(&[leader]).await;
+            cluster.start(&[leader]).await;
+            cluster.wait_for_partition("orders", 0, |partition| partition.isr.len() == 2).await;
+            cluster.elect("orders", 0, leader).await;
+            assert_eq!(cluster.produce_batch("orders", 0, &batch).await, 0, "broker {leader} stores the retry again");
         }
     });
 }

@@ -283,6 +283,21 @@ impl Partition {
         if self.due_loss().is_some() {
             self.schedule_recovery();
         }
+        self.save_restore_point();
+    }
+
+    /// Has the worker write a restore point that the metadata has brought: applying metadata must not wait for a disk.
+    fn save_restore_point(self: &Arc<Self>) {
+        if !self.reader().is_some_and(|reader| reader.has_unsaved_restore_point()) {
+            return;
+        }
+
+        self.with_log(|partition, log| {
+            // The point applies meanwhile, and the next assignment or start retries.
+            if let Some(Err(error)) = log.map(Log::save_restore_point) {
+                tracing::warn!(partition = %partition.id, "cannot save the restore point: {error}");
+            }
+        });
     }
 
     /// Applies the leader's response. Also returns what is to be synced.

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use stream_codec::stored::metadata::FeatureLevelRecord;
 use stream_metadata::controller::{
     CreateTopics, ElectLeaders, ElectionType, FenceBroker, NewTopic, RegisterBroker, UnfenceBroker,
 };
 use stream_metadata::recovery::{LogReporter, compare_logs};
 use stream_metadata::{Command, Endpoint, MetadataImage, PartitionImage, SecurityProtocol, features};
 use stream_types::recovery::Shutdown::{Clean, Lossless, Lossy};
-use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
+use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, RestorePoint, Shutdown};
 use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
 
 use super::script::{CLUSTER, Cluster};
@@ -101,15 +102,27 @@ impl Brokers {
     }
 
     fn prepare_report(&self, id: i32, position: LogPosition) -> Option<Command> {
-        let local = LocalLog {
+        self.poll(&mut LogReporter::new(NodeId(id)), id, self.local_log(id, position))
+    }
+
+    fn poll(&self, reporter: &mut LogReporter, id: i32, local: LocalLog) -> Option<Command> {
+        reporter.poll(&Arc::new(self.cluster.image.clone()), self.epoch(id), 0, |_, _| Some(local)).command
+    }
+
+    fn set_hanzo_version(&mut self, feature_level: i16) {
+        let record = FeatureLevelRecord { name: features::HANZO_VERSION.into(), feature_level };
+        self.cluster.image.replay(&record.into()).expect("the feature level replays");
+    }
+
+    fn local_log(&self, id: i32, position: LogPosition) -> LocalLog {
+        LocalLog {
             directory: Some(DISK),
             position: Some(position),
             leading_epoch: if self.leader() == Some(id) { self.partition().leader_epoch } else { LeaderEpoch::NONE },
             is_following: self.leader().is_some_and(|leader| leader != id),
             is_damaged: false,
-        };
-        let image = Arc::new(self.cluster.image.clone());
-        LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local)).command
+            restore_point: None,
+        }
     }
 
     fn report_unreadable(&mut self, id: i32, is_damaged: bool) {
@@ -119,6 +132,7 @@ impl Brokers {
             leading_epoch: LeaderEpoch::NONE,
             is_following: false,
             is_damaged,
+            restore_point: None,
         };
         let image = Arc::new(self.cluster.image.clone());
         let polled = LogReporter::new(NodeId(id)).poll(&image, self.epoch(id), 0, |_, _| Some(local));
@@ -328,4 +342,52 @@ fn a_damaged_log_is_awaited_only_until_another_member_of_the_last_isr_is_back() 
     assert_eq!(brokers.awaited(), [3], "a failed disk can come back");
     brokers.report_unreadable(3, true);
     assert_eq!((brokers.leader(), brokers.lost_from()), (Some(2), None));
+}
+
+fn restore_point(last_epoch: i32, offset: i64) -> Option<RestorePoint> {
+    Some(RestorePoint { last_epoch: LeaderEpoch(last_epoch), offset: Offset(offset) })
+}
+
+#[test]
+fn any_replica_reports_its_restore_point_once_version_6_is_enabled() {
+    for id in 1..=3 {
+        let mut brokers = Brokers::new(true, &[]);
+        let local = LocalLog { restore_point: restore_point(0, 5), ..brokers.local_log(id, log(0, 10)) };
+        let early = brokers.poll(&mut LogReporter::new(NodeId(id)), id, local).expect("the restore point is new");
+
+        let mut reporter = LogReporter::new(NodeId(id));
+        brokers.set_hanzo_version(5);
+        assert_eq!(brokers.poll(&mut reporter, id, local), None);
+        brokers.run(&early);
+        assert_eq!(brokers.partition().recovery.restore_point, None);
+
+        brokers.set_hanzo_version(6);
+        let report = brokers.poll(&mut reporter, id, local).expect("the upgrade makes it due");
+        brokers.run(&report);
+        assert_eq!(brokers.partition().recovery.restore_point, restore_point(0, 5));
+        assert_eq!(brokers.poll(&mut reporter, id, local), None);
+    }
+}
+
+#[test]
+fn an_election_keeps_the_latest_restore_point() {
+    let mut brokers = Brokers::all_down(&[]);
+
+    // The last report also completes the election.
+    for (id, restore_point) in [(1, restore_point(0, 9)), (2, restore_point(-1, 20)), (3, restore_point(1, 7))] {
+        brokers.start(id, Lossy, |_| {});
+        let local = LocalLog { restore_point, ..brokers.local_log(id, log(1, 30)) };
+        let report = brokers.poll(&mut LogReporter::new(NodeId(id)), id, local).expect("the partition has no leader");
+        brokers.run(&report);
+    }
+    assert!(brokers.leader().is_some());
+    assert_eq!(brokers.partition().recovery.restore_point, restore_point(1, 7));
+
+    for outdated_or_damaged in [restore_point(0, 9), restore_point(800, 9)] {
+        let local = LocalLog { restore_point: outdated_or_damaged, ..brokers.local_log(1, log(1, 30)) };
+        if let Some(report) = brokers.poll(&mut LogReporter::new(NodeId(1)), 1, local) {
+            brokers.run(&report);
+        }
+    }
+    assert_eq!(brokers.partition().recovery.restore_point, restore_point(1, 7));
 }
