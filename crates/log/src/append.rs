@@ -10,7 +10,7 @@ use stream_types::{LeaderEpoch, Now, Offset, ProducerId, WallMillis, planted};
 use crate::check::{CheckedBatch, Transactional};
 use crate::error::AppendError;
 use crate::log::Log;
-use crate::producer::{Entry, Verdict};
+use crate::producer::{Entry, Verdict, is_placeholder};
 use crate::transaction::Ended;
 
 /// The source of a leader's append.
@@ -90,6 +90,7 @@ impl Log {
         let mut results = AppendResults::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
         let mut failure = None;
+        let held = self.held_offsets(now.monotonic);
 
         for (batch, origin) in batches {
             let size = batch.size() as u64;
@@ -110,6 +111,14 @@ impl Log {
             {
                 // It must not overtake a batch of its producer that could not be written.
                 results.push(Err(error.clone()));
+                continue;
+            }
+
+            if let Some(offsets) = &held
+                && origin == AppendOrigin::Client
+                && self.reader.producers.lock().may_depend_on_unknown(&batch.header)
+            {
+                results.push(Err(AppendError::SequencesUnknown { offsets: offsets.clone() }));
                 continue;
             }
 
@@ -268,7 +277,7 @@ impl Log {
     /// Updates the producer state before the write, because the producer's next batch may be in the same group.
     fn apply(&self, group: &mut Group, placed: &Placed, now: WallMillis) {
         let header = &placed.header;
-        if header.has_producer_id() {
+        if header.has_producer_id() || is_placeholder(header) {
             let mut producers = self.reader.producers.lock();
             group.undo.push((header.producer_id, producers.get(header.producer_id).copied()));
             group.ended.extend(producers.apply(header, placed.marker(), now));

@@ -52,7 +52,7 @@ impl Log {
             let files = self.finish_active().map_err(|error| self.storage_failed(error))?;
             let snapshot = self.write_snapshot(end, &Undo::new()).map_err(|error| self.storage_failed(error))?;
             self.dirty.files.extend(files);
-            self.dirty.files.push(snapshot);
+            self.dirty.files.extend(snapshot);
             self.dirty.active = false;
             self.dirty.name_changed();
         } else if self.is_changed {

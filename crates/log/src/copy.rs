@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use stream_types::Offset;
 
+use crate::append::Undo;
 use crate::dedup::snapshot;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::dir_health::DirHealth;
@@ -137,9 +138,9 @@ impl LogCopy {
             self.copy_beside(&log.reader, active, end)?;
         }
         let moves = moves(&*self.disk, log.dir()) + 1;
-        let unreplicated = log.reader.view.read().transactions.unreplicated();
-        let producers = log.reader.producers.lock().to_snapshot(&unreplicated);
-        self.write(&name::file(end, name::SNAPSHOT), &producers)?;
+        if let Some(producers) = log.reader.snapshot(&Undo::new()) {
+            self.write(&name::file(end, name::SNAPSHOT), &producers)?;
+        }
         self.write(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.write(name::MOVES, moves.to_string().as_bytes())?;
         if let Some(point) = log.reader.restore_point() {
@@ -154,22 +155,17 @@ impl LogCopy {
                 self.write(snapshot::FILE_NAME, &ids)?;
             }
         }
-        for file in [&*log.reader.tombstone_horizon, &log.compacted_end] {
+        for file in [&*log.reader.tombstone_horizon, &log.reader.compacted_end, &*log.reader.last_gap] {
             if file.get() > Offset::ZERO {
                 self.write(file.name, file.get().to_string().as_bytes())?;
             }
-        }
-        let last_gap_end = crate::gaps::last_gap_end(&**log.disk(), log.dir())?;
-        if last_gap_end > Offset::ZERO {
-            self.write(name::LAST_GAP, last_gap_end.to_string().as_bytes())?;
         }
         let holes = log.reader.view.read().holes_file().to_text();
         if !holes.is_empty() {
             self.write(name::HOLES, holes.as_bytes())?;
         }
-        let (log_start, local_start) = (log.reader.log_start(), log.reader.local_start());
-        if log_start < local_start {
-            self.write(name::REMOTE_START, log_start.to_string().as_bytes())?;
+        if log.reader.view.read().remote.has_start_file {
+            self.write(name::REMOTE_START, log.reader.log_start().to_string().as_bytes())?;
         } else {
             remove_auxiliary(&*self.disk, &self.dir.join(name::REMOTE_START))?;
         }

@@ -1,11 +1,13 @@
 //! Which offsets each leader epoch wrote (KIP-101), and the file that remembers it.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::Path;
 
 use stream_types::{LeaderEpoch, Offset};
 
 use crate::checkpoint;
+use crate::derive::UnconfirmedEpoch;
 use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::name;
@@ -73,6 +75,16 @@ impl Epochs {
         text
     }
 
+    /// The same without a last epoch that may be damage: in the file, it would attest itself at the next start.
+    pub(crate) fn to_text_without(&self, unconfirmed: Option<UnconfirmedEpoch>) -> String {
+        match self.0.split_last() {
+            Some((last, earlier)) if unconfirmed.is_some_and(|it| it.claimed == *last) => {
+                Epochs(earlier.to_vec()).to_text()
+            }
+            _ => self.to_text(),
+        }
+    }
+
     /// Notes that `epoch` wrote at `offset`; whether that was news. Entries that a new epoch
     /// contradicts are dropped, as after an unclean election.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, offset: Offset) -> bool {
@@ -84,12 +96,6 @@ impl Epochs {
         }
         self.0.push(EpochStart { epoch, start_offset: offset });
         true
-    }
-
-    /// As [`Epochs::assign`], and drops the later epochs that contradict it.
-    pub(crate) fn assign_over(&mut self, epoch: LeaderEpoch, offset: Offset) {
-        self.0.retain(|entry| entry.epoch <= epoch || epoch.0 < 0);
-        self.assign(epoch, offset);
     }
 
     /// Notes that `epoch` wrote `offset`, in the middle of the log too.
@@ -106,6 +112,28 @@ impl Epochs {
                 entry.epoch == epoch || entry.start_offset > offset
             }
         });
+    }
+
+    /// Takes the epochs of `offsets` from `found`, for a log that has the offsets `log`. Whether anything changes.
+    pub(crate) fn replace(&mut self, offsets: Range<Offset>, found: &Epochs, log: Range<Offset>) -> bool {
+        let before = self.clone();
+        let mut later = self.clone();
+        later.truncate_start(offsets.end);
+
+        self.truncate_end(offsets.start);
+        if let Some(first) = found.0.first() {
+            self.0.retain(|entry| entry.epoch <= first.epoch);
+        }
+        for entry in &found.0 {
+            self.assign(entry.epoch, entry.start_offset);
+        }
+
+        // An epoch that seemed to begin within the offsets begins behind them, unless the log ends there.
+        for entry in later.0.iter().filter(|entry| entry.start_offset < log.end || before.0.contains(entry)) {
+            self.assign(entry.epoch, entry.start_offset);
+        }
+        self.truncate_start(log.start);
+        *self != before
     }
 
     /// Drops entries that other evidence contradicts.

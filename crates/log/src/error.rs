@@ -213,6 +213,12 @@ pub enum AppendError {
         /// Those that are known to have been used.
         offsets: std::ops::Range<Offset>,
     },
+    /// The producer may have written in offsets whose sequences are unknown. It waits a few seconds for a repair.
+    #[error("the producers of offsets {} to {} are not known yet; retry", offsets.start, offsets.end.plus(-1))]
+    SequencesUnknown {
+        /// See [`crate::Unknown::sequences`].
+        offsets: std::ops::Range<Offset>,
+    },
     /// The batch does not follow the producer's last one (KIP-98).
     #[error("producer {producer_id} epoch {producer_epoch}: sequence {found}, expected {expected}")]
     OutOfOrderSequence {

@@ -7,7 +7,6 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use stream_codec::batch::BatchHeader;
 use stream_codec::batch::crc32c;
 use stream_types::{LeaderEpoch, Offset};
 
@@ -33,7 +32,7 @@ pub struct Extent {
     /// Gaps between segments up to here were there when the log got its first extent.
     pub(crate) gaps_end: Offset,
     pub(crate) tombstone_horizon: Offset,
-    /// The log starts before its first segment.
+    /// The log starts before its first segment, or will once the announced segments are deleted.
     pub(crate) has_remote_part: bool,
     pub(crate) segments_crc: u32,
     pub(crate) epochs_crc: u32,
@@ -54,11 +53,6 @@ pub(crate) struct Continuity {
 }
 
 impl Extent {
-    /// Whether the log had no such epoch at this batch's offsets.
-    pub(crate) fn contradicts_epoch(&self, header: &BatchHeader) -> bool {
-        header.last_offset() < self.end && header.partition_leader_epoch > self.last_epoch
-    }
-
     /// That of a log that was created after the last checkpoint.
     pub const NEW: Extent = Extent {
         start: Offset::ZERO,
@@ -73,6 +67,11 @@ impl Extent {
         epochs_crc: 0,
         aborted_crc: 0,
     };
+
+    /// Everything below was synced. A checkpoint's recovery point must not be lower, or a lost tail would go unnoticed.
+    pub fn end(&self) -> Offset {
+        self.end
+    }
 
     /// Reads what `Display` has written.
     pub fn parse<'a>(mut words: impl Iterator<Item = &'a str>) -> Option<Extent> {
@@ -112,6 +111,18 @@ impl Extent {
         crc32c(&encode(aborted.get(self.start.min(self.end)..self.end)))
     }
 
+    /// The aborts of a log with holes are confirmed only while its segments are the same: a repair adds to them.
+    pub(crate) fn confirms_aborted(&self, aborted: &AbortedIndex, segments: &[Arc<Segment>]) -> bool {
+        let had_same_holes = self.crc_of_segments(segments) ^ self.segments_crc == 1;
+        self.crc_of_aborted(aborted) ^ self.aborted_crc == u32::from(had_same_holes)
+    }
+
+    /// Whether the closed segments are the recorded ones, and no repair has split the last.
+    pub(crate) fn has_same_segments(&self, segments: &[Arc<Segment>]) -> bool {
+        let is_split = segments.iter().any(|it| self.last_segment < it.base_offset && it.base_offset < self.end);
+        self.crc_of_segments(segments) ^ self.segments_crc <= 1 && !is_split
+    }
+
     /// The offsets before the first segment that the log should have.
     pub(crate) fn missing_before(&self, first_segment: Offset, log_start: Offset) -> Option<Range<Offset>> {
         let start = self.start.max(log_start);
@@ -132,6 +143,11 @@ impl fmt::Display for Extent {
 impl LogReader {
     /// What belongs into the next checkpoint.
     pub fn extent(&self) -> Extent {
+        self.extent_from(Offset::ZERO)
+    }
+
+    /// The same for a checkpoint with a `log_start` that the log is about to get.
+    pub fn extent_from(&self, log_start: Offset) -> Extent {
         let view = self.view.read();
         let end = view.synced;
         // A log that is being emptied has no segment for a moment.
@@ -139,21 +155,25 @@ impl LogReader {
             return Extent { start: view.continuity.expiring_end, ..Extent::NEW };
         };
         let (first, missing) = (view.segments[0].base_offset, view.missing().next());
+        let expiring_end = view.continuity.expiring_end;
+        let is_going_remote = expiring_end > view.log_start && view.has_remote_records();
         let mut extent = Extent {
-            start: missing.map_or(first, |missing| missing.start.min(first)).max(view.continuity.expiring_end),
+            start: missing.map_or(first, |missing| missing.start.min(first)).max(expiring_end),
             end,
             last_segment: last.base_offset,
             last_segment_bytes: (end == view.end.offset).then_some(view.end.position),
             last_epoch: view.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE),
             gaps_end: view.continuity.gaps_end,
             tombstone_horizon: self.tombstone_horizon.get(),
-            has_remote_part: view.has_remote_part() && end >= first,
+            has_remote_part: (view.has_remote_part() || is_going_remote) && end >= first,
             ..Extent::NEW
         };
         // The next start has to find the missing offsets again.
         extent.segments_crc = extent.crc_of_segments(&view.segments) ^ u32::from(missing.is_some());
-        extent.epochs_crc = extent.crc_of_epochs(&view.epochs, view.log_start);
-        extent.aborted_crc = extent.crc_of_aborted(&view.transactions.aborted);
+        // And it must not take the epochs for complete, whatever becomes of `hanzo-holes`.
+        let lacks_epochs = view.unknown.wants_tiered_state || view.holes().any(|hole| hole.lacks_epochs);
+        extent.epochs_crc = extent.crc_of_epochs(&view.epochs, view.log_start.max(log_start)) ^ u32::from(lacks_epochs);
+        extent.aborted_crc = extent.crc_of_aborted(&view.transactions.aborted) ^ u32::from(missing.is_some());
         extent
     }
 

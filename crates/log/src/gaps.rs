@@ -1,11 +1,14 @@
-//! Which offset gaps between segments are left by compaction, and which mean that a segment has lost its unsynced tail.
+//! Which offset gaps are legal. Any other is a lost segment, a lost unsynced tail or a damaged base offset.
 //!
-//! The segments that this broker writes begin where the previous one ends, on followers and after compaction too. Apache Kafka's
-//! cleaner drops the last batches of a segment, and its recovery point checkpoint may be a minute old. It syncs what it has cleaned, so
-//! a gap is harmless below the cleaner checkpoint, and below the files of a cleaning that was killed before it wrote that checkpoint.
+//! **Between segments.** The segments that this broker writes begin where the previous one ends, on followers and after
+//! compaction too. Apache Kafka's cleaner drops the last batches of a segment, and its recovery point checkpoint may be
+//! a minute old. It syncs what it has cleaned, so a gap is harmless below the cleaner checkpoint, and below the files
+//! of a cleaning that was killed before it wrote that checkpoint.
 //!
-//! Within a segment, a gap before the log's last batch looks like a damaged base offset, which no checksum covers. A mirror, a restore
-//! and their followers copy such gaps, so an uncompacted log records them first.
+//! **Within a segment** a gap looks like a damaged base offset, which no checksum covers. So `hanzo-last-gap` says up
+//! to which offset a batch may follow one, before the gap is written. A mirror, a restore and their followers record
+//! each gap that they copy. A compacted log records once that it may have gaps anywhere, whatever its policy is later.
+//! 0.8.0 did not, so the policy and the cleaner checkpoint count too.
 
 use std::path::Path;
 
@@ -17,7 +20,11 @@ use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::{Log, Recovery};
 use crate::name;
-use crate::offset_file::{self, OffsetFile};
+use crate::offset_file::OffsetFile;
+use crate::reader::{LogReader, View};
+
+/// The last gap of a log that is or was compacted.
+pub(crate) const ANYWHERE: Offset = name::OFFSET_MAX;
 
 /// Stores how far an interrupted cleaning had come. Recovery is about to remove the files that prove it, and may have to run again.
 /// Returns the offset up to which gaps are harmless.
@@ -28,7 +35,8 @@ pub(crate) fn compacted_end(
     recovery: Recovery,
     stored: &OffsetFile,
 ) -> Result<Offset, LogError> {
-    let cleaned = cleaned_end(names);
+    // A log with an extent was last written by this broker, whose compactions leave no gap.
+    let cleaned = if recovery.extent.is_some() { Offset::ZERO } else { cleaned_end(names) };
     if cleaned > recovery.recovery_point.max(recovery.first_dirty) {
         match HeldDir::open(disk, &dir.into()).and_then(|dir| stored.raise_to(&dir, cleaned)) {
             Err(error) if !error.is_no_space() => return Err(error.into()),
@@ -50,34 +58,57 @@ fn cleaned_end(names: &[String]) -> Offset {
     logs(name::CLEANED).chain(after_replaced).max().unwrap_or(Offset::ZERO)
 }
 
-/// Up to this base offset, a batch of the log in `dir` may follow a gap. A damaged file vouches for none.
+/// What `hanzo-last-gap` says. That a damaged file is there is evidence enough to keep the batches.
 pub(crate) fn last_gap_end(disk: &dyn Disk, dir: &Path) -> Result<Offset, LogError> {
     let file = OffsetFile::new(name::LAST_GAP);
     match file.load(disk, dir) {
-        Err(error) if !error.is_damage() => Err(error),
-        _ => Ok(file.get()),
+        Ok(()) => Ok(file.get()),
+        Err(error) if error.is_damage() => Ok(ANYWHERE),
+        Err(error) => Err(error),
+    }
+}
+
+impl LogReader {
+    /// A batch that begins at or below this offset may follow a gap in its segment.
+    pub(crate) fn gap_limit(&self, view: &View) -> Offset {
+        view.unrecorded_gaps_end.max(self.last_gap.get())
+    }
+
+    /// Whether the offsets behind `end`, where the batches of `segment` end, are accounted for up to the next segment.
+    pub(crate) fn is_accounted_for(&self, segment: Offset, end: Offset) -> bool {
+        let view = self.view.read();
+        let Some(next) = view.segments.iter().map(|it| it.base_offset).find(|base| *base > segment) else {
+            return true;
+        };
+
+        let legal_end = view.continuity.gaps_end.max(self.compacted_end.get());
+        let end = end.max(view.log_start);
+        let is_its_hole = |hole: &std::ops::Range<Offset>| (hole.start.max(view.log_start), hole.end) == (end, next);
+        match view.missing().find(|hole| segment < hole.end && hole.start < next) {
+            Some(hole) => is_its_hole(hole),
+            None => next <= end.max(legal_end),
+        }
     }
 }
 
 impl Log {
     /// Records the last gap before a batch of `group`, durably. Call it before the group is written.
     pub(crate) fn record_last_gap(&self, group: &Group) -> Result<(), DiskError> {
-        // Recovery expects gaps there, and each would cost two fsyncs.
-        if self.config.compact {
-            return Ok(());
-        }
-
         let mut previous_end = self.log_end();
-        let mut gap_end = None;
+        let mut gap_end = Offset::ZERO;
         for placed in &group.batches {
             if placed.header.base_offset > previous_end {
-                gap_end = Some(placed.header.base_offset);
+                gap_end = placed.header.base_offset;
             }
             previous_end = placed.header.next_offset();
         }
+        if gap_end <= self.reader.last_gap.get() {
+            return Ok(());
+        }
 
-        let Some(gap_end) = gap_end else { return Ok(()) };
-        HeldDir::open(&**self.disk(), self.dir())?.replace(name::LAST_GAP, &offset_file::content(gap_end))
+        // Each record costs two fsyncs.
+        let gap_end = if self.config.compact { ANYWHERE } else { gap_end };
+        self.reader.last_gap.raise_to(&HeldDir::open(&**self.disk(), self.dir())?, gap_end)
     }
 
     /// Lets the next segment begin at `base_offset`, beyond the log's end: a gap of more than 31 bits fits into no segment.
@@ -89,6 +120,6 @@ impl Log {
         for segment in unsynced {
             segment.sync().context("sync", &segment.log_path())?;
         }
-        self.compacted_end.raise_to(&HeldDir::open(&**self.disk(), self.dir())?, base_offset)
+        self.reader.compacted_end.raise_to(&HeldDir::open(&**self.disk(), self.dir())?, base_offset)
     }
 }

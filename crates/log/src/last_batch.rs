@@ -12,8 +12,8 @@ use stream_types::{LeaderEpoch, Offset};
 use crate::disk::Disk;
 use crate::error::{Context, DiskError, ReadError};
 use crate::name;
+use crate::placed::{IntactBatch, IntactBatches};
 use crate::reader::{LogReader, ReadBound};
-use crate::repair::IntactBatches;
 use crate::segment::Segment;
 
 /// The last intact batch of a log that may have been committed.
@@ -98,7 +98,7 @@ fn last_intact(segment: &Segment, end: Offset) -> std::io::Result<Option<BatchHe
         crate::damage::SegmentFile { file: segment.file()?, base_offset: segment.base_offset, size: segment.size() };
     for position in [segment.indexed_position(end.plus(-1), segment.size())?, 0] {
         let (mut batches, mut last) = (IntactBatches::from(&file, position), None);
-        while let Some((_, header)) = batches.next()? {
+        while let Some(IntactBatch { header, .. }) = batches.next()? {
             last = Some(header).filter(|header| header.base_offset < end).or(last);
         }
         if last.is_some() || position == 0 {

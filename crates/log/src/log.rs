@@ -14,17 +14,19 @@ use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::config::LogConfig;
 use crate::dedup::Dedup;
+use crate::derive::{ProducerHold, UnconfirmedEpoch, UnknownState};
 use crate::dir_health::DirHealth;
 use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
 use crate::extent::{Continuity, Extent};
+use crate::gaps;
 use crate::journal::Journal;
 use crate::memory::MemoryBudget;
 use crate::name;
 use crate::offset_file::OffsetFile;
-use crate::open::{Cut, Recovered, UnconfirmedEpoch};
+use crate::open::{Cut, Recovered};
 use crate::partition_metadata;
 use crate::producer::Producers;
 use crate::reader::{LogReader, Mark, Place, View};
@@ -64,14 +66,9 @@ pub struct Log {
     pub(crate) rebuilt: Vec<PathBuf>,
     /// See [`Log::reject_unissued_epoch`].
     pub(crate) unconfirmed_epoch: Option<UnconfirmedEpoch>,
-    /// See [`Log::lacks_tiered_producers`].
-    pub(crate) lacks_tiered_producers: bool,
+    pub(crate) producer_hold: ProducerHold,
     /// Not reported yet.
     pub(crate) set_aside: Vec<SetAside>,
-    /// See `gaps.rs`.
-    pub(crate) compacted_end: OffsetFile,
-    /// See `mirror.rs`.
-    pub(crate) promotion_offset: Option<Offset>,
     /// The journal of the log directory, and this log's partition number.
     pub(crate) journal: Option<(Arc<Journal>, PartitionIndex)>,
     pub(crate) dedup: Option<Box<Dedup>>,
@@ -148,7 +145,6 @@ pub(crate) struct Parts {
     /// Everything below is durable.
     pub(crate) synced: Offset,
     pub(crate) epochs: Epochs,
-    pub(crate) producers: Producers,
     pub(crate) transactions: Transactions,
     pub(crate) recovered: Recovered,
 }
@@ -201,7 +197,6 @@ impl Log {
                 log_end: log_start,
                 synced: log_start,
                 epochs: Epochs::default(),
-                producers: Producers::default(),
                 transactions: Transactions::default(),
                 recovered: Recovered::default(),
             },
@@ -215,15 +210,12 @@ impl Log {
     pub(crate) fn from_parts(parts: Parts, config: LogConfig, now: WallMillis) -> Log {
         let active = parts.segments.last().map(Arc::clone).expect("a log has at least one segment");
         let end = Place { offset: parts.log_end, segment: active.base_offset, position: active.size() };
-        let mut transactions = parts.transactions;
-        transactions.set_open(parts.producers.open_state());
-        transactions.advance_high_watermark(parts.log_start);
         let view = View {
             log_start: parts.log_start,
             segments: parts.segments,
             end,
             high_watermark: Mark::Offset(parts.log_start),
-            transactions,
+            transactions: parts.transactions,
             synced: parts.synced,
             generation: 0,
             compactions: 0,
@@ -232,6 +224,9 @@ impl Log {
             epochs: parts.epochs,
             remote: RemoteTier::default(),
             continuity: Continuity::default(),
+            unknown: UnknownState::default(),
+            unrecorded_gaps_end: if config.compact { gaps::ANYWHERE } else { Offset::ZERO },
+            promotion_offset: None,
             offline: None,
             is_deleted: false,
             dir: Arc::clone(&parts.dir),
@@ -246,7 +241,9 @@ impl Log {
             view: RwLock::new(view),
             empty_offsets: EmptyOffsets::default(),
             tombstone_horizon: Arc::new(OffsetFile::new(name::TOMBSTONE_HORIZON)),
-            producers: Mutex::new(parts.producers),
+            compacted_end: OffsetFile::new(name::COMPACTED_END),
+            last_gap: Arc::new(OffsetFile::new(name::LAST_GAP)),
+            producers: Mutex::new(Producers::default()),
             restore: Mutex::default(),
             hints: Mutex::new(VecDeque::new()),
             suspects: Mutex::default(),
@@ -270,13 +267,11 @@ impl Log {
             cut: None,
             rebuilt: Vec::new(),
             unconfirmed_epoch: None,
-            lacks_tiered_producers: false,
+            producer_hold: ProducerHold::Released,
             set_aside: Vec::new(),
-            compacted_end: OffsetFile::new(name::COMPACTED_END),
             journal: None,
             dedup: None,
             unsynced_samples: None,
-            promotion_offset: None,
         }
     }
 
@@ -309,6 +304,9 @@ impl Log {
     pub fn set_config(&mut self, config: LogConfig) {
         if config.tail_cache_bytes_max != self.config.tail_cache_bytes_max {
             self.reader.view.write().tail.set_limits(config.tail_cache_bytes_max, None);
+        }
+        if config.compact {
+            self.reader.view.write().unrecorded_gaps_end = gaps::ANYWHERE;
         }
         self.reader.checkpoint.lock().configure(&config);
         self.config = config;

@@ -31,12 +31,13 @@ impl Log {
 
     /// Sets the promotion offset. Call it before a batch at that offset is appended.
     pub fn set_promotion_offset(&mut self, offset: Option<Offset>) {
-        self.promotion_offset = offset;
+        self.reader.view.write().promotion_offset = offset;
         self.expect_promotion();
     }
 
     pub(crate) fn expect_promotion(&self) {
+        let promotion_offset = self.reader.view.read().promotion_offset;
         let end = self.log_end();
-        self.reader.producers.lock().expect_promotion(self.promotion_offset, end);
+        self.reader.producers.lock().expect_promotion(promotion_offset, end);
     }
 }

@@ -10,6 +10,8 @@ pub(crate) const LOG: &str = ".log";
 pub(crate) const INDEX: &str = ".index";
 pub(crate) const TIME_INDEX: &str = ".timeindex";
 pub(crate) const TXN_INDEX: &str = ".txnindex";
+/// What a replacement of that file leaves if it does not finish.
+pub(crate) const UNFINISHED_TXN_INDEX: &str = ".txnindex.tmp";
 pub(crate) const SNAPSHOT: &str = ".snapshot";
 /// Marks where the log ended when it was restored from a backup.
 pub(crate) const RESTORED: &str = ".restored";

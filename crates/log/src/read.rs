@@ -444,21 +444,14 @@ fn read_limit(view: &View, offset: Offset, bound: ReadBound) -> Result<Mark, Rea
     }
 
     // A later hole may have held an abort marker. Stop before that transaction, or its records would pass for committed ones.
-    let mut limiting_hole = None;
-    for hole in view.holes() {
-        if hole.offsets.start > offset
-            && let Some(undecided) = hole.undecided_from
-            && undecided < limit.offset()
-        {
-            limit = Mark::Offset(undecided);
-            limiting_hole = Some(hole);
+    for unknown in view.unknown_outcomes().filter(|unknown| offset < unknown.end) {
+        if unknown.start <= offset && offset < limit.offset() {
+            let hole = view.missing().find(|hole| hole.end >= unknown.end);
+            return Err(ReadError::Missing { offsets: hole.unwrap_or(unknown).clone() });
         }
-    }
-
-    if let Some(hole) = limiting_hole
-        && offset >= limit.offset()
-    {
-        return Err(ReadError::Missing { offsets: hole.offsets.clone() });
+        if unknown.start < limit.offset() {
+            limit = Mark::Offset(unknown.start);
+        }
     }
     Ok(limit)
 }

@@ -16,6 +16,7 @@ use stream_codec::batch::BatchHeader;
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Uuid};
 
 use crate::dedup::Published;
+use crate::derive::UnknownState;
 use crate::dir_health::DirHealth;
 use crate::disk::Disk;
 use crate::empty_offsets::EmptyOffsets;
@@ -81,6 +82,11 @@ pub(crate) struct View {
     pub(crate) epochs: Epochs,
     pub(crate) remote: RemoteTier,
     pub(crate) continuity: Continuity,
+    pub(crate) unknown: UnknownState,
+    /// Up to here the log may have gaps that `hanzo-last-gap` does not record: see `gaps.rs`.
+    pub(crate) unrecorded_gaps_end: Offset,
+    /// See `mirror.rs`.
+    pub(crate) promotion_offset: Option<Offset>,
     pub(crate) offline: Option<String>,
     /// The topic was deleted: segments are still listed, but their files can no longer be opened.
     pub(crate) is_deleted: bool,
@@ -151,6 +157,9 @@ pub struct LogReader {
     pub(crate) empty_offsets: EmptyOffsets,
     /// See `compact/horizon.rs`.
     pub(crate) tombstone_horizon: Arc<OffsetFile>,
+    /// See `gaps.rs`, for both.
+    pub(crate) compacted_end: OffsetFile,
+    pub(crate) last_gap: Arc<OffsetFile>,
     /// Changed by the writer only, for as long as a batch is compared.
     pub(crate) producers: Mutex<Producers>,
     /// Changed by the writer only.

@@ -132,7 +132,7 @@ impl Log {
         if !planted::is("closed-segments-are-not-synced") {
             self.dirty.files.extend(finished);
         }
-        self.dirty.files.push(snapshot);
+        self.dirty.files.extend(snapshot);
         self.dirty.name_changed();
         self.dirty.active = false;
         self.is_changed = true;
@@ -175,21 +175,13 @@ impl Log {
         save_index(&**self.disk(), &segment.path(name::TXN_INDEX), &entries)
     }
 
-    /// Writes the producers' state before `offset`.
-    pub(crate) fn write_snapshot(&self, offset: Offset, undo: &Undo) -> Result<Arc<dyn DiskFile>, DiskError> {
+    /// Writes the producers' state before `offset`, unless some of it is unknown.
+    pub(crate) fn write_snapshot(&self, offset: Offset, undo: &Undo) -> Result<Option<Arc<dyn DiskFile>>, DiskError> {
+        let Some(content) = self.reader.snapshot(undo) else { return Ok(None) };
+
         let path = name::path(self.dir(), offset, name::SNAPSHOT);
-        let unreplicated = self.reader.view.read().transactions.unreplicated();
-        let content = if undo.is_empty() {
-            self.reader.producers.lock().to_snapshot(&unreplicated)
-        } else {
-            let mut producers = self.reader.producers.lock().clone();
-            for (id, entry) in undo.iter().rev() {
-                producers.restore(*id, *entry);
-            }
-            producers.to_snapshot(&unreplicated)
-        };
         let file = self.disk().create(&path).context("create", &path)?;
         file.write_at(&content, 0).context("write", &path)?;
-        Ok(file)
+        Ok(Some(file))
     }
 }

@@ -103,6 +103,7 @@ impl ScrubRange {
             false => 0,
         };
         let mut scanner = Scanner::new(Arc::clone(&file), paced, size, 0);
+        let mut jump = None;
         loop {
             let position = scanner.position();
             if position - paced >= STEP_BYTES || position == size {
@@ -113,7 +114,7 @@ impl ScrubRange {
             }
             let header = match scanner.step()? {
                 Step::Batch(header) => header,
-                Step::End => return Ok(Ok(())),
+                Step::End => return Ok(check_end(reader, segment, *offset, jump, position)),
                 Step::Bad(error) => return Ok(Err(RangeError::Corrupt(error))),
             };
             if header.size() > PLAUSIBLE_BATCH_BYTES
@@ -131,9 +132,30 @@ impl ScrubRange {
             if let Err(error) = check_epoch(&header, reader.epoch_of(header.last_offset())) {
                 return Ok(Err(error));
             }
+            jump = Some(header.base_offset).filter(|base| *base > *offset);
             next_base = header.next_offset();
             *offset = next_base;
             scanner.skip(&header);
         }
     }
+}
+
+/// Checks that no offset is missing between the segment's batches, which reach to `end`, and the next segment. `jump` is
+/// the base offset of the last batch, if a gap precedes it.
+fn check_end(
+    reader: &LogReader,
+    segment: &Segment,
+    end: Offset,
+    jump: Option<Offset>,
+    position: u64,
+) -> Result<(), RangeError> {
+    // A hole that begins behind a damaged base offset confirms nothing: it was computed from that offset.
+    let is_doubtful = {
+        let view = reader.view.read();
+        jump.is_some_and(|base| base > reader.gap_limit(&view)) && view.missing().any(|hole| hole.start == end)
+    };
+    if is_doubtful || !reader.is_accounted_for(segment.base_offset, end) {
+        return Err(RangeError::WrongOffset { position });
+    }
+    Ok(())
 }

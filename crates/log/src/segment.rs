@@ -237,16 +237,6 @@ impl Segment {
         scan_for(self.scanner_before(offset, end)?, self.base_offset, offset)
     }
 
-    /// Fails unless a batch ends before the next one begins, and by `end_offset`. No checksum covers its base offset.
-    pub(crate) fn validate_offsets(&self, batch: &Located, end_offset: Offset) -> io::Result<()> {
-        let (position, next_offset) = (batch.position, batch.header.next_offset());
-        if next_offset > end_offset {
-            let source = BatchError::Overlap { base_offset: end_offset.0, expected: next_offset.0 };
-            return Err(io::Error::new(io::ErrorKind::InvalidData, DamagedBatch { position, source }));
-        }
-        scan_for(self.scanner(position, self.size())?, self.base_offset, next_offset).map(drop)
-    }
-
     /// The position of a batch that ends at `offset` or before, or 0.
     pub(crate) fn indexed_position(&self, offset: Offset, end: u64) -> io::Result<u64> {
         Ok(self.scanner_before(offset, end)?.position())

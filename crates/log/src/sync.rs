@@ -292,7 +292,7 @@ impl Log {
             work.unsynced_bytes = view.end.position.saturating_sub(first.position);
         }
         if self.dirty.epochs {
-            work.epochs = Some(view.epochs.to_text());
+            work.epochs = Some(view.epochs.to_text_without(self.unconfirmed_epoch));
         }
         drop(view);
 

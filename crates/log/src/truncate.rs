@@ -10,12 +10,14 @@ use std::sync::Arc;
 use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
 use crate::delete::{Cause, Deletion, remove_auxiliary};
+use crate::derive::{Derivation, Listing, Source};
 use crate::error::{Context, DiskError, LogError};
 use crate::extent::Continuity;
+use crate::gaps;
 use crate::log::{Active, Log};
 use crate::name;
-use crate::producer::{self, Replay, Snapshots};
 use crate::reader::{Mark, Place};
+use crate::repair::Hole;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
@@ -98,16 +100,18 @@ impl Log {
                 return Ok(());
             }
             self.stage_settle(&mut files, self.log_end()).map_err(|error| self.storage_failed(error))?;
-            return self.settle(self.log_end(), &mut files, now).map_err(|error| self.fail(error));
+            return self.settle(self.log_end(), None, &mut files).map_err(|error| self.fail(error));
         }
         self.prepare_truncation()?;
-        let boundary =
-            self.boundary(offset).map_err(|error| if error.is_damage() { error } else { self.fail(error) })?;
+        let boundary = self.boundary(offset).map_err(|error| self.fail_unless_damaged(error))?;
         let reason = self.reason_to_keep(&boundary, leader_start, election_epoch);
         let cause = self.cause_of_truncation(reason, leader_start);
         if let Some(start) = self.restart_offset(&boundary, offset) {
             return self.restart_for(cause, start, reason, now, lower_checkpoints);
         }
+
+        // Before anything changes: damage on the way has to be isolated first.
+        let derivation = self.derive_truncated(boundary.end, now).map_err(|error| self.fail_unless_damaged(error))?;
         let deletion = cause.permit(boundary.first_removed..self.log_end(), &dir)?;
         self.stage_settle(&mut files, boundary.end).map_err(|error| self.storage_failed(error))?;
         let begin = |reason| SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, boundary.end)?.reserve();
@@ -124,7 +128,7 @@ impl Log {
         self.forget_synced(boundary.end);
         let result = lower_checkpoints(boundary.end).and_then(|()| {
             let cut = self.cut(deletion, &boundary, &mut writer, now);
-            cut.and_then(|()| self.settle(boundary.end, &mut files, now)).map_err(|error| self.fail(error))
+            cut.and_then(|()| self.settle(boundary.end, Some(derivation), &mut files)).map_err(|error| self.fail(error))
         });
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
@@ -174,6 +178,8 @@ impl Log {
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let deletion = cause.permit(self.first_stored()..self.log_end(), &dir)?;
         let staged = files.stage(&name::file(offset, name::LOG), &[]).and_then(|()| self.stage_settle(files, offset));
+        let holes_file = self.holes_during_restart();
+        let staged = staged.and_then(|()| holes_file.map_or(Ok(()), |text| files.stage(name::HOLES, text.as_bytes())));
         staged.map_err(|error| self.storage_failed(error))?;
         let begin = |reason| {
             SetAsideWriter::new(&*disk, &dir, self.reader.topic_id, reason, self.reader.local_start())?.reserve()
@@ -236,6 +242,8 @@ impl Log {
         let view = self.reader.view.read();
         match boundary.index == 0 && boundary.position == 0 {
             false => None,
+            // A log that started behind a lost beginning would no longer know that it lacks those offsets.
+            true if view.missing().any(|hole| hole.start < boundary.end) => Some(view.log_start.min(offset)),
             true if !view.has_remote_part() => Some(boundary.end.min(offset)),
             // Its producers are not known at any remote offset. Starting there would also hide the records before it.
             true => (offset < boundary.end).then(|| view.log_start.min(offset)),
@@ -266,6 +274,21 @@ impl Log {
         error
     }
 
+    fn fail_unless_damaged(&mut self, error: LogError) -> LogError {
+        if error.is_damage() || error.is_no_space() { error } else { self.fail(error) }
+    }
+
+    /// The state that the log will have when it ends at `end`.
+    pub(crate) fn derive_truncated(&self, end: Offset, now: WallMillis) -> Result<Derivation, LogError> {
+        let source = self.reader.source(now)?;
+        let source = Source {
+            tombstone_horizon: source.tombstone_horizon.min(end),
+            log_start: source.log_start.min(end),
+            ..source
+        };
+        self.reader.derive(source, end)
+    }
+
     fn restart(
         &mut self,
         deletion: Deletion,
@@ -276,6 +299,11 @@ impl Log {
     ) -> Result<(), LogError> {
         if let Some(dedup) = &mut self.dedup {
             dedup.truncate(Offset::ZERO);
+        }
+        let holes_file = self.holes_during_restart();
+        if let Some(text) = &holes_file {
+            files.replace(name::HOLES, text.as_bytes())?;
+            self.remove_oldest_first(deletion, writer)?;
         }
         // The first segment goes last, or a crash could leave a log that looks complete and lacks its beginning.
         self.remove_segments(deletion, 1, writer)?;
@@ -289,14 +317,21 @@ impl Log {
         let lost = self.reader.unacknowledged_losses();
         self.reader.view.write().continuity = Continuity { lost, ..Continuity::default() };
         self.reader.view.write().log_start = offset;
+        if holes_file.is_some() {
+            // An outdated line does no harm once the log start is in the checkpoint.
+            let file = self.reader.view.read().holes_file();
+            let _ = file.save(&**self.disk(), self.dir());
+        }
         self.reader.view.write().transactions.aborted.remove(Offset::ZERO..offset);
-        self.remove_snapshots()?;
-        self.settle(offset, files, now)
+        self.reader.view.write().unknown.stop_awaiting_tier();
+        self.remove_snapshots_after(Offset::NONE)?;
+        let derivation = self.derive_truncated(offset, now)?;
+        self.settle(offset, Some(derivation), files)
     }
 
-    /// The old log's snapshots would bring back transactions whose markers this log skips.
-    pub(crate) fn remove_snapshots(&self) -> Result<(), LogError> {
-        for snapshot in producer::list_snapshots(&**self.disk(), self.dir())? {
+    /// The snapshots of removed batches would bring back transactions whose markers this log never gets.
+    pub(crate) fn remove_snapshots_after(&self, end: Offset) -> Result<(), LogError> {
+        for snapshot in Listing::read(&**self.disk(), self.dir())?.snapshots.into_iter().rev().filter(|it| *it > end) {
             let path = name::path(self.dir(), snapshot, name::SNAPSHOT);
             remove_auxiliary(&**self.disk(), &path)?;
         }
@@ -326,6 +361,49 @@ impl Log {
         Ok(())
     }
 
+    /// A prefix of a compacted log lacks the values that the rest had replaced, and would pass for complete. So such a
+    /// log loses its oldest segments first, and this `hanzo-holes` names what a crash leaves missing.
+    fn holes_during_restart(&self) -> Option<String> {
+        let closed = self.reader.log_start()..self.active.segment.base_offset;
+        if self.reader.last_gap.get() != gaps::ANYWHERE || closed.is_empty() {
+            return None;
+        }
+        let mut file = self.reader.view.read().holes_file();
+        file.insert(Hole::at(closed));
+        Some(file.to_text())
+    }
+
+    /// Removes all closed segments, each durably before the next.
+    fn remove_oldest_first(
+        &mut self,
+        deletion: Deletion,
+        writer: &mut Option<SetAsideWriter<'_>>,
+    ) -> Result<(), LogError> {
+        let closed: Vec<_> = {
+            let mut view = self.reader.view.write();
+            let count = view.segments.len() - 1;
+            view.segments.drain(..count).collect()
+        };
+        for segment in closed {
+            self.remove_segment(deletion, &segment, writer)?;
+            self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
+        }
+        Ok(())
+    }
+
+    fn remove_segment(
+        &self,
+        deletion: Deletion,
+        segment: &Segment,
+        writer: &mut Option<SetAsideWriter<'_>>,
+    ) -> Result<(), LogError> {
+        segment.retire();
+        if let Some(writer) = writer {
+            writer.move_segment(segment.base_offset)?;
+        }
+        Ok(deletion.remove_segment(&**self.disk(), self.dir(), segment.base_offset)?)
+    }
+
     /// Removes segments from the last down to the one at `index`.
     fn remove_segments(
         &mut self,
@@ -343,11 +421,7 @@ impl Log {
                 view.segments.pop()
             };
             let Some(segment) = segment else { break };
-            segment.retire();
-            if let Some(writer) = writer {
-                writer.move_segment(segment.base_offset)?;
-            }
-            deletion.remove_segment(&**self.disk(), self.dir(), segment.base_offset)?;
+            self.remove_segment(deletion, &segment, writer)?;
         }
         self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
         Ok(())
@@ -385,43 +459,32 @@ impl Log {
     /// Stages what [`Log::settle`] writes.
     fn stage_settle(&self, files: &mut StagedFiles<'_>, end: Offset) -> Result<(), DiskError> {
         self.reader.tombstone_horizon.stage(files, end)?;
-        self.compacted_end.stage(files, end)?;
+        self.reader.compacted_end.stage(files, end)?;
         let mut epochs = self.reader.view.read().epochs.clone();
         epochs.truncate_end(end);
         files.stage(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())
     }
 
-    /// Makes all else agree with the log's new end.
-    pub(crate) fn settle(&mut self, end: Offset, files: &mut StagedFiles<'_>, now: WallMillis) -> Result<(), LogError> {
+    /// Makes all else agree with the log's new end. `derivation` is the state there, if batches were removed.
+    pub(crate) fn settle(
+        &mut self,
+        end: Offset,
+        derivation: Option<Derivation>,
+        files: &mut StagedFiles<'_>,
+    ) -> Result<(), LogError> {
         if let Some(dedup) = &mut self.dedup {
             dedup.truncate(end);
         }
         let dir = Arc::clone(self.dir());
         self.remove_swaps()?;
         self.reader.tombstone_horizon.lower_with(files, end)?;
-        self.compacted_end.lower_with(files, end)?;
+        self.reader.compacted_end.lower_with(files, end)?;
         self.reader.empty_offsets.truncate(&**self.disk(), &dir, end)?;
-        let mut snapshots = producer::list_snapshots(&**self.disk(), &dir)?;
-        while let Some(snapshot) = snapshots.pop_if(|snapshot| *snapshot > end) {
-            let path = name::path(&dir, snapshot, name::SNAPSHOT);
-            remove_auxiliary(&**self.disk(), &path)?;
+        self.remove_snapshots_after(end)?;
+        if let Some(derivation) = derivation {
+            self.adopt(derivation);
         }
-        let segments = self.reader.view.read().segments.clone();
-        let tombstone_horizon = self.reader.tombstone_horizon.get();
-        let snapshots = Snapshots {
-            disk: &**self.disk(),
-            dir: &dir,
-            offsets: &snapshots,
-            holes: &self.reader.holes(),
-            tombstone_horizon,
-            promotion_offset: self.promotion_offset,
-        };
-        let Replay { mut producers, transactions, .. } = snapshots.load(&segments, end, now)?;
-        if let Some(last) = self.reader.abandoned_transactions().iter().rfind(|last| last.first_offset < end) {
-            producers.abandon_before(last.first_offset.plus(1));
-        }
-        let open = producers.open_state();
-        *self.reader.producers.lock() = producers;
+
         let epochs = {
             let mut view = self.reader.view.write();
             view.tail.clear();
@@ -436,12 +499,13 @@ impl Log {
             view.generation += u64::from(end < view.high_watermark.offset());
             let high_watermark = view.high_watermark.offset().clamp(view.local_start(), end);
             view.high_watermark = Mark::Offset(high_watermark);
-            view.transactions.truncate(end, transactions, open);
+            view.transactions.aborted.remove(end..name::OFFSET_MAX);
             view.transactions.advance_high_watermark(high_watermark);
             view.epochs.truncate_end(end);
             view.epochs.to_text()
         };
         self.reader.forget_hints();
+        self.update_unknown_outcomes();
         files.replace(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.is_changed = true;
         // Segments that were closed before the cut may still have to be synced.

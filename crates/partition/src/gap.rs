@@ -127,7 +127,8 @@ impl Gaps {
                 AppendError::NoSpace(_)
                 | AppendError::Offline { .. }
                 | AppendError::Damaged { .. }
-                | AppendError::LostTail { .. },
+                | AppendError::LostTail { .. }
+                | AppendError::SequencesUnknown { .. },
             ) => ErrorCode::KafkaStorageError,
             Refusal::NotOpen
             | Refusal::NotLeader

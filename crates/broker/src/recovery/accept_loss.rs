@@ -17,7 +17,9 @@ use stream_types::panics::Scope;
 use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex};
 
 use super::repair::recover;
-use super::{LossCause, advance, end_restore, has_lost_disk, report_replica, tiered_loss, undeleted, verdict};
+use super::{
+    LossCause, advance, end_restore, has_lost_disk, report_replica, tiered_loss, tiered_state, undeleted, verdict,
+};
 use crate::broker::Broker;
 use crate::net::Session;
 use crate::security::audit::{AuditedChange, ChangeError};
@@ -165,6 +167,10 @@ impl Broker {
             return Ok(());
         }
         report.obstacles = search.obstacles();
+        let gives_up_state = request.force || request.truncates;
+        report
+            .notes
+            .extend(Box::pin(tiered_state::accept_loss(self, partition, gives_up_state, request.dry_run)).await?);
         if partition.is_mirror() && partition.is_damaged() {
             report.obstacles.push(format!(
                 "the mirror's source may have the records: 'hanzo-stream mirror start {}' copies the topic again",

@@ -20,7 +20,7 @@ mod report_replica;
 mod staged_copy;
 mod start;
 pub(crate) mod tiered_loss;
-mod tiered_producers;
+mod tiered_state;
 
 use std::ops::Range;
 use std::sync::Arc;

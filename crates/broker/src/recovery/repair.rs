@@ -4,12 +4,13 @@
 //! 2. The damaged ranges are fetched from any copy (`fill_holes.rs`).
 //! 3. If none has the log's beginning, the leader's log start passes it. Other holes wait for the operator (`accept_loss.rs`).
 //! 4. A log that no range can repair is replaced by a staged copy of its leader's, in the steps of [`Repair`].
+//!
+//! A tiered log that lacks the state of its tiered records gets that from the store (`tiered_state.rs`).
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::select;
 use stream_log::LogError;
 use stream_metadata::controller::ReplicaReport;
 use stream_metadata::features::is_recovery_enabled;
@@ -20,8 +21,7 @@ use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
 use super::staged_copy::{StagedCopy, StagingError};
-use super::start::end_of_wait;
-use super::{LossCause, compare_backup, end_restore, has_lost_disk, report_replica, tiered_producers, verdict};
+use super::{LossCause, compare_backup, end_restore, has_lost_disk, report_replica, tiered_state, verdict};
 use crate::broker::Broker;
 use crate::features::store::restore_log::RestoreError;
 use crate::replication::{leader_logs, log_ranges};
@@ -63,6 +63,7 @@ pub(crate) async fn watch(broker: Arc<Broker>) {
 fn has_work(broker: &Broker, partition: &Partition) -> bool {
     partition.is_damaged()
         || partition.phase() != Phase::Serving
+        || partition.lacks_tiered_state()
         || partition.due_loss().is_some()
         || super::assigned(broker, partition).is_some_and(|assigned| assigned.only_survivor() == Some(broker.node_id()))
 }
@@ -78,7 +79,6 @@ fn start(broker: &Arc<Broker>, partition: Arc<Partition>) -> oneshot::Sender<()>
         first_lost: None,
         condition: LogCondition::Unverified,
         has_logged_divergence: false,
-        was_unopened: false,
     };
     broker.spawn("log repair", async move {
         Box::pin(repairer.run()).await;
@@ -140,8 +140,6 @@ struct Repairer {
     first_lost: Option<Offset>,
     condition: LogCondition,
     has_logged_divergence: bool,
-    /// The log did not open at the broker's start, which therefore has not restored its tiered producers.
-    was_unopened: bool,
 }
 
 impl Repairer {
@@ -183,6 +181,17 @@ impl Repairer {
             search = Box::pin(self.repair(assigned)).await;
         } else {
             self.stop_copy();
+        }
+        if partition.lacks_tiered_state() {
+            let _turn = partition.turn_to_repair().await;
+            if let Err(obstacle) = Box::pin(tiered_state::restore(&broker, &partition)).await {
+                // Only a repair that has changed something is retried at once.
+                if !partition.is_damaged() {
+                    search = Search::ended_by(Observation::Obstacle(obstacle.to_string()));
+                } else {
+                    search.note(Observation::Obstacle(obstacle.to_string()));
+                }
+            }
         }
         match partition.phase() {
             Phase::Diverged { offset, leader_epoch } if leader_epoch == assigned.leader_epoch => {
@@ -314,14 +323,7 @@ impl Repairer {
             return Search::ended_by(Observation::Changed);
         }
         if partition.reader().is_none() {
-            self.was_unopened = true;
             return self.open_with_holes().await;
-        }
-
-        // Before the holes are filled: that writes snapshots, which would hide the lack from the next start.
-        if std::mem::take(&mut self.was_unopened) {
-            let producers = tiered_producers::start(&self.broker, vec![Arc::clone(&partition)]);
-            select(producers, Box::pin(end_of_wait(&self.broker))).await;
         }
 
         let mut search = recover(&self.broker, &partition).await;

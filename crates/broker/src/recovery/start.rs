@@ -8,8 +8,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::select;
 use stream_remote::backup::{Comparison, Contents};
 use stream_replica::Phase;
 use stream_store::backup::Backups;
@@ -19,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::compare_backup::{compare, rollback, set_overlap_aside};
-use super::{advance, has_lost_disk, tiered_producers};
+use super::{advance, has_lost_disk};
 use crate::broker::Broker;
 use crate::features::store::backup::is_only_backed_up;
 use crate::storage::partitions::{Partition, blocking};
@@ -33,8 +31,6 @@ const COMPARISON: &str = "the unreplicated partitions";
 
 /// Returns when clients may connect. No backup begins while `first_backup` lives.
 pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'static) {
-    let deadline = end_of_wait(broker).boxed().shared();
-    let producers = tiered_producers::start(broker, broker.partitions.all());
     let (image, partitions) = (broker.image(), broker.partitions.all());
     let held: Vec<_> = partitions.iter().filter(|it| it.phase() == Phase::AwaitsBackup).cloned().collect();
     let sole: Vec<_> = partitions.into_iter().filter(|it| is_only_backed_up(broker, &image, it)).collect();
@@ -49,15 +45,14 @@ pub(crate) async fn start(broker: &Arc<Broker>, first_backup: impl Send + 'stati
         let (backups, _released) = tokio::select! {
             biased;
             answer = answered => answer.ok().unzip(),
-            () = deadline.clone() => (None, None),
+            () = end_of_wait(broker) => (None, None),
         };
         release(broker, held, backups).await;
     }
-    select(producers, deadline).await;
 }
 
 /// Ends when the store has been waited for long enough.
-pub(super) async fn end_of_wait(broker: &Broker) {
+async fn end_of_wait(broker: &Broker) {
     match &broker.store.client {
         Some(store) => drop(timeout(WAIT_MAX, store.silence(SILENCE_MAX)).await),
         None => tokio::time::sleep(SILENCE_MAX).await,

@@ -111,6 +111,7 @@ async fn ask_replicas(client: &Client, request: &AcceptLoss) -> Result<LossRepor
     for follower in partition.replicas.iter().filter(|id| **id != leader && !partition.offline.contains(id)) {
         let Ok(of_follower) = client.accept_loss(*follower, &follower_request).await else { continue };
         report.beginnings.extend(of_follower.beginnings);
+        report.notes.extend(of_follower.notes);
         if !of_follower.is_leader && !of_follower.holes.is_empty() {
             if let Some(reason) = of_follower.refusal {
                 return refuse(reason);

@@ -9,6 +9,7 @@
 //!   that a segment always reaches to the one after it.
 //! - The first batch of a leader epoch stays in the same way. A replica that copies the log learns the epochs from the batches, and as
 //!   leader it needs their exact starts to tell where a follower's log diverges.
+//! - So does the empty batch that stands for an accepted loss, which tells that replica to drop the sequences before it.
 //! - A tombstone stays until `delete.retention.ms` after it was first seen here; the batch remembers when
 //!   that is (KIP-534). Removing it raises the log's tombstone horizon.
 //! - Records without a key go. Records of committed transactions are like all others; those of aborted ones go and supersede nothing.

@@ -7,6 +7,7 @@ use stream_types::{Offset, WallMillis};
 use super::run::CompactionError;
 use super::transactions::Aborted;
 use crate::error::Context;
+use crate::gaps;
 use crate::held_dir::HeldDir;
 use crate::log::Log;
 use crate::offset_file::OffsetFile;
@@ -38,6 +39,8 @@ pub struct CompactionPlan {
     /// Tombstones from here on stay; at most `first_dirty`.
     pub(crate) removal_limit: Offset,
     pub(crate) tombstone_horizon: Arc<OffsetFile>,
+    /// See `gaps.rs`.
+    pub(crate) last_gap: Arc<OffsetFile>,
 }
 
 impl CompactionPlan {
@@ -154,12 +157,18 @@ impl Log {
             delete_retention_ms: self.config.delete_retention_ms,
             removal_limit: first_dirty,
             tombstone_horizon: Arc::clone(&self.reader.tombstone_horizon),
+            last_gap: Arc::clone(&self.reader.last_gap),
             segments,
         })
     }
 
-    /// No compaction has used the records from here on. Its checkpoint can say less, if a stop or a crash came before it.
+    /// No compaction has used the batches from here on. Its checkpoint can say less, if a stop or a crash came before it.
     pub fn compaction_limit(&self) -> Offset {
+        // A marker in the active segment may have decided which records of a closed one went, and a crash may have made
+        // a compacted segment the active one. 0.8.0 did not record that it has compacted, so its logs go by the policy.
+        if self.reader.last_gap.get() == gaps::ANYWHERE {
+            return self.log_end();
+        }
         if self.config.compact { self.active.segment.base_offset } else { Offset::ZERO }
     }
 

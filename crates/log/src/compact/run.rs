@@ -16,6 +16,7 @@ use super::transactions::{Aborted, Progress};
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError};
 use crate::name;
+use crate::producer::is_placeholder;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::transaction::IndexEntry;
@@ -72,6 +73,9 @@ impl CompactionPlan {
         key_bytes_max: usize,
         account: &mut dyn FnMut(usize),
     ) -> Result<Replacement, CompactionError> {
+        // The policy may have changed by the time that a start or a truncation has to know of this.
+        self.last_gap.raise_to(&self.dir, crate::gaps::ANYWHERE)?;
+
         let done = self.try_run(now, key_bytes_max, account);
         if done.is_err() {
             self.remove_leftovers();
@@ -215,7 +219,10 @@ impl CompactionPlan {
                     header.has_producer_id() && self.producers.is_last_batch(header.producer_id, header.last_offset());
                 let begins_epoch = header.partition_leader_epoch > *epoch;
                 *epoch = header.partition_leader_epoch.max(*epoch);
-                let stays_empty = is_last || is_producers_last || begins_epoch;
+                let stays_empty = is_last
+                    || is_producers_last
+                    || begins_epoch
+                    || (header.record_count == 0 && is_placeholder(header));
                 let kept = if header.attributes.is_control() {
                     transactions.filter_marker(self, batch, &filter)?
                 } else if self.aborted.contains(header) {

@@ -23,7 +23,7 @@ impl Opening<'_> {
         let mut stale = self.detached()?;
         stale.extend(self.covered()?);
         let Some(first) = stale.first().copied() else { return Ok(()) };
-        let (disk, dir) = (&**self.disk, self.dir);
+        let (disk, dir) = (&*self.source.disk, &self.source.dir);
         let mut writer = SetAsideWriter::new(disk, dir, self.topic_id, SetAsideReason::Covered, first)?;
         let deletion = Cause::Copied.permit(first..name::OFFSET_MAX, dir)?;
         for base_offset in &stale {
@@ -31,8 +31,7 @@ impl Opening<'_> {
             deletion.remove_segment(disk, dir, *base_offset)?;
         }
         disk.sync_dir(dir).context("sync", dir)?;
-        self.segments.retain(|segment| stale.binary_search(&segment.base_offset).is_err());
-        self.txn_indexes.retain(|base_offset| stale.binary_search(base_offset).is_err());
+        self.source.segments.retain(|segment| stale.binary_search(&segment.base_offset).is_err());
         self.set_aside = writer.finish();
         Ok(())
     }
@@ -42,13 +41,13 @@ impl Opening<'_> {
         let extent = self.recovery.extent;
         let is_recorded = |segments: &[Arc<Segment>]| extent.map(|it| it.crc_of_segments(segments) == it.segments_crc);
         let (start, limit) = extent.map_or((Offset::ZERO, self.compacted_end), |it| (it.start, it.last_segment));
-        if is_recorded(&self.segments) == Some(true) {
+        if is_recorded(&self.source.segments) == Some(true) {
             return Ok(Vec::new());
         }
         let (mut kept, mut covered, mut end) = (Vec::new(), Vec::new(), Offset::ZERO);
-        for (index, segment) in self.segments.iter().enumerate().filter(|(_, it)| it.base_offset >= start) {
+        for (index, segment) in self.source.segments.iter().enumerate().filter(|(_, it)| it.base_offset >= start) {
             // Compaction never touches the active segment.
-            let is_compactable = segment.base_offset < limit && index + 1 < self.segments.len();
+            let is_compactable = segment.base_offset < limit && index + 1 < self.source.segments.len();
             if is_compactable && segment.base_offset < end {
                 covered.push(segment.base_offset);
                 continue;
@@ -65,12 +64,12 @@ impl Opening<'_> {
     /// instead of going to the object store.
     fn detached(&self) -> Result<Vec<Offset>, LogError> {
         let Some(extent) = self.recovery.extent.filter(|extent| extent.has_remote_part) else { return Ok(Vec::new()) };
-        let Ok(first) = self.segments.binary_search_by_key(&extent.start, |segment| segment.base_offset) else {
+        let Ok(first) = self.source.segments.binary_search_by_key(&extent.start, |segment| segment.base_offset) else {
             return Ok(Vec::new());
         };
         for index in (0..first).rev() {
-            if end_of(&self.segments[index])? != Some(self.segments[index + 1].base_offset) {
-                return Ok(self.segments[..=index].iter().map(|segment| segment.base_offset).collect());
+            if end_of(&self.source.segments[index])? != Some(self.source.segments[index + 1].base_offset) {
+                return Ok(self.source.segments[..=index].iter().map(|segment| segment.base_offset).collect());
             }
         }
         Ok(Vec::new())

@@ -1,141 +1,169 @@
-//! Derives leader epochs and aborted transactions from the batches again, when their files no longer match the [`Extent`].
-//!
-//! A hole hides what its batches said. The log's other batches still count: without their epochs, this replica would have intact ones
-//! truncate, and without their aborts it would serve aborted records.
+//! Derives the aborted transactions and the leader epochs from all batches, where their files cannot be believed.
 
-use std::ops::Range;
-use std::path::Path;
+use std::path::PathBuf;
 
 use stream_codec::batch::BatchHeader;
 use stream_types::{LeaderEpoch, Offset};
 
 use super::Opening;
 use super::verify::restore;
+use crate::delete::remove_auxiliary;
+use crate::derive::{Derivation, DerivedEpochs, EpochRuns, Source};
 use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError};
 use crate::extent::Extent;
 use crate::name;
-use crate::producer::Snapshots;
-use crate::repair::Hole;
-use crate::transaction::{AbortedIndex, IndexEntry, encode};
+use crate::transaction::encode;
 
 impl Opening<'_> {
-    /// Epochs ascend, so their first batches are found by bisection. Fails at a damaged header, which a repair turns into a hole.
-    pub(super) fn rebuild_epochs(&mut self, extent: &Extent, log_end: Offset, holes: &[Hole]) -> Result<(), LogError> {
-        let start = self.segments[0].base_offset.max(self.recovery.log_start);
-        // A wrong entry within a hole would keep its batches out. A lost tail keeps its own, because elections compare them.
-        let mut stored = self.epochs.clone();
-        stored.retain(|entry| holes.iter().all(|hole| hole.is_tail || !hole.offsets.contains(&entry.start_offset)));
-        // If holes have taken every batch, only the extent can contradict an epoch that damage has raised.
-        stored.retain(|entry| entry.start_offset >= extent.end || entry.epoch <= extent.last_epoch);
-        let keep_stored = |epochs: &mut Epochs, offsets: Range<Offset>, limit: LeaderEpoch| {
-            for entry in stored.entries().iter().filter(|it| offsets.contains(&it.start_offset) && it.epoch <= limit) {
-                epochs.assign(entry.epoch, entry.start_offset);
+    /// Compares both with the extent, and rebuilds what it does not confirm. `walked` are the batches that recovery
+    /// has read. Fails at a damaged batch, which a repair then turns into a hole.
+    pub(super) fn verify_derived_files(&mut self, walked: &EpochRuns) -> Result<(), LogError> {
+        let log_end = self.source.log_end;
+        let (extent, offsets) = (self.recovery.extent, self.source.log_start..log_end);
+        let start = self.source.start.max(offsets.start);
+        let mut derived = walked.derive(&self.epochs, extent, offsets.clone());
+
+        let is_confirmed =
+            if extent.is_some() { derived.is_confirmed } else { self.has_plausible_epochs(&derived.epochs) };
+        let doubts_epochs = self.has_damaged_epochs || !is_confirmed;
+        let doubts_aborts = self.doubts_aborts();
+
+        // The extent leaves out the segments that retention was about to delete.
+        let unconfirmed_end = extent.map_or(start, |extent| extent.start.min(log_end));
+        let end = if doubts_epochs || doubts_aborts { log_end } else { unconfirmed_end };
+        if end > start {
+            let mut replayed = self.replay_to(end, doubts_aborts)?;
+            replayed.epochs.extend(walked);
+            derived = replayed.epochs.derive(&self.epochs, extent, offsets);
+            if doubts_aborts || end < log_end {
+                self.replace_aborted(&replayed)?;
             }
+        }
+
+        // The batches on this disk know neither the tiered epochs, nor where a transaction began in the tier.
+        let has_new_first_epoch = self.epochs.epoch_of(start) != derived.epochs.epoch_of(start);
+        let was_lacking = extent.is_some_and(|extent| derived.confirmed_end < extent.end);
+        let lacks_first_epoch = derived.epochs.epoch_of(self.source.log_start).is_none();
+        let has_remote_part =
+            self.source.log_start < self.source.segments[0].base_offset && self.remote_start.is_some();
+        self.wants_tiered_state = has_remote_part
+            && (doubts_epochs || doubts_aborts || lacks_first_epoch || has_new_first_epoch || was_lacking);
+        for hole in &mut self.source.holes {
+            hole.lacks_epochs |= hole.offsets.end > derived.confirmed_end;
+        }
+        Ok(self.replace_epochs(derived, doubts_epochs)?)
+    }
+
+    fn doubts_aborts(&self) -> bool {
+        let Source { segments, holes, .. } = &self.source;
+
+        // A repair since the checkpoint has written entries that the extent does not know. A segment that is found
+        // missing only now has changed none, and is no reason to read the whole log.
+        let is_newly_damaged = self.listed.holes.is_empty() && !holes.is_empty();
+        let confirms = |extent: Extent| {
+            extent.confirms_aborted(&self.aborted, segments) && (is_newly_damaged || extent.has_same_segments(segments))
         };
-        let mut epochs = stored.clone();
-        epochs.truncate_end(start);
-        let mut offset = start;
-        while let Some(first) = self.batch_at(offset, log_end)? {
-            let epoch = first.partition_leader_epoch;
-            if extent.contradicts_epoch(&first) {
-                // The batch is what is damaged. A Fetch reports it.
-                offset = first.next_offset();
-                continue;
-            }
-            keep_stored(&mut epochs, offset..first.base_offset, epoch);
-            epochs.assign_over(epoch, first.base_offset.max(start));
-            offset = self.end_of_epoch(epoch, first.next_offset()..log_end)?;
-        }
-        self.segments.iter().for_each(|segment| segment.close_files());
-        let from = holes.first().map_or(start, |hole| hole.offsets.start.min(start)).max(self.recovery.log_start);
-        if holes.last().is_some_and(|hole| hole.offsets.end == log_end) {
-            keep_stored(&mut epochs, offset..extent.end, extent.last_epoch);
-            if extent.end <= log_end {
-                epochs.assign(extent.last_epoch, extent.end.plus(-1));
-            }
-            keep_stored(&mut epochs, offset.max(extent.end)..log_end, LeaderEpoch(i32::MAX));
-        }
-        let local = |epochs: &Epochs| Extent { start: from, end: log_end, ..*extent }.crc_of_epochs(epochs, from);
-        if from < log_end && local(&epochs) != local(&self.epochs) {
-            self.rebuild(&self.dir.join(name::EPOCH_CHECKPOINT), epochs.to_text().as_bytes())?;
-            self.epochs = epochs;
-        }
-        Ok(())
+        !self.unfinished_txn_indexes.is_empty() || !self.recovery.extent.is_none_or(confirms)
     }
 
-    /// The first of `offsets` from which on the batches have a later epoch.
-    fn end_of_epoch(&self, epoch: LeaderEpoch, mut offsets: Range<Offset>) -> Result<Offset, LogError> {
-        let log_end = offsets.end;
-        while offsets.start < offsets.end {
-            let middle = offsets.start.plus((offsets.end.0 - offsets.start.0) / 2);
-            match self.batch_at(middle, log_end)? {
-                Some(batch) if batch.partition_leader_epoch <= epoch => offsets.start = batch.next_offset(),
-                _ => offsets.end = middle,
-            }
-        }
-        Ok(offsets.start)
-    }
+    /// Without an extent the files are believed, unless the epochs lack those of the first or the last batch that
+    /// recovery has not read. A full disk takes the extent, and keeps the epochs from being written too.
+    fn has_plausible_epochs(&self, epochs: &Epochs) -> bool {
+        let Source { segments, start, log_start, log_end, .. } = &self.source;
+        let unread_end = if self.is_recovered { segments[self.first_walked()].base_offset } else { *log_end };
+        let (first, last) = (*start.max(log_start), unread_end.plus(-1));
 
-    /// The first batch that reaches `offset`. One with a raised offset would hide the epochs behind it.
-    fn batch_at(&self, offset: Offset, log_end: Offset) -> Result<Option<BatchHeader>, LogError> {
-        let first = self.segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1);
-        for (index, segment) in self.segments.iter().enumerate().skip(first) {
-            if let Some(located) = segment.locate(offset, segment.size()).context("read", &segment.log_path())? {
-                let end = self.segments.get(index + 1).map_or(log_end, |next| next.base_offset);
-                segment.validate_offsets(&located, end).context("read", &segment.log_path())?;
-                return Ok(Some(located.header));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Fails at a damaged batch, which may be a marker. A repair turns it into a hole, and `read_committed` then waits before it.
-    pub(super) fn rebuild_aborted(&mut self, log_end: Offset, holes: &[Hole]) -> Result<(), LogError> {
-        let snapshots = Snapshots { holes, ..self.snapshots() };
-        let mut replay = snapshots.load(&self.segments, self.segments[0].base_offset, self.now)?;
-        let mut has_forgotten = false;
-        for segment in &self.segments {
-            let (base, path) = (segment.base_offset, segment.log_path());
-            if let Some(hole) = holes.iter().find(|hole| hole.offsets.end == base) {
-                replay.cross(hole);
-                has_forgotten = true;
-            }
-            // A snapshot knows which transactions outlast the hole, and where they began.
-            if has_forgotten && let Some(producers) = snapshots.usable_at(base)? {
-                (replay.producers, has_forgotten) = (producers, false);
-            }
-            if !replay.walk_intact(segment).context("read", &path)? {
-                let reason = "it was found while the aborted transactions were rebuilt".to_owned();
-                return Err(LogError::Corrupt { segment: path, position: 0, offset: replay.end.max(base), reason });
-            }
+        let has_epoch = |offset: Offset| {
+            let Some(segment) = segments.iter().rfind(|segment| segment.base_offset <= offset) else { return true };
+            let batch = segment.locate(offset, segment.size()).map(|found| found.map(|located| located.header));
             segment.close_files();
+            let known = |batch: &BatchHeader| epochs.epoch_of(batch.last_offset()).unwrap_or(LeaderEpoch::NONE);
+            batch.is_ok_and(|batch| batch.is_none_or(|batch| known(&batch) >= batch.partition_leader_epoch))
+        };
+        last < first || (has_epoch(first) && has_epoch(last))
+    }
+
+    /// Followers of release 2ddb31d copied abort markers without writing `.txnindex` files. This completes those of the
+    /// segments below `end`, durably, before a new snapshot says that they are complete.
+    pub(super) fn complete_txn_indexes(&mut self, end: Offset) -> Result<(), LogError> {
+        for (path, content) in self.adopt_aborted(&self.replay_to(end, true)?) {
+            self.source.disk.replace(&path, &content).context("replace", &path)?;
         }
-        let found = merge_beside_holes(&replay.transactions.aborted, &self.replay.transactions.aborted, holes);
-        let bases: Vec<Offset> = self.segments.iter().map(|segment| segment.base_offset).chain([log_end]).collect();
-        for pair in bases.windows(2) {
-            let entries = found.get(pair[0]..pair[1]);
-            if entries != self.replay.transactions.aborted.get(pair[0]..pair[1]) {
-                self.rebuild(&name::path(self.dir, pair[0], name::TXN_INDEX), &encode(entries))?;
-            }
-        }
-        self.replay.transactions.aborted = found;
         Ok(())
     }
 
-    fn rebuild(&mut self, path: &Path, content: &[u8]) -> Result<(), DiskError> {
-        self.rebuilt.push(path.to_owned());
-        restore(&**self.disk, path, content)
+    fn replay_to(&self, end: Offset, doubts_aborts: bool) -> Result<Derivation, LogError> {
+        let mut derivation = self.derivation();
+        if doubts_aborts {
+            derivation.source.aborted.clear();
+        }
+        derivation.replay_to(end)?;
+        Ok(derivation)
     }
-}
 
-/// The `replayed` aborts, and the `stored` ones of which a replay cannot know, or not the beginning, because they overlap a hole.
-fn merge_beside_holes(replayed: &AbortedIndex, stored: &AbortedIndex, holes: &[Hole]) -> AbortedIndex {
-    let overlaps_hole = |entry: &&IndexEntry| {
-        let offsets = entry.transaction.first_offset..entry.transaction.last_offset;
-        holes.iter().any(|hole| offsets.start < hole.offsets.end && hole.offsets.start <= offsets.end)
-    };
-    // Of two entries for one marker, the first counts.
-    let preferred = replayed.all().iter().chain(stored.all()).filter(overlaps_hole);
-    AbortedIndex::new(preferred.chain(replayed.all()).copied().collect())
+    /// A replacement that finds no space leaves its temporary file. That makes the next start try again, although the
+    /// full disk may have removed the extent by then.
+    fn replace_aborted(&mut self, replayed: &Derivation) -> Result<(), DiskError> {
+        let changed = self.adopt_aborted(replayed);
+        for (path, content) in &changed {
+            self.rebuild(path.clone(), content)?;
+        }
+
+        let is_due = |base: &Offset| {
+            let path = name::path(&self.source.dir, *base, name::TXN_INDEX);
+            changed.iter().any(|(changed, content)| *changed == path && !content.is_empty())
+        };
+        for base in self.unfinished_txn_indexes.iter().filter(|base| !is_due(base)) {
+            remove_auxiliary(&*self.source.disk, &name::path(&self.source.dir, *base, name::UNFINISHED_TXN_INDEX))?;
+        }
+        Ok(())
+    }
+
+    /// Takes over the aborts that were replayed. Returns the `.txnindex` files that change, with their contents.
+    fn adopt_aborted(&mut self, replayed: &Derivation) -> Vec<(PathBuf, Vec<u8>)> {
+        let mut bases: Vec<Offset> = self.source.segments.iter().map(|segment| segment.base_offset).collect();
+        bases.push(name::OFFSET_MAX);
+        self.aborted.remove(Offset::ZERO..bases[0]);
+
+        let mut changed = Vec::new();
+        for pair in bases.windows(2).filter(|pair| pair[0] < replayed.end) {
+            let markers = pair[0]..pair[1].min(replayed.end);
+            let entries = replayed.transactions.aborted.get(markers.clone());
+            if entries != self.aborted.get(markers.clone()) {
+                self.aborted.replace(markers, entries);
+                let content = encode(self.aborted.get(pair[0]..pair[1]));
+                changed.push((name::path(&self.source.dir, pair[0], name::TXN_INDEX), content));
+            }
+        }
+        changed
+    }
+
+    fn replace_epochs(&mut self, derived: DerivedEpochs, was_doubted: bool) -> Result<(), DiskError> {
+        let DerivedEpochs { mut epochs, unconfirmed, .. } = derived;
+        self.unconfirmed_epoch = unconfirmed;
+
+        // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.
+        let log_end = self.source.log_end;
+        let is_all_deleted = log_end > Offset::ZERO && log_end <= self.source.log_start;
+        if self.is_recovered {
+            epochs.truncate_end(log_end.plus(i64::from(is_all_deleted)));
+        }
+
+        // The file may be older than the log start.
+        epochs.truncate_start(self.source.log_start);
+        self.epochs.truncate_start(self.source.log_start);
+        if self.has_damaged_epochs || (was_doubted && epochs != self.epochs) {
+            let text = epochs.to_text_without(unconfirmed);
+            self.rebuild(self.source.dir.join(name::EPOCH_CHECKPOINT), text.as_bytes())?;
+        }
+        self.epochs = epochs;
+        Ok(())
+    }
+
+    fn rebuild(&mut self, path: PathBuf, content: &[u8]) -> Result<(), DiskError> {
+        restore(&*self.source.disk, &path, content)?;
+        self.rebuilt.push(path);
+        Ok(())
+    }
 }

@@ -9,7 +9,6 @@
 //! - Nothing is truncated for damage below the recovery point, or before intact batches: the log does not open until a repair has
 //!   turned the damage into a hole (`repair/`).
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
@@ -19,9 +18,9 @@ use super::resume::WalkStart;
 use super::{Cut, Opening};
 use crate::damage::{Diagnosis, SegmentFile};
 use crate::delete::{Cause, remove_auxiliary};
+use crate::derive::Derivation;
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
-use crate::gaps;
 use crate::log::{Active, Recovery};
 use crate::name;
 use crate::repair::Hole;
@@ -43,152 +42,183 @@ struct Rewrite {
 /// A segment that was walked.
 struct Walked {
     active: Active,
-    end: Offset,
-    is_cut: bool,
-    /// The position of its last batch, if that follows a gap.
-    jump: Option<u64>,
+    /// Its last batch, if that follows a gap.
+    jump: Option<Jump>,
+}
+
+/// A batch behind a gap.
+#[derive(Clone, Copy)]
+struct Jump {
+    position: u64,
+    /// Whether the log may have a gap there: see `gaps.rs`.
+    is_explained: bool,
 }
 
 impl Opening<'_> {
-    /// Walks the segments that reach above the recovery point; the log's end and the active segment.
-    pub(super) fn recover(&mut self) -> Result<(Offset, Active), LogError> {
+    /// The index of the first segment that recovery walks.
+    pub(super) fn first_walked(&self) -> usize {
         let point = self.recovery.recovery_point;
-        let first = self.segments.partition_point(|segment| segment.base_offset < point).saturating_sub(1);
-        let first_base = self.segments.get(first).map_or(Offset::ZERO, |segment| segment.base_offset);
-        self.remove_snapshots_after(first_base)?;
-        let mut resumed = self.resume(&Arc::clone(&self.segments[first]))?;
-        if planted::is("recovery-forgets-producers") {
-            self.replay.producers = Default::default();
-        } else if resumed.is_none() {
-            self.load_producers(first_base)?;
-        }
-        let mut next_offset = first_base;
-        let (mut active, mut jump) = (None, None);
-        let mut index = first;
-        while let Some(segment) = self.segments.get(index).cloned() {
-            // Only offsets from the log start on can be missing, and only those are listed as a hole.
-            let log_start = self.log_start();
-            let undeleted = |offsets: &Range<Offset>| offsets.start.max(log_start)..offsets.end;
-            let missing = undeleted(&(next_offset..segment.base_offset));
-
-            // A hole before the first segment is empty from the log start on, but it lies between no two segments.
-            let is_between = |hole: &&Hole| next_offset < segment.base_offset && undeleted(&hole.offsets) == missing;
-            let listed = self.listed.holes.iter().find(is_between).cloned();
-
-            let is_gap = segment.base_offset > next_offset.max(self.compacted_end);
-            let has_lost_neighbour = is_gap && !missing.is_empty() && listed.is_none() && next_offset >= point;
-            if segment.base_offset < next_offset || (index > first && has_lost_neighbour) {
-                let wrong_offset = jump.take().filter(|_| segment.base_offset < next_offset);
-                if let Some((segment, position)) =
-                    wrong_offset.or((next_offset < point).then(|| (segment.log_path(), 0)))
-                {
-                    let reason = "segments overlap".to_owned();
-                    return Err(LogError::Corrupt { segment, position, offset: next_offset, reason });
-                }
-                let bytes = self.discard(index, next_offset, None)?;
-                self.note_cut(next_offset, bytes, "the next segment begins elsewhere");
-                break;
-            }
-            if let Some(hole) = listed.or(is_gap.then(|| Hole::at(next_offset..segment.base_offset))) {
-                self.replay.cross(&hole);
-            }
-            if let Some(finished) = active.take() {
-                self.close_recovered(finished, segment.base_offset)?;
-                self.write_snapshot(segment.base_offset)?;
-            }
-            let start = resumed.take().unwrap_or_else(|| self.start_of(&segment));
-            let recovered = self.recover_segment(index, &segment, start)?;
-            (next_offset, active) = (recovered.end, Some(recovered.active));
-            jump = recovered.jump.map(|position| (segment.log_path(), position));
-            index += 1;
-            if recovered.is_cut {
-                break;
-            }
-        }
-        let verified_end = self.recovery.extent.map(|extent| extent.end.max(first_base));
-        let walked = std::mem::take(&mut self.walked_epochs);
-        self.unconfirmed_epoch = walked.merge_into(&mut self.epochs, verified_end, &self.listed.holes);
-        // When all records are deleted, the last epoch starts at the log's end. Elections still compare it.
-        let is_all_deleted = next_offset > Offset::ZERO && next_offset == self.log_start();
-        self.epochs.truncate_end(next_offset.plus(i64::from(is_all_deleted)));
-        let active = active.expect("there is at least one segment, and the first is always walked");
-        Ok((next_offset, active))
+        self.source.segments.partition_point(|segment| segment.base_offset < point).saturating_sub(1)
     }
 
-    /// Walks one segment and cuts off what is bad, with all segments after it.
-    fn recover_segment(&mut self, index: usize, segment: &Segment, start: WalkStart) -> Result<Walked, LogError> {
-        let path = segment.log_path();
-        let WalkStart { mut active, position: first_position, offset: mut next_offset } = start;
-        let indexed = Arc::clone(&active.segment);
-        if let Some(place) = self.segments.get_mut(index) {
-            *place = Arc::clone(&indexed);
-        }
-        let file = indexed.writable_file().context("open", &path)?;
-        active.file = Some(Arc::downgrade(&file));
-        let mut scanner = Scanner::new(Arc::clone(&file), first_position, segment.size(), WALK_CHUNK_BYTES);
-        let (mut rewrite, mut jump) = (Rewrite::default(), None);
-        let reason = loop {
-            let position = scanner.position();
-            match scanner.step_checked().context("read", &path)? {
-                Step::Batch(header) => {
-                    if let Some(reason) = misplaced(&header, segment.base_offset, next_offset) {
-                        break Some(reason.to_owned());
-                    }
-                    jump = (header.base_offset > next_offset).then_some(position);
-                    let is_last = index + 1 == self.segments.len() && position + header.size() as u64 == segment.size();
-                    if is_last && jump.is_some() && !self.may_end_after_gap(&header, next_offset)? {
-                        break Some(WRONG_OFFSET.to_owned());
-                    }
-                    active.index(&header, position, self.config.index_interval_bytes);
-                    self.replay.apply(&mut scanner, &header).context("read", &path)?;
-                    self.note_epoch(&header);
-                    next_offset = header.next_offset();
-                    if next_offset > self.recovery.recovery_point {
-                        rewrite.push(position, scanner.batch(&header).context("read", &path)?);
-                    }
-                    if rewrite.bytes.len() >= WALK_CHUNK_BYTES {
-                        rewrite.flush(&*file, segment)?;
-                    }
-                    scanner.skip(&header);
-                }
-                Step::End => break None,
-                Step::Bad(error) => break Some(error.to_string()),
+    /// Walks the segments that reach above the recovery point. Returns the state at the log's end, and the active
+    /// segment.
+    pub(super) fn recover(&mut self) -> Result<(Derivation, Active), LogError> {
+        let mut index = self.first_walked();
+        let mut segment = Arc::clone(&self.source.segments[index]);
+        let first_base = segment.base_offset;
+
+        // A snapshot above the recovery point may stand for batches that the crash has lost.
+        self.remove_snapshots_after(first_base.max(self.recovery.recovery_point))?;
+        let mut derivation = self.derivation();
+        let mut start = match self.resume(&segment, &mut derivation)? {
+            Some(start) => start,
+            None => {
+                derivation.advance_to(first_base)?;
+                derivation.end = first_base;
+                self.start_of(&segment)
             }
         };
-        rewrite.flush(&*file, segment)?;
-        let size = scanner.position();
-        self.recovered.read_bytes += size - first_position;
-        let is_cut = reason.is_some();
-        if let Some(reason) = reason {
-            let file = SegmentFile { file, base_offset: segment.base_offset, size: segment.size() };
-            self.end_at_bad_batch(index, &file, size, next_offset, &reason)?;
+        if planted::is("recovery-forgets-producers") {
+            derivation.producers = Default::default();
         }
-        indexed.set_size(size);
-        indexed.set_max_timestamp(active.max_timestamp);
-        Ok(Walked { active, end: next_offset, is_cut, jump })
+
+        let active = loop {
+            let walked = self.recover_segment(index, &segment, start, &mut derivation)?;
+            index += 1;
+            let Some(next) = self.source.segments.get(index).cloned() else { break walked.active };
+            if !self.continues_with(next.base_offset, derivation.end, walked.jump.map(|at| (&*segment, at)))? {
+                let bytes = self.discard(index, derivation.end, None)?;
+                self.note_cut(derivation.end, bytes, "the next segment begins elsewhere");
+                break walked.active;
+            }
+
+            // This crosses a hole, and takes the snapshot behind it if there is one.
+            if derivation.end < next.base_offset || !derivation.is_complete() {
+                derivation.advance_to(next.base_offset)?;
+            }
+            self.close_recovered(walked.active, &derivation)?;
+            start = self.start_of(&next);
+            segment = next;
+        };
+
+        // The files of the walked segments may be incomplete, or from before a truncation.
+        let walked = derivation.transactions.aborted.get(first_base..name::OFFSET_MAX);
+        self.aborted.replace(first_base..name::OFFSET_MAX, walked);
+        Ok((derivation, active))
     }
 
-    /// Whether the log's last batch may begin after `previous_end`. No later batch would reveal a base offset that is too high.
-    fn may_end_after_gap(&self, last: &BatchHeader, previous_end: Offset) -> Result<bool, LogError> {
-        let point = self.recovery.recovery_point;
-        if self.recovery.extent.is_none() || last.next_offset() <= point {
+    /// Whether the log goes on with the segment at `base` after batches that reach to `end`. If not, the crash has
+    /// lost an unsynced tail. `jump` is where the last of those batches is, if a gap precedes it.
+    fn continues_with(&self, base: Offset, end: Offset, jump: Option<(&Segment, Jump)>) -> Result<bool, LogError> {
+        if base == end {
             return Ok(true);
         }
 
-        // The log once ended at the recovery point, so no gap can span that.
-        if previous_end < point {
-            return Ok(false);
+        let corrupt = |segment, position, reason: &str| {
+            Err(LogError::Corrupt { segment, position, offset: end, reason: reason.to_owned() })
+        };
+        match jump {
+            Some((segment, jump)) if base < end => {
+                return corrupt(segment.log_path(), jump.position, "segments overlap");
+            }
+            Some((segment, jump)) if !jump.is_explained => {
+                return corrupt(segment.log_path(), jump.position, WRONG_OFFSET);
+            }
+            _ => {}
+        }
+        let is_synced = end < self.recovery.recovery_point;
+        if base < end && is_synced {
+            return corrupt(name::path(&self.source.dir, base, name::LOG), 0, "segments overlap");
         }
 
-        let was_compacted = self.config.compact || last.base_offset <= self.compacted_end;
-        Ok(was_compacted || last.base_offset <= gaps::last_gap_end(&**self.disk, self.dir)?)
+        // Only offsets from the log start on can be missing, and only those are listed as a hole.
+        let log_start = self.source.log_start;
+        let is_listed =
+            |hole: &Hole| (hole.offsets.start.max(log_start), hole.offsets.end) == (end.max(log_start), base);
+        let is_legal = base <= log_start.max(self.compacted_end) || self.source.holes.iter().any(is_listed);
+        Ok(base > end && (is_synced || is_legal))
     }
 
-    /// A damaged epoch that is too high would hide all later ones. A Fetch reports the batch.
-    fn note_epoch(&mut self, header: &BatchHeader) {
-        if !self.recovery.extent.is_some_and(|extent| extent.contradicts_epoch(header)) {
-            self.walked_epochs.add(header, &self.epochs);
+    /// Walks one segment and cuts off what is bad, with all segments after it.
+    fn recover_segment(
+        &mut self,
+        index: usize,
+        segment: &Segment,
+        start: WalkStart,
+        derivation: &mut Derivation,
+    ) -> Result<Walked, LogError> {
+        let path = segment.log_path();
+        let WalkStart { mut active, position: first_position } = start;
+        let indexed = Arc::clone(&active.segment);
+        self.source.segments[index] = Arc::clone(&indexed);
+        let file = indexed.writable_file().context("open", &path)?;
+        active.file = Some(Arc::downgrade(&file));
+
+        let mut scanner = Scanner::new(Arc::clone(&file), first_position, segment.size(), WALK_CHUNK_BYTES);
+        let mut rewrite = Rewrite::default();
+        let mut jump = None;
+        let reason = loop {
+            let position = scanner.position();
+            let header = match scanner.step_checked().context("read", &path)? {
+                Step::Batch(header) => header,
+                Step::End => break None,
+                Step::Bad(error) => break Some(error.to_string()),
+            };
+            if let Some(reason) = misplaced(&header, segment.base_offset, derivation.end) {
+                break Some(reason.to_owned());
+            }
+
+            // No later batch would reveal that the last one has a base offset which is too high.
+            let is_active = index + 1 == self.source.segments.len();
+            let is_explained = self.explains_gap(&header, derivation.end, is_active);
+            if is_active && !is_explained && position + header.size() as u64 == segment.size() {
+                break Some(WRONG_OFFSET.to_owned());
+            }
+            jump = (header.base_offset > derivation.end).then_some(Jump { position, is_explained });
+
+            active.index(&header, position, self.config.index_interval_bytes);
+            derivation.apply(&header, scanner.marker(&header).context("read", &path)?);
+            if !derivation.is_complete() {
+                // A clean stop or a disk move leaves a snapshot within a segment.
+                derivation.load_snapshot(derivation.end)?;
+            }
+            if derivation.end > self.recovery.recovery_point {
+                rewrite.push(position, scanner.batch(&header).context("read", &path)?);
+            }
+            if rewrite.bytes.len() >= WALK_CHUNK_BYTES {
+                rewrite.flush(&*file, segment)?;
+            }
+            scanner.skip(&header);
+        };
+        rewrite.flush(&*file, segment)?;
+
+        let size = scanner.position();
+        self.recovered.read_bytes += size - first_position;
+        if let Some(reason) = reason {
+            // The batch before the bad one would become the last. A repair can tell whether it is in its place.
+            if let Some(Jump { position, is_explained: false }) = jump {
+                return Err(LogError::Corrupt { segment: path, position, offset: derivation.end, reason });
+            }
+            let file = SegmentFile { file, base_offset: segment.base_offset, size: segment.size() };
+            self.end_at_bad_batch(index, &file, size, derivation.end, &reason)?;
         }
+        indexed.set_size(size);
+        indexed.set_max_timestamp(active.max_timestamp);
+        Ok(Walked { active, jump })
+    }
+
+    /// Whether something other than its own header says that the batch may begin where it does.
+    fn explains_gap(&self, header: &BatchHeader, previous_end: Offset, is_active: bool) -> bool {
+        // The log once ended at the recovery point. That confirms a batch which ends there, and only a
+        // compaction since can have left a gap across it.
+        let point = self.recovery.recovery_point;
+        if header.base_offset == previous_end || header.next_offset() == point {
+            return true;
+        }
+        let spans_point =
+            is_active && self.recovery.extent.is_some() && previous_end < point && point < header.next_offset();
+        header.base_offset <= self.source.gap_limit && !spans_point
     }
 
     /// Truncates the log at the bad batch at `position` of the segment `index`, unless that would take intact batches for a torn tail.
@@ -200,7 +230,8 @@ impl Opening<'_> {
         offset: Offset,
         reason: &str,
     ) -> Result<(), LogError> {
-        let (path, point) = (name::path(self.dir, segment.base_offset, name::LOG), self.recovery.recovery_point);
+        let (path, point) =
+            (name::path(&self.source.dir, segment.base_offset, name::LOG), self.recovery.recovery_point);
         let corrupt = |reason| LogError::Corrupt { segment: path.clone(), position, offset, reason };
         if offset < point {
             return Err(corrupt(format!("{reason}, below the recovery point {point}")));
@@ -212,7 +243,7 @@ impl Opening<'_> {
             WRONG_OFFSET => Diagnosis { is_torn: false, has_intact_batches: false },
             _ => segment.diagnose(position).context("read", &path)?,
         };
-        let has_later_segments = self.segments.iter().skip(index + 1).any(|later| later.size() > 0);
+        let has_later_segments = self.source.segments.iter().skip(index + 1).any(|later| later.size() > 0);
         if !diagnosis.is_torn && (diagnosis.has_intact_batches || has_later_segments) {
             return Err(corrupt(format!("{reason}, and intact batches follow")));
         }
@@ -221,14 +252,17 @@ impl Opening<'_> {
         let later_bytes = self.discard(index + 1, offset, keeps_tail.then_some((&*segment.file, position)))?;
         let Recovery { high_watermark, log_start, .. } = self.recovery;
         let cause = if keeps_tail { Cause::Copied } else { Cause::Uncommitted { high_watermark, log_start } };
-        cause.permit(offset..name::OFFSET_MAX, self.dir)?.truncate(&*segment.file, position).context("cut", &path)?;
+        cause
+            .permit(offset..name::OFFSET_MAX, &self.source.dir)?
+            .truncate(&*segment.file, position)
+            .context("cut", &path)?;
         segment.file.sync_data().context("sync", &path)?;
         self.note_cut(offset, segment.size - position + later_bytes, reason);
         Ok(())
     }
 
-    /// Completes the indexes of a recovered segment that is not the last.
-    fn close_recovered(&mut self, mut active: Active, end: Offset) -> Result<(), LogError> {
+    /// Completes the indexes of a recovered segment that is not the last, and writes the snapshot at its end.
+    fn close_recovered(&mut self, mut active: Active, derivation: &Derivation) -> Result<(), LogError> {
         active.index_time();
         let segment = &active.segment;
         let indexes = [
@@ -236,30 +270,33 @@ impl Opening<'_> {
             segment.time_index.finish().context("write", segment.time_index.path())?,
         ];
         self.dirty.extend(indexes);
-        let aborted = self.replay.transactions.aborted.get(segment.base_offset..end);
-        self.dirty.extend(save_index(&**self.disk, &segment.path(name::TXN_INDEX), aborted)?);
+        let aborted = derivation.transactions.aborted.get(segment.base_offset..derivation.end);
+        self.dirty.extend(save_index(&*self.source.disk, &segment.path(name::TXN_INDEX), aborted)?);
         self.dirty.push(segment.file().context("open", &segment.log_path())?);
         segment.close_files();
         if self.dirty.len() >= UNSYNCED_FILES_MAX {
             // A log may have more segments than this process may open files.
             for file in self.dirty.drain(..) {
-                file.sync_data().context("sync a file in", self.dir)?;
+                file.sync_data().context("sync a file in", &self.source.dir)?;
             }
+        }
+
+        let Some(content) = derivation.to_snapshot() else { return Ok(()) };
+        let path = name::path(&self.source.dir, derivation.end, name::SNAPSHOT);
+        let file = self.source.disk.create(&path).context("create", &path)?;
+        file.write_at(&content, 0).context("write", &path)?;
+        self.dirty.push(file);
+
+        let snapshots = &mut self.source.listing.snapshots;
+        if let Err(index) = snapshots.binary_search(&derivation.end) {
+            snapshots.insert(index, derivation.end);
         }
         Ok(())
     }
 
-    fn write_snapshot(&mut self, offset: Offset) -> Result<(), LogError> {
-        let path = name::path(self.dir, offset, name::SNAPSHOT);
-        let file = self.disk.create(&path).context("create", &path)?;
-        file.write_at(&self.replay.to_snapshot(), 0).context("write", &path)?;
-        self.dirty.push(file);
-        Ok(())
-    }
-
     fn remove_snapshots_after(&mut self, offset: Offset) -> Result<(), LogError> {
-        while let Some(snapshot) = self.snapshots.pop_if(|snapshot| *snapshot > offset) {
-            remove_auxiliary(&**self.disk, &name::path(self.dir, snapshot, name::SNAPSHOT))?;
+        while let Some(snapshot) = self.source.listing.snapshots.pop_if(|snapshot| *snapshot > offset) {
+            remove_auxiliary(&*self.source.disk, &name::path(&self.source.dir, snapshot, name::SNAPSHOT))?;
         }
         Ok(())
     }
@@ -267,8 +304,8 @@ impl Opening<'_> {
     /// Ends the log at `end`: sets the segments from `index` on aside, durably, and returns their size. `tail` is a file that is set aside
     /// too, from the position where the caller truncates it afterwards.
     fn discard(&mut self, index: usize, end: Offset, tail: Option<(&dyn DiskFile, u64)>) -> Result<u64, LogError> {
-        let (disk, dir) = (&**self.disk, self.dir);
-        let later = self.segments.split_off(index);
+        let later = self.source.segments.split_off(index);
+        let (disk, dir) = (&*self.source.disk, &self.source.dir);
         let bytes = later.iter().map(|segment| segment.size()).sum();
         let mut writer = SetAsideWriter::new(disk, dir, self.topic_id, SetAsideReason::Recovery, end)?;
         if let Some((file, position)) = tail {

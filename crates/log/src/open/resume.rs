@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
-use stream_types::Offset;
-
 use super::Opening;
+use crate::derive::Derivation;
 use crate::error::LogError;
 use crate::journal::DAMAGED_FILE;
 use crate::log::Active;
-use crate::producer::Replay;
+use crate::producer::Snapshot;
 use crate::reader::Place;
 use crate::scan::{Scanner, Step};
 use crate::segment::Segment;
@@ -20,41 +19,46 @@ use crate::transaction::decode;
 pub(super) struct WalkStart {
     pub(super) active: Active,
     pub(super) position: u64,
-    pub(super) offset: Offset,
 }
 
 impl Opening<'_> {
-    /// Loads the state at the checkpoint, if that is in `segment`. Otherwise removes the checkpoint: the walk rebuilds the indexes that it names.
-    pub(super) fn resume(&mut self, segment: &Segment) -> Result<Option<WalkStart>, LogError> {
+    /// Continues `derivation` at the checkpoint, if that is in `segment`. Otherwise removes the checkpoint: the walk
+    /// rebuilds the indexes that it names.
+    pub(super) fn resume(
+        &mut self,
+        segment: &Segment,
+        derivation: &mut Derivation,
+    ) -> Result<Option<WalkStart>, LogError> {
         let checkpoint = self.checkpoint.take().filter(|checkpoint| self.may_resume(checkpoint, segment));
-        let Some(((replay, active), checkpoint)) = checkpoint.and_then(|it| Some((self.load(&it, segment)?, it)))
-        else {
-            segment_checkpoint::remove(&**self.disk, self.dir)?;
+        let loaded = checkpoint.as_ref().and_then(|checkpoint| self.load(checkpoint, segment, derivation));
+        let Some((checkpoint, active)) = checkpoint.zip(loaded) else {
+            segment_checkpoint::remove(&*self.source.disk, &self.source.dir)?;
             return Ok(None);
         };
-        self.replay = replay;
-        self.load_aborted(segment.base_offset)?;
-        decode(&checkpoint.aborted).for_each(|entry| self.replay.transactions.aborted.push(entry));
+
+        for entry in decode(&checkpoint.aborted) {
+            derivation.transactions.aborted.push(entry);
+        }
         for entry in &checkpoint.epochs {
             self.epochs.assign(entry.epoch, entry.start_offset);
         }
         let place = Place { offset: checkpoint.offset(), segment: segment.base_offset, position: checkpoint.position };
         self.recovered.resumed_at = Some(place);
         self.checkpoint = Some(checkpoint);
-        Ok(Some(WalkStart { active, position: place.position, offset: place.offset }))
+        Ok(Some(WalkStart { active, position: place.position }))
     }
 
     pub(super) fn start_of(&self, segment: &Segment) -> WalkStart {
-        let indexed = Segment::without_indexes(self.disk, self.dir, segment.base_offset, 0);
-        WalkStart { active: Active::new(Arc::new(indexed), self.now), position: 0, offset: segment.base_offset }
+        let indexed = Segment::without_indexes(&self.source.disk, &self.source.dir, segment.base_offset, 0);
+        WalkStart { active: Active::new(Arc::new(indexed), self.source.now), position: 0 }
     }
 
     fn may_resume(&self, checkpoint: &SegmentCheckpoint, segment: &Segment) -> bool {
         let recovery = &self.recovery;
         // After a clean shutdown, only damage leads to a recovery. A damaged journal may have held batches below the recovery point.
         let has_damage = recovery.clean
-            || !self.listed.holes.is_empty()
-            || self.disk.file_len(&self.dir.with_file_name(DAMAGED_FILE)).is_ok();
+            || !self.source.holes.is_empty()
+            || self.source.disk.file_len(&self.source.dir.with_file_name(DAMAGED_FILE)).is_ok();
         let is_synced = recovery.extent.is_some_and(|it| checkpoint.offset() <= it.end.min(recovery.recovery_point));
         // Compaction gives a closed segment's name to other content.
         let is_its_segment = checkpoint.segment == segment.base_offset && segment.base_offset >= self.compacted_end;
@@ -62,8 +66,8 @@ impl Opening<'_> {
     }
 
     /// An error needs no report here: if it matters, the whole walk meets it too.
-    fn load(&self, checkpoint: &SegmentCheckpoint, segment: &Segment) -> Option<(Replay, Active)> {
-        let replay = self.snapshots().resume(&checkpoint.producers, checkpoint.offset(), self.now)?;
+    fn load(&self, checkpoint: &SegmentCheckpoint, segment: &Segment, derivation: &mut Derivation) -> Option<Active> {
+        let snapshot = Snapshot::parse(&checkpoint.producers, &self.source.dir).ok()?;
         let active = Active {
             unindexed: checkpoint.unindexed,
             max_timestamp: checkpoint.max_timestamp,
@@ -75,7 +79,7 @@ impl Opening<'_> {
         active.segment.distrust_timestamp();
         let has_indexes = active.segment.offset_index.resume(&checkpoint.offset_index).ok()?
             && active.segment.time_index.resume(&checkpoint.time_index).ok()?;
-        has_indexes.then_some((replay, active))
+        (has_indexes && derivation.resume(snapshot, checkpoint.offset())).then_some(active)
     }
 }
 

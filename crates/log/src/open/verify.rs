@@ -11,54 +11,73 @@ use std::path::Path;
 use stream_types::Offset;
 
 use super::Opening;
+use crate::damage::SegmentFile;
 use crate::delete;
 use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
-use crate::extent::Continuity;
 use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
+use crate::placed::{Limits, PlacedBatches};
 use crate::repair::{Hole, HolesFile};
+use crate::segment::Segment;
+
+/// Offsets between two segments.
+struct Gap {
+    offsets: Range<Offset>,
+    /// Whether the segment before it has no damaged header.
+    is_whole: bool,
+}
 
 impl Opening<'_> {
     /// Whether the last segment is as a clean shutdown left it.
     pub(super) fn has_same_end(&self) -> bool {
-        let (Some(extent), Some(last)) = (self.recovery.extent, self.segments.last()) else { return true };
+        let (Some(extent), Some(last)) = (self.recovery.extent, self.source.segments.last()) else { return true };
         extent.last_segment_bytes.is_none_or(|bytes| (extent.last_segment, bytes) == (last.base_offset, last.size()))
     }
 
-    /// Runs after recovery, which has ended the log at `log_end`.
-    pub(super) fn verify(&mut self, log_end: Offset) -> Result<Continuity, LogError> {
-        let HolesFile { holes: mut missing, lost } = self.listed.clone();
-        missing.retain(|hole| hole.offsets.end <= log_end);
-        let Some(extent) = self.recovery.extent else {
-            let gaps_end = self.gaps(Offset::ZERO..log_end)?.last().map_or(Offset::ZERO, |gap| gap.end);
-            return Ok(Continuity { missing, lost, gaps_end, ..Continuity::default() });
-        };
-        self.add_unlisted_holes(&mut missing, log_end)?;
-        let has_same_epochs = extent.crc_of_epochs(&self.epochs, self.recovery.log_start) == extent.epochs_crc;
-        for hole in &mut missing {
-            hole.lacks_epochs |= !has_same_epochs || hole.offsets.end > extent.end;
-        }
-        if !has_same_epochs {
-            self.rebuild_epochs(&extent, log_end, &missing)?;
-        }
-        if extent.crc_of_aborted(&self.replay.transactions.aborted) != extent.aborted_crc {
-            self.rebuild_aborted(log_end, &missing)?;
-        }
-        Ok(Continuity { missing, lost, gaps_end: extent.gaps_end, expiring_end: Offset::ZERO })
+    /// Finds the offsets that are missing, and with them where the log starts.
+    pub(super) fn find_holes(&mut self) -> Result<(), LogError> {
+        let mut holes = self.confirm_holes()?;
+        self.add_unlisted_holes(&mut holes)?;
+
+        let (first_segment, checkpointed) = (self.source.segments[0].base_offset, self.recovery.log_start);
+        self.source.start = holes.first().map_or(first_segment, |hole| hole.offsets.start.min(first_segment));
+        self.source.log_start = checkpointed.max(self.remote_start.unwrap_or(self.source.start).min(self.source.start));
+        self.source.holes = holes;
+        Ok(())
     }
 
-    /// Adds the gaps that the extent contradicts, and that begin below `end`.
-    pub(super) fn add_unlisted_holes(&self, holes: &mut Vec<Hole>, end: Offset) -> Result<(), LogError> {
-        let Some(extent) = self.recovery.extent else {
-            return Ok(());
+    /// The end of the last gap between segments that is no loss.
+    pub(super) fn legal_gaps_end(&self) -> Result<Offset, LogError> {
+        if let Some(extent) = self.recovery.extent {
+            return Ok(extent.gaps_end);
+        }
+
+        // Above the recovery point, recovery decides. Behind a damaged segment, a repair does.
+        let limit = self.recovery.recovery_point.max(self.compacted_end);
+        let is_legal = |gap: &Gap| {
+            let is_hole = self.source.holes.iter().any(|hole| hole.overlaps(&gap.offsets));
+            gap.is_whole && !is_hole && (self.recovery.clean || gap.offsets.start < limit)
         };
-        let is_same = extent.crc_of_segments(&self.segments) == extent.segments_crc;
-        let from = if is_same { extent.last_segment } else { extent.start };
-        let mut gaps = Vec::from_iter(extent.missing_before(self.segments[0].base_offset, self.recovery.log_start));
-        gaps.extend(self.gaps(from..self.recovery.recovery_point)?.into_iter().filter(|gap| gap.end > extent.gaps_end));
-        gaps.retain(|gap| gap.start < end && gap.end > self.accepted_gaps_end);
+        let gaps = self.gaps(Offset::ZERO..name::OFFSET_MAX)?;
+        Ok(gaps.into_iter().rfind(is_legal).map_or(Offset::ZERO, |gap| gap.offsets.end))
+    }
+
+    /// Adds the gaps that the extent contradicts. One behind the synced offsets is a lost unsynced tail.
+    fn add_unlisted_holes(&self, holes: &mut Vec<Hole>) -> Result<(), LogError> {
+        let Some(extent) = self.recovery.extent else { return Ok(()) };
+        let synced = self.recovery.recovery_point.max(extent.end);
+        let is_same = extent.crc_of_segments(&self.source.segments) == extent.segments_crc;
+        let is_first_covered = extent.start <= self.source.segments[0].base_offset;
+        let from = if is_same && is_first_covered { extent.last_segment } else { Offset::ZERO };
+
+        let before_first = extent.missing_before(self.source.segments[0].base_offset, self.recovery.log_start);
+        let between = self.gaps(from..synced)?.into_iter().map(|gap| gap.offsets);
+        let between =
+            between.filter(|gap| gap.start < synced && gap.end > extent.gaps_end.max(self.recovery.log_start));
+        let mut gaps: Vec<_> = before_first.into_iter().chain(between).collect();
+        gaps.retain(|gap| gap.end > self.accepted_gaps_end);
         gaps.retain(|gap| holes.iter().all(|hole| hole.offsets != *gap));
         for gap in gaps {
             let lacks_epochs = holes.iter().any(|hole| hole.overlaps(&gap) && hole.lacks_epochs);
@@ -70,23 +89,24 @@ impl Opening<'_> {
     }
 
     /// A full disk removes the checkpoint with the extent. The next start would then accept a hole that only the extent has revealed.
-    pub(super) fn save_holes(&self, continuity: &Continuity, stored: &[Hole]) -> Result<(), DiskError> {
-        if continuity.missing == stored {
+    pub(super) fn save_holes(&self) -> Result<(), DiskError> {
+        if self.source.holes == self.listed.holes {
             return Ok(());
         }
-        let file = HolesFile { holes: continuity.missing.clone(), lost: continuity.lost.clone() };
-        restore(&**self.disk, &self.dir.join(name::HOLES), file.to_text().as_bytes())
+        let file = HolesFile { holes: self.source.holes.clone(), lost: self.listed.lost.clone() };
+        restore(&*self.source.disk, &self.source.dir.join(name::HOLES), file.to_text().as_bytes())
     }
 
     /// The gaps that the segments really have where holes are listed.
-    pub(super) fn confirm_holes(&self) -> Result<Vec<Hole>, LogError> {
+    fn confirm_holes(&self) -> Result<Vec<Hole>, LogError> {
         let mut holes = Vec::new();
         for listed in &self.listed.holes {
             let Range { start, end } = listed.offsets;
-            let index = self.segments.partition_point(|segment| segment.base_offset <= start).saturating_sub(1);
-            let base = self.segments[index].base_offset;
+            let index = self.source.segments.partition_point(|segment| segment.base_offset <= start).saturating_sub(1);
+            let base = self.source.segments[index].base_offset;
             let before_first = (start < base && base <= end).then_some(start..base);
-            for gap in before_first.into_iter().chain(self.gaps(base..end)?).filter(|gap| listed.overlaps(gap)) {
+            let between = self.gaps(base..end)?.into_iter().map(|gap| gap.offsets);
+            for gap in before_first.into_iter().chain(between).filter(|gap| listed.overlaps(gap)) {
                 // More may have been lost since.
                 let is_known = start <= gap.start && gap.end <= end;
                 let hole = if is_known { Hole { offsets: gap, ..listed.clone() } } else { Hole::at(gap) };
@@ -99,12 +119,13 @@ impl Opening<'_> {
     }
 
     /// The offsets between two segments, after those whose base offsets are in `bases`.
-    fn gaps(&self, bases: Range<Offset>) -> Result<Vec<Range<Offset>>, LogError> {
+    fn gaps(&self, bases: Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let mut gaps = Vec::new();
-        for pair in self.segments.windows(2).filter(|pair| bases.contains(&pair[0].base_offset)) {
+        for pair in self.source.segments.windows(2).filter(|pair| bases.contains(&pair[0].base_offset)) {
             let (segment, next) = (&pair[0], pair[1].base_offset);
-            match segment.scan_end().context("read", &segment.log_path()) {
-                Ok((end, _)) => gaps.extend((end < next).then_some(end..next)),
+            match self.end_of(segment, next).context("read", &segment.log_path()) {
+                Ok((end, is_whole)) if end < next => gaps.push(Gap { offsets: end..next, is_whole }),
+                Ok(_) => {}
                 // A Fetch reports it.
                 Err(error) if error.is_damage() => {}
                 Err(error) => return Err(error.into()),
@@ -112,6 +133,25 @@ impl Opening<'_> {
             segment.close_files();
         }
         Ok(gaps)
+    }
+
+    /// Where the batches of a closed segment end, and whether its file ends with them.
+    fn end_of(&self, segment: &Segment, next: Offset) -> io::Result<(Offset, bool)> {
+        // Apache Kafka's cleaner leaves a gap behind most segments, and those are not worth reading.
+        let is_legal = self.listed.holes.is_empty() && self.recovery.extent.is_none_or(|it| next <= it.gaps_end);
+        let (scanned_end, is_whole) = segment.scan_end()?;
+        if is_whole && (scanned_end == next || is_legal) {
+            return Ok((scanned_end, true));
+        }
+
+        // A damaged header may be the cause. A hole must not span the intact batches around it.
+        let file = SegmentFile { file: segment.file()?, base_offset: segment.base_offset, size: segment.size() };
+        let limits = Limits { next_segment: Some(next), log_end: next, gap_limit: self.source.gap_limit };
+        let (mut batches, mut end) = (PlacedBatches::new(&file, segment.base_offset, limits), segment.base_offset);
+        while let (_, Some(batch)) = batches.next()? {
+            end = batch.header.next_offset();
+        }
+        Ok((end, is_whole && end == scanned_end))
     }
 }
 
@@ -149,10 +189,13 @@ pub(super) fn remote_start(
         return Ok(None);
     }
     let known = recovery.extent.map(|_| recovery.log_start);
-    if let (Some(start), false) = (known, has_file) {
+    let stored =
+        if has_file { load_offset(disk, dir, name::REMOTE_START, known, false)?.get() } else { name::OFFSET_MAX };
+
+    // A start that is too high would count once a full disk has removed the extent.
+    if let Some(start) = known.filter(|start| *start < stored) {
         restore(disk, &dir.join(name::REMOTE_START), format!("{start}\n").as_bytes())?;
     }
-    let stored = load_offset(disk, dir, name::REMOTE_START, known, false)?.get();
     Ok(Some(known.unwrap_or(stored)))
 }
 

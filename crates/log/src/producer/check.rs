@@ -41,7 +41,8 @@ impl Producers {
         } else if let Some(open) = open.filter(|open| !open.is_abandoned) {
             return Err(AppendError::TransactionOpen { producer_id, first_offset: open.first_offset });
         }
-        let first = guard.filter(|guard| guard.bumps_epoch).map(|_| Sequence(0));
+        // A transaction that is open has had its first batch, even if a loss has taken the sequences.
+        let first = guard.filter(|guard| guard.bumps_epoch && open.is_none()).map(|_| Sequence(0));
         let Some(expected) = entry.and_then(|entry| entry.next_sequence(header.producer_epoch)).or(first) else {
             return Ok(Verdict::Append);
         };
@@ -54,6 +55,19 @@ impl Producers {
             });
         }
         Ok(Verdict::Append)
+    }
+
+    /// Whether the batch may repeat or continue one that the log cannot read. Ask it only while sequences are unknown.
+    pub(crate) fn may_depend_on_unknown(&self, header: &BatchHeader) -> bool {
+        if !header.has_producer_id() {
+            return false;
+        }
+
+        // All batches that are remembered lie behind the unknown offsets. Only a retry can reach back past them.
+        let Some(entry) = self.get(header.producer_id) else { return true };
+        entry.batches().first().is_none_or(|oldest| {
+            header.producer_epoch == entry.epoch && oldest.base_sequence.lead_over(header.base_sequence) > 0
+        })
     }
 
     /// Checks both epochs of a marker.

@@ -6,9 +6,8 @@
 
 mod check;
 mod entry;
-mod load;
+mod forget;
 mod promoted;
-mod repaired;
 mod restored;
 mod snapshot;
 mod verification;
@@ -21,9 +20,9 @@ use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use crate::transaction::{AbortedTransaction, Ended, IndexEntry, OpenState, OpenTransaction};
 pub(crate) use check::Verdict;
 pub(crate) use entry::{BatchRecord, Entry};
-pub(crate) use load::{Replay, Snapshots, list_snapshots};
+pub(crate) use forget::{LOST_SEQUENCE, is_placeholder};
 pub(crate) use restored::{RestoreState, write_restore_point};
-pub(crate) use snapshot::check_snapshot;
+pub(crate) use snapshot::Snapshot;
 pub use verification::VerificationGuard;
 
 /// A producer as DescribeProducers shows it.
@@ -106,6 +105,9 @@ impl Producers {
     /// counts from.
     pub(crate) fn apply(&mut self, header: &BatchHeader, marker: Option<Marker>, seen: WallMillis) -> Option<Ended> {
         self.forget_if_promoted(header.base_offset);
+        if is_placeholder(header) {
+            self.forget_sequences();
+        }
         if !header.has_producer_id() {
             return None;
         }

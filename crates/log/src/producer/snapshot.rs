@@ -30,11 +30,11 @@ const TRANSACTIONS: [u8; 4] = *b"HZTX";
 
 /// The content of a snapshot file.
 #[derive(Debug, Default)]
-pub(super) struct Snapshot {
-    pub(super) producers: Producers,
-    pub(super) unreplicated: Vec<Range<Offset>>,
+pub(crate) struct Snapshot {
+    pub(crate) producers: Producers,
+    pub(crate) unreplicated: Vec<Range<Offset>>,
     /// Whether a version that knows transactions wrote it.
-    pub(super) has_transaction_state: bool,
+    pub(crate) has_transaction_state: bool,
 }
 
 impl Producers {
@@ -103,7 +103,7 @@ impl Producers {
 
 impl Snapshot {
     /// Reads the content of a snapshot file at `path`.
-    pub(super) fn parse(bytes: &[u8], path: &Path) -> Result<Snapshot, LogError> {
+    pub(crate) fn parse(bytes: &[u8], path: &Path) -> Result<Snapshot, LogError> {
         let malformed = |reason: &str| LogError::Malformed { path: path.to_owned(), reason: reason.to_owned() };
         let mut fields = Fields(bytes);
         if fields.take().map(i16::from_be_bytes) != Some(VERSION) {
@@ -154,11 +154,6 @@ impl Snapshot {
         }
         Some(())
     }
-}
-
-/// Whether these bytes are an intact snapshot file.
-pub(crate) fn check_snapshot(bytes: &[u8]) -> bool {
-    Snapshot::parse(bytes, Path::new("")).is_ok()
 }
 
 fn read_entry(fields: &mut Fields<'_>) -> Option<(ProducerId, Entry, Option<BatchRecord>)> {

@@ -1,8 +1,7 @@
 //! Gives up the records of a hole: it is filled with abort markers and empty batches, so consumers and followers pass it like any others.
 //!
 //! A transaction that was open before the hole may have lost its marker. Its producer's next marker would then decide it, so it has to
-//! end within the hole. Only evidence about that very transaction says otherwise: an index entry or a snapshot with its first offset.
-//! That the index has no entry proves nothing, since the entry may be lost too.
+//! end within the hole. `derive/source.rs` decides which transactions those are.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,9 +18,9 @@ use crate::held_dir::HeldDir;
 use crate::log::{Log, Recovery};
 use crate::name;
 use crate::offset_file::OffsetFile;
-use crate::producer::Snapshots;
+use crate::producer::LOST_SEQUENCE;
 use crate::set_aside::{SetAside, SetAsideReason};
-use crate::transaction::{IndexEntry, OpenTransaction};
+use crate::transaction::OpenTransaction;
 
 /// A transaction whose marker was, or may have been, in a hole.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,67 +56,10 @@ impl std::fmt::Display for LostTransaction {
     }
 }
 
-/// Which of the `open` transactions end in the hole. `aborted` are the index entries from the hole on.
-pub(super) fn lost_transactions(
-    hole: &Hole,
-    open: impl Iterator<Item = OpenTransaction>,
-    aborted: &[IndexEntry],
-    snapshots: Snapshots<'_>,
-) -> Result<Vec<LostTransaction>, LogError> {
-    let candidates = hole.may_end(open);
-    if candidates.is_empty() {
-        return Ok(Vec::new());
-    }
-    let next_snapshot = snapshots.offsets.iter().find(|offset| **offset >= hole.offsets.end);
-    let later = next_snapshot.map(|offset| snapshots.producers_at(*offset)).transpose()?.flatten();
-    let mut lost = Vec::new();
-    for transaction in candidates {
-        let key = (transaction.first_offset, transaction.producer_id);
-        let mut entries = aborted.iter().map(|entry| entry.transaction);
-        let fate = match entries.find(|entry| (entry.first_offset, entry.producer_id) == key) {
-            Some(entry) if entry.last_offset < hole.offsets.end => TransactionFate::StaysAborted,
-            Some(_) => continue,
-            None if later.as_ref().is_some_and(|later| later.open_offsets().any(|open| open == key)) => continue,
-            None => TransactionFate::Aborted,
-        };
-        lost.push(LostTransaction { transaction, fate });
-    }
-    lost.sort_by_key(|lost| lost.fate);
-    let room = usize::try_from(hole.offsets.end.0 - hole.offsets.start.0).unwrap_or(usize::MAX);
-    lost.iter_mut().skip(room).for_each(|lost| lost.fate = TransactionFate::LeftOpen);
-    Ok(lost)
-}
-
 impl Log {
-    /// What [`Log::accept_loss`] would do to transactions. Reads up to one segment.
+    /// What [`Log::accept_loss`] would do to transactions. Reads from the last snapshot before the hole on.
     pub fn lost_transactions(&self, hole: &Hole) -> Result<Vec<LostTransaction>, LogError> {
-        let (segments, aborted) = {
-            let view = self.reader.view.read();
-            (view.segments.clone(), view.transactions.aborted.get(hole.offsets.start..name::OFFSET_MAX).to_vec())
-        };
-        if hole.markers.as_ref().is_some_and(Vec::is_empty) {
-            return Ok(Vec::new());
-        }
-        let still_open: Vec<_> = self.reader.producers.lock().open_offsets().collect();
-        self.with_snapshots(|snapshots| {
-            let before = snapshots.load(&segments, hole.offsets.start, WallMillis(0))?.producers;
-            let has_ended = |open: &OpenTransaction| !still_open.contains(&(open.first_offset, open.producer_id));
-            lost_transactions(hole, before.open_transactions(false).filter(has_ended), &aborted, snapshots)
-        })
-    }
-
-    /// Keeps `read_committed` from records whose outcome only a hole may know.
-    pub(crate) fn find_undecided(&self) {
-        for hole in self.reader.holes() {
-            let undecided_from = self.lost_transactions(&hole).map_or(Some(Offset::ZERO), |lost| {
-                let undecided = lost.iter().filter(|lost| lost.fate != TransactionFate::StaysAborted);
-                undecided.map(|lost| lost.transaction.first_offset).min()
-            });
-            let mut view = self.reader.view.write();
-            if let Some(known) = view.continuity.missing.iter_mut().find(|known| known.offsets == hole.offsets) {
-                known.undecided_from = undecided_from;
-            }
-        }
+        self.reader.derive(self.reader.source(WallMillis(0))?, hole.offsets.start)?.cross(hole)
     }
 
     /// Fills the hole with a marker for each of `lost` that is aborted, and with empty batches. `false` as for [`Log::install`].
@@ -142,7 +84,7 @@ impl Log {
                     Some(lost) => abort_marker(&lost.transaction, timestamp),
                     None => empty_batch(offset..end.min(epoch_end), timestamp),
                 };
-                fill.append(&placed(&batch, offset, epoch)).map_err(|error| match error {
+                fill.append(&placed(&as_placeholder(&batch), offset, epoch)).map_err(|error| match error {
                     FillError::Disk(error) => error,
                     FillError::Mismatch(reason) => DiskError::new("fill", self.dir(), std::io::Error::other(reason)),
                 })?;
@@ -161,6 +103,14 @@ fn abort_marker(transaction: &OpenTransaction, timestamp: i64) -> Bytes {
     let OpenTransaction { producer_id, producer_epoch, coordinator_epoch, .. } = *transaction;
     let marker = Marker { producer_id, producer_epoch, is_commit: false, coordinator_epoch: coordinator_epoch.max(0) };
     marker.to_batch(WallMillis(timestamp))
+}
+
+/// Every replica that reads such a batch drops the sequences from before it, which the lost batches may have continued.
+fn as_placeholder(batch: &Bytes) -> Bytes {
+    let mut header =
+        BatchHeader { base_sequence: LOST_SEQUENCE, ..BatchHeader::parse(batch).expect("it was just built") };
+    header.seal(&batch[HEADER_BYTES..]);
+    [&header.to_bytes()[..], &batch[HEADER_BYTES..]].concat().into()
 }
 
 pub(super) fn empty_batch(offsets: Range<Offset>, timestamp: i64) -> Bytes {

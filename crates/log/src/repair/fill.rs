@@ -49,12 +49,14 @@ pub struct Fill {
     unreadable: Option<Arc<Segment>>,
     /// The batches are all that a file has which the operator has put back, and whose name they take.
     is_returned: bool,
-    /// The log's, and those that only the batches have.
+    /// The log's, as far as they can be believed.
     epochs: Epochs,
-    /// Where each of the latter begins.
-    new_epochs: Vec<(LeaderEpoch, Offset)>,
+    /// Those of the staged batches.
+    staged_epochs: Epochs,
     /// See [`Hole::lacks_epochs`].
     lacks_epochs: bool,
+    /// That of the first batch behind the hole whose epoch is known.
+    next_epoch: Option<LeaderEpoch>,
     room: Room,
 }
 
@@ -158,23 +160,27 @@ impl Fill {
         if !is_first && header.last_offset().0 - staged.start.0 > i64::from(i32::MAX) {
             return Err(format!("the batch at offset {base} belongs in another segment"));
         }
-        let known = self.epochs.epoch_of(header.last_offset());
-        // The epoch of a lost tail is known only for its last offset.
-        let begins_earlier = self.lacks_epochs && self.epochs.epoch_of(base) < known;
-        if known.is_none() || begins_earlier || check_epoch(&header, known).is_err() {
-            // After a crash, an epoch that began in the hole is known only from its later batches. One leader wrote those and this one.
-            let later = [self.bounds.end.plus(-1), self.bounds.end].map(|offset| self.epochs.epoch_of(offset));
-            // Where the log knows no epochs, any between those of its neighbours may have begun.
-            let is_between = (self.lacks_epochs || known.is_none()) && later[1].is_none_or(|next| epoch < next);
-            if known.is_some_and(|known| epoch < known) || !(is_between || later.contains(&Some(epoch))) {
-                return Err(format!(
-                    "the batch at offset {base} has the leader epoch {epoch}, which this log has not there"
-                ));
-            }
-            self.epochs.insert(epoch, base);
-            self.new_epochs.push((epoch, base));
+        if !self.may_have_epoch(&header) {
+            return Err(format!(
+                "the batch at offset {base} has the leader epoch {epoch}, which this log has not there"
+            ));
         }
+        self.staged_epochs.assign(epoch, base);
         Ok(header)
+    }
+
+    fn may_have_epoch(&self, header: &BatchHeader) -> bool {
+        let epoch = header.partition_leader_epoch;
+        let known = self.epochs.epoch_of(header.last_offset()).max(self.staged_epochs.latest());
+        if known.is_some() && check_epoch(header, known).is_ok() {
+            return true;
+        }
+
+        // Where the log knows no epochs, any between those of its neighbours may have begun. Elsewhere a crash may have
+        // left an epoch known only from its later batches. One leader wrote those and this one.
+        let is_between = (self.lacks_epochs || known.is_none()) && self.next_epoch.is_none_or(|next| epoch < next);
+        let is_later = [self.epochs.epoch_of(self.bounds.end.plus(-1)), self.next_epoch].contains(&Some(epoch));
+        known.is_none_or(|known| known < epoch) && (is_between || is_later)
     }
 
     /// May take long, so it is done before the log is locked for [`Log::install`].
@@ -194,7 +200,7 @@ impl Log {
     /// Prepares to stage batches from `offset` on, which is in a hole or else in a closed segment that cannot be read. One at a time.
     pub fn begin_fill(&self, offset: Offset) -> Result<Fill, LogError> {
         self.check_online()?;
-        let (bounds, unreadable, epochs) = {
+        let (bounds, unreadable, mut epochs) = {
             let view = self.reader.view.read();
             let index = view.segment_index(offset);
             let hole = view.holes().find(|hole| hole.offsets.contains(&offset));
@@ -214,7 +220,13 @@ impl Log {
         let first = Arc::clone(&self.reader.view.read().segments[0]);
         let is_first = bounds.start < first.base_offset || (bounds.start == first.base_offset && first.size() == 0);
         let floor = if is_first && bounds.start <= self.reader.log_start() { Offset::ZERO } else { bounds.start };
-        let lacks_epochs = self.reader.holes().iter().any(|hole| hole.offsets == bounds && hole.lacks_epochs);
+        let holes = self.reader.holes();
+        let lacks_epochs = holes.iter().any(|hole| hole.offsets == bounds && hole.lacks_epochs);
+        let next_epoch = self.next_known_epoch(bounds.end);
+        if lacks_epochs {
+            // A wrong entry would keep the hole's batches out.
+            epochs.retain(|entry| !bounds.contains(&entry.start_offset));
+        }
         let (dir, name) = (HeldDir::open(&**self.disk(), self.dir())?, staged_name(offset));
         let file = dir.create(&name)?;
         Ok(Fill {
@@ -233,10 +245,25 @@ impl Log {
             unreadable,
             is_returned: false,
             epochs,
-            new_epochs: Vec::new(),
+            staged_epochs: Epochs::default(),
             lacks_epochs,
+            next_epoch,
             room: Room::new(self, offset),
         })
+    }
+
+    /// The leader epoch of the first batch from `offset` on, or else of a lost tail's last record.
+    fn next_known_epoch(&self, offset: Offset) -> Option<LeaderEpoch> {
+        let segments = self.reader.view.read().segments.clone();
+        let next = segments.iter().find(|segment| segment.base_offset >= offset && segment.size() > 0);
+        let Some(next) = next else {
+            let is_unknown = self.reader.holes().last().is_some_and(|last| last.lacks_epochs && !last.is_tail);
+            return self.reader.latest_epoch().filter(|_| !is_unknown);
+        };
+
+        // Its first batch may follow a gap.
+        let first = next.locate(next.base_offset, next.size()).ok().flatten();
+        self.reader.epoch_of(first.map_or(next.base_offset, |first| first.header.base_offset))
     }
 
     /// Takes in a segment's file that has appeared at the start of the hole. Returns its offsets, if it continues the log.
@@ -291,10 +318,17 @@ impl Log {
         write_indexes(&disk, self.dir(), &segment).context("index", &path)?;
         // Everything that derives from the batches is durable before they are in the log. After a crash in between the hole is filled
         // again, and nothing else would make a start look at the segments behind it.
-        self.rebuild_state(&segment, offsets.end, now)?;
-        self.trim_txn_index_before(&fill.dir, offsets.start)?;
-        if !fill.new_epochs.is_empty() {
-            self.change_epochs(|epochs| fill.new_epochs.iter().for_each(|(epoch, at)| epochs.insert(*epoch, *at)))?;
+        let holes: Vec<Hole> = file.holes.iter().cloned().flat_map(|hole| without(hole, &offsets)).collect();
+        let installed = Arc::new(Segment::existing(&disk, self.dir(), offsets.start, fill.size));
+        let mut source = self.reader.source(now)?;
+        source.holes.clone_from(&holes);
+        source.segments.retain(|it| !(fill.bounds.start.min(offsets.start)..offsets.end).contains(&it.base_offset));
+        let index = source.segments.partition_point(|it| it.base_offset < offsets.start);
+        source.segments.insert(index, Arc::clone(&installed));
+        self.derive_again(source, offsets.clone(), Some(&segment))?;
+        let mut epochs = self.reader.view.read().epochs.clone();
+        if epochs.replace(offsets.clone(), &fill.staged_epochs, self.reader.log_start()..self.log_end()) {
+            self.change_epochs(|own| *own = epochs)?;
         }
         if let Some(unreadable) = &fill.unreadable {
             let base = unreadable.base_offset;
@@ -314,10 +348,10 @@ impl Log {
         let deletion = Cause::Copied.permit(offsets.clone(), self.dir())?;
         let renamed = deletion.replace(&fill.dir, &fill.name, &name::file(offsets.start, name::LOG));
         renamed.and_then(|()| fill.dir.sync()).map_err(|error| self.storage_failed(error))?;
-        file.holes = file.holes.into_iter().flat_map(|hole| without(hole, &offsets)).collect();
+        file.holes = holes;
         assert!(!file.holes.iter().any(|hole| hole.overlaps(&offsets)), "installed offsets are in no hole");
-        let installed = Arc::new(Segment::existing(&disk, self.dir(), offsets.start, fill.size));
         self.publish_segments(vec![installed], file.holes.clone());
+        self.update_unknown_outcomes();
         // An outdated file does no harm.
         let _ = file.save(&*disk, self.dir());
         Ok(true)
@@ -338,6 +372,7 @@ impl Log {
         deletion.remove_segment(&**self.disk(), self.dir(), base)?;
         self.disk().sync_dir(self.dir()).context("sync", self.dir())?;
         self.replace_segments(0..1, Vec::new(), holes.to_vec());
+        self.update_unknown_outcomes();
         Ok(())
     }
 

@@ -38,8 +38,6 @@ pub struct Hole {
     pub(crate) markers: Option<Vec<ProducerId>>,
     /// The log does not know which leader epochs began in it.
     pub(crate) lacks_epochs: bool,
-    /// The first record of a transaction whose outcome may be lost with it. `read_committed` stops there.
-    pub(crate) undecided_from: Option<Offset>,
 }
 
 /// The content of `hanzo-holes`.
@@ -52,7 +50,7 @@ pub(crate) struct HolesFile {
 impl Hole {
     /// One of which nothing else is known.
     pub(crate) fn at(offsets: Range<Offset>) -> Hole {
-        Hole { offsets, is_tail: false, markers: None, lacks_epochs: false, undecided_from: None }
+        Hole { offsets, is_tail: false, markers: None, lacks_epochs: false }
     }
 
     pub(crate) fn overlaps(&self, offsets: &Range<Offset>) -> bool {
@@ -105,7 +103,7 @@ impl HolesFile {
 
     pub(crate) fn to_text(&self) -> String {
         let mut text = String::new();
-        for Hole { offsets, is_tail, markers, lacks_epochs, .. } in &self.holes {
+        for Hole { offsets, is_tail, markers, lacks_epochs } in &self.holes {
             let markers = match markers.as_deref() {
                 None => "?".to_owned(),
                 Some([]) => "-".to_owned(),

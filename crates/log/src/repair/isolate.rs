@@ -12,7 +12,7 @@ use stream_codec::batch::EPOCH_AT;
 use stream_types::{Offset, Uuid, WallMillis};
 
 use super::room::check_room;
-use super::survey::{IntactBatches, Loss, RepairPlan, WrongEpoch};
+use super::survey::{Loss, RepairPlan, WrongEpoch};
 use crate::append::Undo;
 use crate::damage::SegmentFile;
 use crate::delete::Cause;
@@ -21,6 +21,7 @@ use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
 use crate::name;
+use crate::placed::{IntactBatch, IntactBatches};
 use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAside, SetAsideReason, SetAsideWriter};
 use crate::transaction::{AbortedIndex, IndexEntry, encode, read_index, save_index};
@@ -61,12 +62,7 @@ impl RepairPlan {
         let has_lost_tail = self.losses.last().is_some_and(|loss| loss.is_tail && !loss.offsets.is_empty());
         // Recovery takes the latest epochs from the batches, but not from runs that now end below the recovery point.
         if self.rebuilds_epochs || has_lost_tail || !self.damaged.is_empty() {
-            let mut epochs = if self.rebuilds_epochs { self.epochs.clone() } else { self.stored_epochs.clone() };
-            // Elections and divergence checks go by the epoch of the last record, whose batch is gone.
-            if let Some(extent) = self.recovery.extent.filter(|extent| has_lost_tail && extent.end <= self.log_end) {
-                epochs.assign(extent.last_epoch, extent.end.plus(-1));
-            }
-            dir.replace(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
+            dir.replace(name::EPOCH_CHECKPOINT, self.epoch_checkpoint.as_bytes())?;
         }
         self.wrong_epochs.iter().try_for_each(|batch| self.correct_epoch(batch))?;
         let mut file = self.listed.clone();
@@ -240,6 +236,7 @@ impl Log {
                 return Ok(Isolation::Outdated);
             }
             self.split(plan, *base)?;
+            self.update_after_split(now);
         }
         Ok(Isolation::Done)
     }
@@ -325,15 +322,15 @@ impl Log {
         &mut self,
         place: Range<usize>,
         segments: Vec<Arc<Segment>>,
-        mut holes: Vec<super::Hole>,
+        holes: Vec<super::Hole>,
     ) {
         assert!(!self.is_compacting, "a repair replaces no segment during a compaction");
-        // Until the transactions are looked at below, any of them may be undecided.
-        holes.iter_mut().for_each(|hole| hole.undecided_from = Some(Offset::ZERO));
         let base = {
             let mut view = self.reader.view.write();
             let base = segments.first().unwrap_or_else(|| &view.segments[place.start]).base_offset;
             view.segments.splice(place, segments).for_each(|replaced| replaced.retire());
+            // Until the caller has looked at the transactions, any of them may be undecided.
+            view.unknown.outcomes = Vec::from_iter(holes.last().map(|last| Offset::ZERO..last.offsets.end));
             view.continuity.missing = holes;
             view.forget_places();
             view.compactions += 1;
@@ -346,7 +343,6 @@ impl Log {
         self.reader.forget_hints();
         self.reader.suspects.lock().remove(&base);
         self.is_changed = true;
-        self.find_undecided();
     }
 }
 
@@ -366,7 +362,7 @@ pub(super) fn write_indexes(disk: &Arc<dyn Disk>, dir: &Arc<Path>, file: &Segmen
     let segment = Arc::new(Segment::without_indexes(disk, dir, file.base_offset, file.size));
     let mut active = Active::new(Arc::clone(&segment), WallMillis(0));
     let mut batches = IntactBatches::from(file, 0);
-    while let Some((position, header)) = batches.next()? {
+    while let Some(IntactBatch { position, header, .. }) = batches.next()? {
         active.index(&header, position, INDEX_INTERVAL_BYTES);
     }
     active.index_time();

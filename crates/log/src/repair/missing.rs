@@ -8,6 +8,7 @@ use super::Hole;
 use super::room::check_room;
 use crate::append::Undo;
 use crate::delete::{Cause, remove_auxiliary};
+use crate::derive::Source;
 use crate::error::{Context, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::Log;
@@ -43,30 +44,30 @@ impl Log {
             epochs.truncate_end(start);
             epochs.assign(epoch, end.plus(-1));
         }
-        // Neither counts until the new segment is there: recovery drops what is beyond the log's end.
+
+        // The log's own state is from before the hole, so it says nothing of the transactions that outlast it.
+        let source = Source { still_open: Vec::new(), ..self.reader.source(now)? };
+        let mut derivation = self.reader.derive(source, start)?;
+        derivation.cross(&hole)?;
+
+        // Neither file counts until the new segment is there: recovery drops what is beyond the log's end. That segment
+        // gets no snapshot.
         let dir = HeldDir::open(&**self.disk(), self.dir())?;
-        file.save(&**self.disk(), self.dir())
+        let known = self.reader.view.write().unknown.sequences.replace(start..end);
+        let rolled = file
+            .save(&**self.disk(), self.dir())
             .and_then(|()| dir.replace(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes()))
-            .and_then(|()| self.roll(end, &Undo::new(), now))
-            .map_err(|error| self.storage_failed(error))?;
-        let open = {
-            let mut producers = self.reader.producers.lock();
-            for transaction in hole.may_end(producers.open_transactions(false)) {
-                producers.forget_transaction(transaction.producer_id);
-            }
-            producers.open_state()
-        };
+            .and_then(|()| self.roll(end, &Undo::new(), now));
+        self.reader.view.write().unknown.sequences = known;
+        rolled.map_err(|error| self.storage_failed(error))?;
+
+        self.adopt(derivation);
         {
             let mut view = self.reader.view.write();
-            view.transactions.set_open(open);
             (view.epochs, view.continuity.missing) = (epochs, file.holes);
             view.forget_places();
         }
         self.sync_now()?;
-        // It lacks all that happened in the hole.
-        remove_auxiliary(&**self.disk(), &name::path(self.dir(), end, name::SNAPSHOT))?;
-        dir.sync()?;
-        self.find_undecided();
         self.reader.set_high_watermark(end);
         Ok(true)
     }
@@ -114,6 +115,7 @@ impl Log {
             remove_auxiliary(&*disk, &name::path(&dir, segment.base_offset, name::SNAPSHOT))
         });
         self.set_aside.extend(writer.finish());
+        self.update_unknown_outcomes();
         moved.and_then(|()| disk.sync_dir(&dir).context("sync", &dir)).map_err(|error| self.fail(error.into()))?;
         Ok(true)
     }

@@ -8,7 +8,7 @@
 //! 1. `survey` reads segments, and finds the offsets without an intact batch.
 //! 2. `isolate` splits a damaged segment into its intact runs. From then on the log has only valid segments, so recovery, reads and
 //!    truncation need to know nothing of damaged bytes. Reads stop at a hole (`holes`), and resume behind it.
-//! 3. `fill` stages batches from another copy, and installs them as a new segment with one rename. `rebuild` derives their state first.
+//! 3. `fill` stages batches from another copy, and installs them as a new segment with one rename. Their state is derived first.
 //! 4. If no copy has them, `accept` fills the hole with abort markers and empty batches.
 //!
 //! `missing` makes a hole of offsets that only another copy has shown to be lost. Where no range fits, `staged` collects a whole copy.
@@ -18,7 +18,6 @@ mod fill;
 mod holes;
 mod isolate;
 mod missing;
-mod rebuild;
 mod room;
 mod staged;
 mod survey;
@@ -29,5 +28,4 @@ pub use holes::Hole;
 pub(crate) use holes::HolesFile;
 pub use isolate::Isolation;
 pub use staged::StagedLog;
-pub(crate) use survey::IntactBatches;
 pub use survey::{Loss, RepairPlan, WrongEpoch};

@@ -7,21 +7,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::{Attributes, BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, check_checksum};
-use stream_types::{LeaderEpoch, Offset, ProducerId, Sequence, WallMillis};
+use stream_types::{LeaderEpoch, Offset, ProducerId, Sequence};
 
-use super::accept::{LostTransaction, TransactionFate, lost_transactions};
+use super::accept::LostTransaction;
 use super::{Hole, HolesFile};
 use crate::damage::SegmentFile;
+use crate::derive::{Derivation, EpochRuns, Listing, Source};
 use crate::disk::{Disk, read_up_to};
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError, is_unreadable};
-use crate::extent::Extent;
+use crate::gaps;
 use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
-use crate::producer::{Replay, Snapshots, list_snapshots};
+use crate::placed::{IntactBatch, Limits, PlacedBatches};
 use crate::reader::LogReader;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
 use crate::transaction::{AbortedIndex, load_indexes};
 use crate::verify::{RangeError, check_epoch};
@@ -54,6 +54,7 @@ pub struct WrongEpoch {
     pub offset: Offset,
     pub(super) segment: Offset,
     pub(super) position: u64,
+    found: LeaderEpoch,
     pub(super) expected: LeaderEpoch,
 }
 
@@ -88,17 +89,25 @@ pub struct RepairPlan {
     pub(super) listed: HolesFile,
     /// Of a log that is not open: the aborts of the damaged segments, as their batches have them.
     pub(super) replayed_aborts: AbortedIndex,
-    /// As the batches have them.
-    pub(super) epochs: Epochs,
-    do_epochs_ascend: bool,
-    /// As the next start will have them.
-    pub(super) stored_epochs: Epochs,
+    /// Of such a log too: what `leader-epoch-checkpoint` should contain.
+    pub(super) epoch_checkpoint: String,
+    stored_epochs: Epochs,
+    epoch_runs: EpochRuns,
+    /// See [`Limits::gap_limit`].
+    gap_limit: Offset,
 }
 
 impl Loss {
     /// Whether it has any of these offsets.
     pub fn overlaps(&self, offsets: &Range<Offset>) -> bool {
         self.hole().is_some_and(|hole| hole.overlaps(offsets))
+    }
+
+    fn cross(&mut self, derivation: &mut Derivation) -> Result<(), LogError> {
+        if let Some(hole) = self.hole() {
+            self.transactions = derivation.cross(&hole)?;
+        }
+        Ok(())
     }
 
     pub(super) fn hole(&self) -> Option<Hole> {
@@ -118,7 +127,8 @@ impl RepairPlan {
         let compacted_end = OffsetFile::new(name::COMPACTED_END);
         compacted_end.load(&*disk, dir)?;
         let known_gaps_end = recovery.extent.map_or(recovery.first_dirty, |extent| extent.gaps_end);
-        let gaps_end = compacted_end.get().max(known_gaps_end).max(recovery.log_start);
+        let legal_end = compacted_end.get().max(known_gaps_end);
+        let gaps_end = legal_end.max(recovery.log_start);
         let start = segments.first().copied().unwrap_or(recovery.log_start);
         let stored_epochs = Epochs::load(&*disk, dir);
         let mut plan = RepairPlan {
@@ -126,6 +136,7 @@ impl RepairPlan {
             stored_epochs: stored_epochs.unwrap_or_default(),
             listed: HolesFile::load(&*disk, dir)?,
             segments: segments.clone(),
+            gap_limit: legal_end.max(recovery.first_dirty).max(gaps::last_gap_end(&*disk, dir)?),
             recovery,
             ..RepairPlan::new(disk, dir.into(), start)
         };
@@ -148,11 +159,6 @@ impl RepairPlan {
                 plan.lose(next_base, None, 0..0);
             }
         }
-        // Batches that agree with each other outweigh the checkpoint, and so does one if the extent contradicts that too.
-        let is_doubted = |it: Extent| it.crc_of_epochs(&plan.stored_epochs, recovery.log_start) != it.epochs_crc;
-        if plan.wrong_epochs.len() > usize::from(!recovery.extent.is_some_and(is_doubted)) && plan.do_epochs_ascend {
-            (plan.rebuilds_epochs, plan.wrong_epochs, plan.stored_epochs) = (true, Vec::new(), plan.epochs.clone());
-        }
         if recovery.recovery_point > plan.log_end.max(gaps_end) {
             plan.lose(known_end, None, 0..0);
         }
@@ -160,6 +166,7 @@ impl RepairPlan {
         if let Some(last) = plan.losses.last_mut().filter(|last| last.offsets.end == log_end) {
             last.is_tail |= last_segment.is_none_or(|base| base < log_end);
         }
+        plan.derive_epochs();
         plan.find_transactions()?;
         Ok(plan)
     }
@@ -183,9 +190,10 @@ impl RepairPlan {
             active_segment: None,
             listed: HolesFile::default(),
             replayed_aborts: AbortedIndex::default(),
-            epochs: Epochs::default(),
-            do_epochs_ascend: true,
+            epoch_checkpoint: String::new(),
             stored_epochs: Epochs::default(),
+            epoch_runs: EpochRuns::default(),
+            gap_limit: Offset::ZERO,
         }
     }
 
@@ -252,114 +260,98 @@ impl RepairPlan {
         }
     }
 
-    fn survey(&mut self, segment: &SegmentFile, next_base: Option<Offset>, known_end: Offset) -> io::Result<()> {
-        let base = segment.base_offset;
-        self.log_end = self.log_end.max(base);
-        let (mut position, mut damaged_from) = (0, None);
-        let mut batches = IntactBatches::from(segment, 0);
-        let mut current = batches.next()?;
-        while let Some((at, header)) = current {
-            current = batches.next()?;
-            if at > position {
-                damaged_from.get_or_insert(position);
+    fn survey(&mut self, segment: &SegmentFile, next_segment: Option<Offset>, known_end: Offset) -> io::Result<()> {
+        self.log_end = self.log_end.max(segment.base_offset);
+        let limits = Limits { next_segment, log_end: known_end, gap_limit: self.gap_limit };
+        let mut batches = PlacedBatches::new(segment, self.log_end, limits);
+        loop {
+            let (damage, batch) = batches.next()?;
+            if let Some(damage) = damage {
+                self.lose(damage.offsets.end, Some(segment), damage.bytes);
             }
-            position = at + header.size() as u64;
-            // The checksum does not cover the base offset. One that is too high runs into the next batch or segment.
-            let limit = current.map(|(_, next)| next.base_offset).or(next_base).or(Some(known_end));
-            let limit = limit.filter(|limit| *limit > self.log_end);
-            let has_jumped =
-                header.base_offset > self.log_end && limit.is_some_and(|limit| limit < header.next_offset());
-            // An interrupted split has copied it to the next segment already.
-            let is_copied = damaged_from.is_some() && next_base.is_some_and(|next| header.base_offset >= next);
-            if header.base_offset < self.log_end || has_jumped || is_copied {
-                damaged_from.get_or_insert(at);
-                continue;
+            let Some(IntactBatch { position, header, .. }) = batch else { return Ok(()) };
+
+            if let Err(RangeError::WrongEpoch { offset, found, expected }) =
+                check_epoch(&header, self.stored_epochs.epoch_of(header.last_offset()))
+            {
+                self.wrong_epochs.push(WrongEpoch { offset, segment: segment.base_offset, position, found, expected });
             }
-            if let Some(from) = damaged_from.take() {
-                self.lose(header.base_offset, Some(segment), from..at);
-            }
-            self.compare_epoch(base, at, &header);
-            self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+            self.epoch_runs.add(&header);
             self.kept_records += u64::try_from(header.record_count).unwrap_or(0);
             self.log_end = header.next_offset();
         }
-        if let Some(from) = damaged_from.or((position < segment.size).then_some(position)) {
-            self.lose(next_base.unwrap_or(known_end), Some(segment), from..segment.size);
-        }
-        Ok(())
     }
 
-    fn compare_epoch(&mut self, segment: Offset, position: u64, header: &BatchHeader) {
-        self.do_epochs_ascend &= self.epochs.latest() <= Some(header.partition_leader_epoch);
-        // The checkpoint may lack the latest epochs. An open log knows them all.
-        let is_latest = self.stored_epochs.entries().last().is_none_or(|last| last.start_offset <= header.base_offset);
-        let is_contradicted = self.recovery.extent.is_some_and(|extent| extent.contradicts_epoch(header));
-        if is_latest && !is_contradicted && self.active_segment.is_none() {
-            self.stored_epochs.assign(header.partition_leader_epoch, header.base_offset);
+    /// Decides whether the file or the batches are wrong where they differ. An open log knows its epochs.
+    fn derive_epochs(&mut self) {
+        let offsets = self.recovery.log_start..self.log_end;
+        let derived = self.epoch_runs.derive(&self.stored_epochs, self.recovery.extent, offsets);
+
+        // That the file lacks the latest epochs is no damage.
+        let last_stored = self.stored_epochs.entries().last().copied();
+        for batch in std::mem::take(&mut self.wrong_epochs) {
+            let expected = derived.epochs.epoch_of(batch.offset).unwrap_or(batch.expected);
+            if expected != batch.found {
+                self.wrong_epochs.push(WrongEpoch { expected, ..batch });
+            } else if last_stored.is_some_and(|last| batch.offset < last.start_offset || batch.found < last.epoch) {
+                self.rebuilds_epochs = true;
+            }
         }
-        if let Err(RangeError::WrongEpoch { offset, expected, .. }) =
-            check_epoch(header, self.stored_epochs.epoch_of(header.last_offset()))
-        {
-            self.wrong_epochs.push(WrongEpoch { offset, segment, position, expected });
+
+        // The file that is written now may match the extent, and still lack the epochs that began in a hole.
+        let confirmed_end = derived.confirmed_end;
+        for loss in &mut self.losses {
+            loss.lacks_epochs |= loss.offsets.end > confirmed_end;
         }
+        self.epoch_checkpoint = derived.epochs.to_text_without(derived.unconfirmed);
     }
 
-    /// Replays the intact batches up to the last damaged segment, to see which transactions are open at each.
+    /// Derives the state from the intact batches up to the last loss, to see which transactions are open at each.
     fn find_transactions(&mut self) -> Result<(), LogError> {
-        let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
         let Some(first) = self.segments.first().copied().filter(|_| !self.losses.is_empty()) else { return Ok(()) };
-        let (offsets, horizon) = (list_snapshots(&*disk, &dir)?, OffsetFile::new(name::TOMBSTONE_HORIZON));
-        let tombstone_horizon = horizon.load(&*disk, &dir).map_or(name::OFFSET_MAX, |()| horizon.get());
-        let snapshots = Snapshots {
-            disk: &*disk,
-            dir: &dir,
-            offsets: &offsets,
-            holes: &[],
-            tombstone_horizon,
-            promotion_offset: None,
-        };
-        let names = disk.list(&dir).context("list", &dir)?;
-        let indexed =
-            names.iter().filter_map(|entry| name::parse(&entry.name)).filter(|(_, it)| *it == name::TXN_INDEX);
-        let aborted = load_indexes(&*disk, &dir, &indexed.map(|(base, _)| base).collect::<Vec<_>>())?;
-        let mut replay = Replay::new(WallMillis(0));
-        replay.producers = snapshots.producers_at(first)?.unwrap_or_default();
-        let (mut index, mut position) = (0, 0);
-        for number in 0..self.losses.len() {
-            let loss = self.losses[number].clone();
-            // Between two losses the files have nothing but intact batches.
-            while let Some(base) = self.segments.get(index).copied() {
-                let is_here = loss.base == Some(base);
-                if !is_here && (loss.base.is_some_and(|own| own < base) || base >= loss.offsets.end) {
-                    break;
-                }
-                let path = name::path(&dir, base, name::LOG);
-                let segment = self.open(base).context("open", &path)?;
-                let end = if is_here { loss.bytes.start } else { segment.size };
-                let scanner = Scanner::new(segment.file, position, end, WALK_CHUNK_BYTES);
-                replay.walk_batches(scanner, Offset::ZERO..name::OFFSET_MAX).context("read", &path)?;
-                if is_here {
-                    position = loss.bytes.end;
-                    break;
-                }
-                (index, position) = (index + 1, 0);
+        let mut derivation = Derivation::new(self.source(first)?);
+        derivation.load_snapshot(first)?;
+
+        let known_end = self.recovery.recovery_point.max(self.recovery.high_watermark);
+        let mut losses = std::mem::take(&mut self.losses);
+        let mut ahead = losses.iter_mut().peekable();
+        let last_damaged = self.damaged.last().copied();
+        for (index, base) in self.segments.iter().enumerate() {
+            if ahead.peek().is_none() && Some(*base) > last_damaged {
+                break;
             }
-            let Some(hole) = loss.hole() else { continue };
-            let entries = aborted.get(hole.offsets.start..name::OFFSET_MAX);
-            let lost = lost_transactions(&hole, replay.producers.open_transactions(false), entries, snapshots)?;
-            for ended in lost.iter().filter(|lost| lost.fate != TransactionFate::LeftOpen) {
-                replay.producers.forget_transaction(ended.transaction.producer_id);
+
+            let path = name::path(&self.dir, *base, name::LOG);
+            let segment = self.open(*base).context("open", &path)?;
+            let next_segment = self.segments.get(index + 1).copied();
+            let limits = Limits { next_segment, log_end: known_end, gap_limit: self.gap_limit };
+            let mut batches = PlacedBatches::new(&segment, derivation.end.max(*base), limits);
+            while let (_, Some(IntactBatch { header, marker, .. })) = batches.next().context("read", &path)? {
+                while let Some(loss) = ahead.next_if(|loss| loss.offsets.end <= header.base_offset) {
+                    loss.cross(&mut derivation)?;
+                }
+                derivation.apply(&header, marker);
             }
-            self.losses[number].transactions = lost;
         }
-        if let Some(base) = self.segments.get(index).filter(|base| self.damaged.contains(base)) {
-            let walked = self.open(*base).and_then(|segment| {
-                replay.walk_batches(segment.scanner(position, WALK_CHUNK_BYTES), Offset::ZERO..name::OFFSET_MAX)
-            });
-            walked.context("read", &name::path(&dir, *base, name::LOG))?;
-        }
-        self.replayed_aborts = replay.transactions.aborted;
+        ahead.try_for_each(|loss| loss.cross(&mut derivation))?;
+
+        self.losses = losses;
+        self.replayed_aborts = derivation.transactions.aborted;
         Ok(())
+    }
+
+    /// The evidence beside the segments, which this survey reads itself.
+    fn source(&self, start: Offset) -> Result<Source, LogError> {
+        let (disk, dir) = (&*self.disk, &self.dir);
+        let entries = disk.list(dir).context("list", dir)?;
+        let names = entries.iter().filter_map(|entry| name::parse(&entry.name));
+        let indexed: Vec<Offset> = names.filter(|(_, it)| *it == name::TXN_INDEX).map(|(base, _)| base).collect();
+        let horizon = OffsetFile::new(name::TOMBSTONE_HORIZON);
+        Ok(Source {
+            aborted: load_indexes(disk, dir, &indexed)?.all().to_vec(),
+            tombstone_horizon: horizon.load(disk, dir).map_or(name::OFFSET_MAX, |()| horizon.get()),
+            ..Source::new(&self.disk, dir, Listing::of(entries.iter().map(|entry| &entry.name)), start)
+        })
     }
 }
 
@@ -386,6 +378,8 @@ impl LogReader {
             has_deleted_suspect: suspects.and_then(BTreeSet::first).is_some_and(|first| Some(*first) < first_kept),
             stored_epochs: view.epochs.clone(),
             active_segment: Some(end.segment),
+            listed: view.holes_file(),
+            gap_limit: self.gap_limit(&view),
             ..RepairPlan::new(Arc::clone(&self.disk), Arc::clone(&view.dir), Offset::ZERO)
         };
         drop(view);
@@ -408,8 +402,13 @@ impl LogReader {
                 plan.survey(&SegmentFile { file, base_offset: base, size }, next_base, end.offset).map(|()| len)
             });
             match surveyed {
-                Ok(len) if len < size => plan.lose_rest(base, len, next),
-                Ok(_) => {}
+                Ok(len) => {
+                    // A split lists the holes of the whole segment again, also the one behind its last batch.
+                    let has_hole = plan.damaged.last() == Some(&base) && plan.listed_before(next).is_some();
+                    if len < size || has_hole || !self.is_accounted_for(base, plan.log_end) {
+                        plan.lose_rest(base, len, next);
+                    }
+                }
                 Err(error) if error.kind() == io::ErrorKind::NotFound && segment.file().is_err() => {
                     plan.lose_rest(base, 0, next);
                 }
@@ -459,7 +458,7 @@ fn markers_in(segment: &SegmentFile, bytes: Range<u64>, offsets: Range<Offset>) 
         // One changed bit cannot hide both signs.
         let has_no_sequence = header.attributes.is_transactional() && header.base_sequence == Sequence::NONE;
         if header.attributes.is_control() || has_no_sequence {
-            markers.push(producer_of_marker(header, buffer.get(HEADER_BYTES..header.size())?));
+            markers.push(producer_of_marker(header, buffer.get(HEADER_BYTES..header.size())?)?);
         }
         (position, offset) = (position + header.size() as u64, header.next_offset());
     }
@@ -479,39 +478,19 @@ fn lone_marker(segment: &SegmentFile, bytes: &Range<u64>, offsets: &Range<Offset
     (is_alone && is_marker).then_some(vec![ProducerId(i64::from_be_bytes(*header[PRODUCER_ID_AT..].first_chunk()?))])
 }
 
-/// Producer ids are close to each other, so a changed bit could name another open transaction. The checksum tells.
-fn producer_of_marker(header: BatchHeader, body: &[u8]) -> ProducerId {
-    let is_original = |producer_id: &ProducerId| {
-        let header = BatchHeader { producer_id: *producer_id, ..header };
-        check_checksum(&[&header.to_bytes()[..], body].concat(), &header).is_ok()
-    };
-    (0..64).map(|bit| ProducerId(header.producer_id.0 ^ (1 << bit))).find(is_original).unwrap_or(header.producer_id)
-}
-
-/// The batches of a segment whose checksums match, with their positions.
-pub(crate) struct IntactBatches<'a> {
-    segment: &'a SegmentFile,
-    scanner: Scanner,
-}
-
-impl<'a> IntactBatches<'a> {
-    pub(crate) fn from(segment: &'a SegmentFile, position: u64) -> Self {
-        IntactBatches { segment, scanner: segment.scanner(position, WALK_CHUNK_BYTES) }
-    }
-
-    pub(crate) fn next(&mut self) -> io::Result<Option<(u64, BatchHeader)>> {
-        loop {
-            let position = self.scanner.position();
-            match self.scanner.step_checked()? {
-                Step::Batch(header) if header.base_offset <= name::OFFSET_MAX => {
-                    self.scanner.skip(&header);
-                    return Ok(Some((position, header)));
-                }
-                Step::End => return Ok(None),
-                Step::Batch(_) | Step::Bad(_) => {}
+/// Producer ids are close to each other, so a damaged one could name another open transaction. It counts only if the
+/// checksum says which byte has changed.
+fn producer_of_marker(header: BatchHeader, body: &[u8]) -> Option<ProducerId> {
+    let mut bytes = [&header.to_bytes()[..], body].concat();
+    for position in CHECKSUMMED_AT - size_of::<u32>()..bytes.len() {
+        let found = bytes[position];
+        for value in 0..=u8::MAX {
+            bytes[position] = value;
+            if let Some(original) = BatchHeader::parse(&bytes).ok().filter(|it| check_checksum(&bytes, it).is_ok()) {
+                return Some(original.producer_id);
             }
-            let Some(next) = self.segment.next_intact_batch(position + 1)? else { return Ok(None) };
-            self.scanner = self.segment.scanner(next, WALK_CHUNK_BYTES);
         }
+        bytes[position] = found;
     }
+    None
 }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Weak};
 use stream_types::Offset;
 
 use super::{Installed, SegmentCheckpoint};
+use crate::append::Undo;
 use crate::dir_health::DirHealth;
 use crate::disk::DiskFile;
 use crate::error::{Context, DiskError};
@@ -54,9 +55,10 @@ impl Log {
     pub fn take_checkpoint(&mut self) -> Option<CheckpointWork> {
         self.check_online().ok()?;
         // A repair is about to change this state.
-        if self.lacks_tiered_producers || self.reader.missing_offsets().is_some() {
+        if self.reader.missing_offsets().is_some() {
             return None;
         }
+        let producers = self.reader.snapshot(&Undo::new())?;
         // Appends, reads and the scrub report a segment that cannot be read.
         self.activate().ok()?;
         let segment = Arc::clone(&self.active.segment);
@@ -73,7 +75,6 @@ impl Log {
         let view = self.reader.view.read();
         let epochs = view.epochs.entries().iter().copied().filter(|it| offsets.contains(&it.start_offset)).collect();
         let aborted = encode(view.transactions.aborted.get(offsets.clone()));
-        let unreplicated = view.transactions.unreplicated();
         let health = view.health.clone();
         drop(view);
         let checkpoint = SegmentCheckpoint {
@@ -88,7 +89,7 @@ impl Log {
             time_index,
             epochs,
             aborted,
-            producers: self.reader.producers.lock().to_snapshot(&unreplicated),
+            producers,
         };
         let result = SyncedCheckpoint {
             offset: offsets.end,

@@ -13,8 +13,8 @@ use crate::delete::remove_auxiliary;
 use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 use crate::name;
+use crate::placed::IntactBatches;
 use crate::reader::LogReader;
-use crate::repair::IntactBatches;
 use crate::scan::{Step, WALK_CHUNK_BYTES};
 
 /// The last committed offset of each leader epoch in an entry. A log that has it in that epoch has the epoch's earlier records too.
@@ -50,7 +50,7 @@ impl CommittedRecords {
             self.ends.insert(header.partition_leader_epoch, base_offset);
         }
         let (mut batches, mut count) = (IntactBatches::from(&file, 0), 0);
-        while let Some((_, header)) = batches.next()?.filter(|(_, header)| header.base_offset < end) {
+        while let Some(header) = batches.next()?.map(|batch| batch.header).filter(|header| header.base_offset < end) {
             self.ends.insert(header.partition_leader_epoch, header.last_offset());
             count += 1;
         }

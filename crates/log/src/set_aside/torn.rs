@@ -36,16 +36,13 @@ impl Log {
         if !(self.reader.local_start()..self.log_end()).contains(&end) {
             return Ok(Vec::new());
         }
-        let segments = self.reader.view.read().segments.clone();
         let still_open: Vec<_> = self.reader.producers.lock().open_offsets().collect();
         let is_committed = |open: &OpenTransaction| {
             !still_open.contains(&(open.first_offset, open.producer_id))
                 && !self.reader.is_aborted(open.producer_id, open.first_offset)
         };
-        self.with_snapshots(|snapshots| {
-            let before = snapshots.load(&segments, end, WallMillis(0))?.producers;
-            Ok(before.open_transactions(false).filter(is_committed).collect())
-        })
+        let before = self.reader.derive(self.reader.source(WallMillis(0))?, end)?.producers;
+        Ok(before.open_transactions(false).filter(is_committed).collect())
     }
 
     /// The batches of these transactions below `end`, one read at a time.

@@ -76,9 +76,18 @@ impl View {
         }
     }
 
+    /// The local start, or the start of a hole before it. The tier has everything below.
+    pub(crate) fn start_with_holes(&self) -> Offset {
+        self.missing().next().map_or(self.local_start(), |hole| hole.start.min(self.local_start()))
+    }
+
     /// Whether some records are only remote.
     pub(crate) fn has_remote_part(&self) -> bool {
         self.local_start() > self.log_start
+    }
+
+    pub(crate) fn has_remote_records(&self) -> bool {
+        self.remote_records().is_some()
     }
 
     /// The remote range, if it has records that are not deleted.
@@ -104,7 +113,8 @@ impl View {
         if self.remote.range.is_none() || !self.has_remote_part() {
             return;
         }
-        let local_start = self.local_start();
+        // A lost first segment is no reason to start behind it.
+        let local_start = self.start_with_holes();
         let start = self.remote_records().map_or(local_start, |range| range.start.min(local_start));
         if start > self.log_start {
             self.log_start = start;

@@ -13,7 +13,7 @@ use crate::epoch::{EpochStart, Epochs};
 use crate::error::{Context, DiskError, LogError, ReadError};
 use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
-use crate::producer::{Snapshots, check_snapshot, list_snapshots};
+use crate::producer::{Producers, Snapshot};
 use crate::reader::{LogReader, Mark, Place};
 use crate::segment::Segment;
 use crate::staged_files::StagedFiles;
@@ -26,7 +26,7 @@ pub struct LogState {
     pub offset: Offset,
     /// The epochs that begin below it, oldest first.
     pub epochs: Vec<EpochStart>,
-    /// The content of a `.snapshot` file; empty for no producers.
+    /// The content of a `.snapshot` file; empty if the producers are forgotten.
     pub producers: Bytes,
 }
 
@@ -34,6 +34,10 @@ impl LogState {
     /// Whether [`Log::reset_tiered`] would accept the state for the log in `dir`.
     pub fn validate(&self, dir: &Path, log_start: Offset) -> Result<(), LogError> {
         self.check(dir, log_start).map(drop)
+    }
+
+    fn snapshot(&self) -> Bytes {
+        if self.producers.is_empty() { Producers::default().to_snapshot(&[]).into() } else { self.producers.clone() }
     }
 
     /// Validates the state, which comes from the object store; the epochs of a log in `dir` that starts at `log_start`.
@@ -54,7 +58,7 @@ impl LogState {
             earliest = start_offset;
         }
         epochs.truncate_start(log_start);
-        if !self.producers.is_empty() && !check_snapshot(&self.producers) {
+        if !self.producers.is_empty() && Snapshot::parse(&self.producers, dir).is_err() {
             return Err(malformed("its producer snapshot is damaged"));
         }
         Ok(epochs)
@@ -67,11 +71,14 @@ impl LogReader {
         self.view.read().epochs.entries().to_vec()
     }
 
-    /// The state before the batch at `offset`, which is committed and on this disk. Reads a snapshot, and the batches since if `offset`
-    /// is within a segment.
+    /// The state before the batch at `offset`, which is committed and on this disk. Reads a snapshot, and the batches
+    /// since if `offset` is within a segment.
+    ///
+    /// # Errors
+    /// As a read, and while the sequences there are unknown.
     pub fn state_at(&self, offset: Offset, now: WallMillis) -> Result<LogState, ReadError> {
         loop {
-            let (segments, dir, mut epochs) = {
+            let (segments, mut epochs) = {
                 let view = self.view.read();
                 self.check_readable(&view)?;
                 let first = view.segments.first().map_or(view.log_start, |first| first.base_offset);
@@ -79,30 +86,31 @@ impl LogReader {
                 if !(first..=log_end).contains(&offset) {
                     return Err(ReadError::OffsetOutOfRange { offset, log_start: first, log_end });
                 }
-                (view.segments.clone(), Arc::clone(&view.dir), view.epochs.entries().to_vec())
+                (view.segments.clone(), view.epochs.entries().to_vec())
             };
-            let (disk, tombstone_horizon) = (&*self.disk, self.tombstone_horizon.get());
-            let replay = list_snapshots(disk, &dir).and_then(|offsets| {
-                Snapshots {
-                    promotion_offset: None,
-                    disk,
-                    dir: &dir,
-                    offsets: &offsets,
-                    holes: &self.holes(),
-                    tombstone_horizon,
-                }
-                .load(&segments, offset, now)
-            });
-            // Snapshots go with their segments, and without one the state would silently lack producers.
+
+            let derived = self.source(now).and_then(|source| self.derive(source, offset));
+            // Snapshots go with their segments, so the state would lack producers.
             if segments.iter().any(|segment| segment.is_retired()) {
                 continue;
             }
-            let replay = replay.map_err(|error| match error {
+            let derivation = derived.map_err(|error| match error {
                 LogError::Disk(error) => ReadError::Disk(error),
-                other => ReadError::Offline { reason: other.to_string() },
+                other => ReadError::Unverified { reason: other.to_string() },
             })?;
+
+            // The live state may come from a later snapshot, so the log may learn only here what it lacks.
+            let mut view = self.view.write();
+            let lacks_tier = derivation.unknown.sequences.as_ref().is_some_and(|it| it.start < view.start_with_holes());
+            view.unknown.lacks_earlier_state |= lacks_tier;
+            let lacks_epochs = view.lacks_tiered_epochs();
+            drop(view);
+
+            let Some(producers) = derivation.to_snapshot().filter(|_| !lacks_epochs) else {
+                return Err(ReadError::Offline { reason: format!("its state before offset {offset} is unknown") });
+            };
             epochs.retain(|entry| entry.start_offset < offset);
-            return Ok(LogState { offset, epochs, producers: replay.to_snapshot().into() });
+            return Ok(LogState { offset, epochs, producers: producers.into() });
         }
     }
 }
@@ -121,7 +129,7 @@ impl Log {
         let epochs = state.check(dir, log_start)?;
         let mut log = Log::create_at(Arc::clone(&disk), dir, topic_id, config, log_start, now)?;
         log.sync_now()?;
-        log.skip_to(state, epochs, &mut StagedFiles::new(&*disk, dir), now)?;
+        log.skip_to(state.offset, Some(state.snapshot()), epochs, &mut StagedFiles::new(&*disk, dir), now)?;
         log.sync_now()?;
         Ok(log)
     }
@@ -140,64 +148,58 @@ impl Log {
         let mut files = StagedFiles::new(&*disk, &dir);
         stage_skip(&mut files, log_start, state, epochs.clone()).map_err(|error| self.storage_failed(error))?;
         self.restart_with(&mut files, Cause::Uploaded { end: state.offset }, log_start, None, now, lower_checkpoints)?;
-        self.skip_to(state, epochs, &mut files, now).map_err(|error| self.fail(error))
+        self.skip_to(state.offset, Some(state.snapshot()), epochs, &mut files, now).map_err(|error| self.fail(error))
     }
 
-    /// Whether the log was opened without a snapshot, and so knows only the producers of its local batches.
-    pub fn lacks_tiered_producers(&self) -> bool {
-        self.lacks_tiered_producers
-    }
-
-    /// Takes the producers from the state of a tiered segment that ends within the local log, and writes the later snapshots again.
-    pub fn restore_producers(&mut self, state: &LogState, now: WallMillis) -> Result<(), LogError> {
+    /// Takes the producers and the leader epochs from the state of a tiered segment that ends within the local log.
+    /// Returns whether the state was of use: it may be damaged, or belong to another history.
+    pub fn restore_tiered_state(&mut self, state: &LogState, now: WallMillis) -> Result<bool, LogError> {
         self.check_online()?;
-        let (segments, end) = (self.reader.view.read().segments.clone(), self.log_end());
-        if state.check(self.dir(), self.reader.log_start()).is_err() || state.producers.is_empty() {
-            return Ok(());
+        let source = self.reader.source(now)?;
+        let Ok(tiered_epochs) = state.check(self.dir(), source.log_start) else { return Ok(false) };
+        if state.producers.is_empty() || !(source.start..=source.log_end).contains(&state.offset) {
+            return Ok(false);
         }
 
-        // Without its epoch checkpoint the log has nothing to compare, and no batch that could contradict the tier.
-        if state.offset == segments[0].base_offset && self.reader.epoch_of(state.offset.plus(-1)).is_none() {
-            self.restore_tiered_epochs(state)?;
+        // Before its first segment the log has no batch that could contradict the tier, and its epoch checkpoint may
+        // be lost. Only the order of the epochs can tell then.
+        let (last, last_epoch) = (state.offset.plus(-1), tiered_epochs.latest());
+        let is_doubted = self.reader.view.read().unknown.wants_tiered_state && state.offset == source.start;
+        let own = self.reader.epoch_of(last);
+        let fits =
+            (is_doubted || own.is_none()) && self.reader.epoch_of(state.offset).is_none_or(|it| last_epoch <= Some(it));
+        if own != last_epoch && !fits {
+            return Ok(false);
         }
-        let last_epoch = state.epochs.last().map(|last| last.epoch);
-        let is_usable = (segments[0].base_offset..=end).contains(&state.offset)
-            && last_epoch == self.reader.epoch_of(state.offset.plus(-1));
-        if !is_usable {
-            return Ok(());
-        }
+        let log = source.log_start..source.log_end;
+        self.change_epochs(|epochs| _ = epochs.replace(Offset::ZERO..state.offset, &tiered_epochs, log))?;
 
-        let dir = HeldDir::open(&**self.disk(), self.dir())?;
+        self.continue_from(state.offset, &state.producers, now)?;
+        Ok(true)
+    }
+
+    /// Gives up the state of the tiered records, which the tier cannot provide. Their producers are forgotten.
+    pub fn forget_tiered_state(&mut self, now: WallMillis) -> Result<(), LogError> {
+        self.check_online()?;
+        let source = self.reader.source(now)?;
+        let stored = source.snapshot(source.start)?.unwrap_or_default();
+        self.continue_from(source.start, &stored.producers.to_snapshot(&stored.unreplicated), now)
+    }
+
+    /// Stores a snapshot at `offset`, and derives what follows from it.
+    fn continue_from(&mut self, offset: Offset, snapshot: &[u8], now: WallMillis) -> Result<(), LogError> {
         self.discard_checkpoint()?;
-        self.remove_snapshots()?;
-        dir.replace(&name::file(state.offset, name::SNAPSHOT), &state.producers)?;
-        for base in segments.iter().map(|segment| segment.base_offset).filter(|base| *base > state.offset) {
-            let replay = self.with_snapshots(|snapshots| snapshots.load(&segments, base, now))?;
-            dir.replace(&name::file(base, name::SNAPSHOT), &replay.to_snapshot())?;
-        }
-        let mut producers = self.with_snapshots(|snapshots| snapshots.load(&segments, end, now))?.producers;
-        producers.forget_before(self.restored_at()?);
-        self.reader.view.write().transactions.set_open(producers.open_state());
-        *self.reader.producers.lock() = producers;
-        (self.lacks_tiered_producers, self.is_changed) = (false, true);
+        HeldDir::open(&**self.disk(), self.dir())?.replace(&name::file(offset, name::SNAPSHOT), snapshot)?;
+        self.derive_again(self.reader.source(now)?, offset..offset, None)?;
+
+        self.reader.view.write().unknown.stop_awaiting_tier();
+        self.update_unknown_outcomes();
+        self.is_changed = true;
         Ok(())
     }
 
-    /// Puts the state's epochs before those of the local batches, unless they are higher.
-    fn restore_tiered_epochs(&mut self, state: &LogState) -> Result<(), DiskError> {
-        let (log_start, first_local) = (self.reader.log_start(), self.reader.epochs().first().copied());
-        if state.epochs.last().zip(first_local).is_some_and(|(last, first)| last.epoch > first.epoch) {
-            return Ok(());
-        }
-
-        self.change_epochs(|epochs| {
-            state.epochs.iter().for_each(|start| epochs.insert(start.epoch, start.start_offset));
-            epochs.truncate_start(log_start);
-        })
-    }
-
     /// Lets an empty log that is about to lead continue after the remote records, which it would otherwise contradict. Of their epochs
-    /// it then knows only the last, and it knows no producers. Other logs stay as they are.
+    /// it then knows only the last, and no producers, until it gets the tier's state. Other logs stay as they are.
     pub fn resume_after_remote(&mut self) -> Result<(), LogError> {
         let (log_start, remote) = {
             let view = self.reader.view.read();
@@ -211,8 +213,9 @@ impl Log {
         let state = LogState { offset: range.end, epochs, producers: Bytes::new() };
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
         let skipped = state.check(&dir, log_start).and_then(|epochs| {
-            self.remove_snapshots()?;
-            self.skip_to(&state, epochs, &mut StagedFiles::new(&*disk, &dir), self.active.created)
+            self.remove_snapshots_after(Offset::NONE)?;
+            self.reader.view.write().unknown.wants_tiered_state = true;
+            self.skip_to(state.offset, None, epochs, &mut StagedFiles::new(&*disk, &dir), self.active.created)
         });
         skipped.map_err(|error| self.fail(error))
     }
@@ -221,16 +224,16 @@ impl Log {
     /// snapshot and the epochs, which are beyond the log's end.
     fn skip_to(
         &mut self,
-        state: &LogState,
+        offset: Offset,
+        snapshot: Option<Bytes>,
         epochs: Epochs,
         files: &mut StagedFiles<'_>,
         now: WallMillis,
     ) -> Result<(), LogError> {
         let (disk, dir, empty) = (Arc::clone(self.disk()), Arc::clone(self.dir()), Arc::clone(&self.active.segment));
         assert_eq!(self.reader.size().bytes, 0, "only an empty log skips offsets");
-        let offset = state.offset;
-        if !state.producers.is_empty() {
-            files.replace(&name::file(offset, name::SNAPSHOT), &state.producers)?;
+        if let Some(snapshot) = snapshot {
+            files.replace(&name::file(offset, name::SNAPSHOT), &snapshot)?;
         }
         files.replace(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
         if offset > empty.base_offset {
@@ -251,7 +254,8 @@ impl Log {
             view.epochs = epochs;
             view.follow_remote_start();
         }
-        self.settle(offset, files, now)
+        let derivation = self.derive_truncated(offset, now)?;
+        self.settle(offset, Some(derivation), files)
     }
 }
 
@@ -262,9 +266,7 @@ fn stage_skip(
     state: &LogState,
     mut epochs: Epochs,
 ) -> Result<(), DiskError> {
-    if !state.producers.is_empty() {
-        files.stage(&name::file(state.offset, name::SNAPSHOT), &state.producers)?;
-    }
+    files.stage(&name::file(state.offset, name::SNAPSHOT), &state.snapshot())?;
     files.stage(name::EPOCH_CHECKPOINT, epochs.to_text().as_bytes())?;
     files.stage(name::REMOTE_START, &offset_file::content(log_start))?;
     epochs.truncate_end(state.offset);

@@ -60,6 +60,13 @@ impl AbortedIndex {
         self.entries.push(entry);
     }
 
+    /// Adds the entries that are missing. Of two for one marker, the one with the earlier first offset stays.
+    pub(crate) fn complete(&mut self, found: &[IndexEntry]) {
+        self.entries.extend(found);
+        self.entries.sort_by_key(|entry| entry.transaction.first_offset);
+        self.entries = AbortedIndex::new(std::mem::take(&mut self.entries)).entries;
+    }
+
     pub(crate) fn get(&self, markers: Range<Offset>) -> &[IndexEntry] {
         &self.entries[self.positions(markers)]
     }

@@ -13,7 +13,6 @@
 mod aborted;
 mod index_file;
 mod read;
-mod rebuild;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -23,7 +22,6 @@ use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis};
 pub use aborted::AbortedTransaction;
 pub(crate) use aborted::{AbortedIndex, IndexEntry};
 pub(crate) use index_file::{decode, encode, load_indexes, read_index, save_index};
-pub(crate) use rebuild::rebuild_indexes;
 
 /// A transaction without a marker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -84,11 +82,12 @@ impl Transactions {
         (self.first_open, self.abandoned) = (open.first, open.abandoned);
     }
 
-    /// Takes over the state that was loaded for a log that now ends at `end`.
-    pub(crate) fn truncate(&mut self, end: Offset, loaded: Transactions, open: OpenState) {
-        self.aborted.remove(end..Offset(i64::MAX));
-        self.unreplicated = loaded.unreplicated;
-        self.set_open(open);
+    /// Replaces the transactions whose markers may not be committed.
+    pub(crate) fn set_unreplicated(&mut self, ranges: Vec<Range<Offset>>) {
+        self.unreplicated.clear();
+        for range in ranges {
+            self.hold_back(range);
+        }
     }
 
     pub(crate) fn advance_high_watermark(&mut self, high_watermark: Offset) {

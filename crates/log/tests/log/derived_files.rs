@@ -97,11 +97,16 @@ fn unparsable_files_get_their_content_back() {
 }
 
 #[test]
-fn epochs_are_not_rebuilt_from_batches_that_contradict_each_other() {
+fn a_batch_that_contradicts_the_others_adds_no_epoch() {
     let fixture = Fixture::stopped(|_, _| ());
+    let intact = fixture.read(EPOCHS);
     fixture.write(EPOCHS, b"\0\0\0\0\0");
     fixture.damage_header(15, 3);
-    assert!(fixture.open().is_err_and(|error| error.is_damage()));
+
+    let log = fixture.open().expect("opens");
+    assert_eq!(fixture.read(EPOCHS), intact);
+    let wrong = log.reader().survey_all().expect("surveys").wrong_epochs;
+    assert_eq!(Vec::from_iter(wrong.iter().map(|batch| batch.offset)), [Offset(2)]);
 }
 
 #[test]

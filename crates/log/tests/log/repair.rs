@@ -7,12 +7,12 @@ use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{
-    AbortedTransaction, FillError, Isolation, Log, LogConfig, LogError, LogReader, ReadBound, Recovery, RepairPlan,
-    SetAsideReason, TransactionFate,
+    AbortedTransaction, AppendOrigin, FillError, Isolation, Log, LogConfig, LogError, LogReader, ReadBound, Recovery,
+    RepairPlan, SetAsideReason, TransactionFate,
 };
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
-use crate::support::transactional::{Record, Workload, consume, end, write};
+use crate::support::transactional::{Record, Workload, consume, end, transactional, verified, write};
 use crate::support::*;
 
 const DIR: &str = "data/t-0";
@@ -352,7 +352,10 @@ fn a_producer_continues_after_its_lost_batches_also_after_a_crash() {
     replica.commit();
     replica.memory.crash(Loss::Everything);
     replica.restart(replica.recovery(true)).expect("opens");
-    assert_eq!(replica.log.reader().next_sequence(ProducerId(1), ProducerEpoch(0)), Some(Sequence(1)));
+
+    let next = verified(&replica.log.reader(), transactional(1, 0, 1, "next", None), false);
+    let appended = replica.log.append_one(now(0), EPOCH, next, AppendOrigin::Client).expect("it continues");
+    assert_eq!(appended.first_offset, Offset(2));
 }
 
 #[test]

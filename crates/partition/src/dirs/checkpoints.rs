@@ -45,11 +45,13 @@ impl LogDirs {
         &self,
         starts: impl IntoIterator<Item = (&'a Replica<T>, Offset)>,
     ) -> Result<(), LogError> {
-        let starts = starts.into_iter();
-        self.note(
-            starts
-                .map(|(partition, start)| (&partition.id, partition.topic_id, Update::Offset(Noted::LogStart, start))),
-        )
+        // The extent's checksum of the epochs depends on the log start. With an old one, a crash would read the whole log.
+        self.note(starts.into_iter().flat_map(|(partition, start)| {
+            let extent =
+                partition.reader().into_iter().flat_map(move |reader| extent_updates(Some(reader.extent_from(start))));
+            let updates = [Update::Offset(Noted::LogStart, start)].into_iter().chain(extent);
+            updates.map(move |update| (&partition.id, partition.topic_id, update))
+        }))
     }
 
     /// Where the partition's log is noted to start.
@@ -95,7 +97,8 @@ impl LogDirs {
         partition: &Replica<T>,
         updates: impl IntoIterator<Item = Update>,
     ) -> Result<(), LogError> {
-        let extent = std::iter::once_with(|| Update::Extent(partition.reader().map(|reader| reader.extent())));
+        let extent =
+            std::iter::once_with(|| extent_updates(partition.reader().map(|reader| reader.extent()))).flatten();
         self.note(updates.into_iter().chain(extent).map(|update| (&partition.id, partition.topic_id, update)))
     }
 
@@ -143,4 +146,10 @@ impl LogDirs {
             }
         })
     }
+}
+
+/// The recovery point moves with the extent, so that recovery and the extent agree on what was synced.
+fn extent_updates(extent: Option<Extent>) -> impl Iterator<Item = Update> {
+    let recovery_point = extent.map(|extent| Update::Offset(Noted::RecoveryPoint, extent.end()));
+    recovery_point.into_iter().chain([Update::Extent(extent)])
 }

@@ -8,6 +8,7 @@ mod backup_lag;
 mod backup_restart;
 mod decisions;
 mod deletion;
+mod derived_state;
 mod divergence;
 mod elections;
 mod failed_fsync;

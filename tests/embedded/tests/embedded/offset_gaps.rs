@@ -1,6 +1,7 @@
 //! An uncompacted log whose last batch follows a gap. After a crash, that must not look like a damaged base offset.
 
-use stream_embedded::{Cluster, Scratch, on_virtual_host, retry};
+use stream_client::ConfigResource;
+use stream_embedded::{Cluster, Scratch, on_virtual_host, record, retry};
 use stream_mirror::api::Change;
 
 use crate::repair::one_node;
@@ -37,6 +38,31 @@ fn a_promoted_mirror_keeps_its_last_batch_behind_a_gap() {
             assert_eq!(read(&cluster).await, kept);
             assert_eq!(cluster.produce(ORDERS, 0, "e").await, 4, "no offset is assigned twice");
         }
+    });
+}
+
+#[test]
+fn a_gap_that_was_copied_into_a_compacted_topic_outlives_that_policy() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let (source, mirror) = pair(&scratch, NO_CHECKPOINTS, "cleanup.policy=compact,delete").await;
+        let write = async |key| source.produce_batch(ORDERS, 0, &record(Some(key), Some(key))).await;
+        write("a").await;
+        mirror.catch_up().await;
+
+        mirror.stop(&[1]).await;
+        for key in ["b", "c", "d"] {
+            write(key).await;
+        }
+        retry("records are deleted", async || source.client.delete_records(ORDERS, 0, 3).await).await;
+        mirror.start(&[1]).await;
+        mirror.catch_up().await;
+        mirror.promote(Change::Force).await;
+
+        mirror.alter_config(&ConfigResource::topic(ORDERS), "cleanup.policy=delete").await;
+        mirror.lose_power(1).await;
+        mirror.start(&[1]).await;
+        assert_eq!(read(&mirror).await, "d");
     });
 }
 

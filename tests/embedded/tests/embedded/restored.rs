@@ -12,7 +12,7 @@ use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, WallMillis};
 use tokio::time::sleep;
 
 use crate::backup::{CONTINUOUS, at, lose_volume, set_store_down, values};
-use crate::repair::{batch_at, one_node};
+use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node};
 
 #[test]
 fn the_chosen_history_is_the_newest_before_the_restored_node_has_reached_the_store() {
@@ -174,6 +174,23 @@ fn a_producer_continues_after_a_restored_log_has_moved_to_another_disk() {
 
         cluster.kill(&[1]).await;
         cluster.start(&[1]).await;
+        assert_producer_continues(&cluster, 1, 2).await;
+    });
+}
+
+#[test]
+fn a_producer_continues_after_a_restored_log_was_repaired() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = restored_cluster(&scratch, &[1], &[1], "hanzo.journal.bytes=0 log.roll.ms=300000").await;
+        let later = batch_at(BatchBuilder::new(), wall_millis() + SEGMENT_STEP_MS, "key", "later");
+        cluster.produce_batch("orders", 0, &later).await;
+        cluster.back_up(&[1]).await;
+
+        cluster.stop(&[1]).await;
+        assert!(cluster.remove_segment(1, "orders-0", 0));
+        cluster.start(&[1]).await;
+        cluster.wait_for_line("offsets 0 to 0 are restored").await;
         assert_producer_continues(&cluster, 1, 2).await;
     });
 }

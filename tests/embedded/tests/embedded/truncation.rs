@@ -159,32 +159,40 @@ fn an_unclean_election_brings_back_the_values_that_a_follower_had_compacted() {
 
 #[test]
 fn an_unclean_election_brings_back_the_values_of_a_compaction_that_a_crash_interrupted() {
-    on_virtual_host(async || {
-        let cluster = Cluster::with_controller("").await;
-        let config = "segment.ms=300000 unclean.leader.election.enable=true min.insync.replicas=1";
-        cluster.create_topic("orders", &[&[1, 2]], config).await;
-        let write = async |segment: i64, key, value| {
-            let timestamp = stream_client::wall_millis() + segment * SEGMENT_STEP_MS;
-            cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), timestamp, key, value)).await;
-        };
-        write(0, "key", "kept").await;
-        write(0, "other key", "kept too").await;
-        cluster.stop(&[2]).await;
-        write(1, "key", "lost").await;
-        write(2, "last key", "lost too").await;
+    on_virtual_host(async || interrupt_compaction_and_elect("cleanup.policy=compact").await);
+}
 
-        // The new segment is durable, so the next start completes the compaction. No checkpoint knows of it.
-        let pause = cluster.pause_disk(1, |operation, path, _| {
-            operation == Operation::Remove && path.ends_with("orders-0/00000000000000000000.log")
-        });
-        cluster.alter_config(&ConfigResource::topic("orders"), "cleanup.policy=compact").await;
-        pause.reached().await;
-        cluster.kill(&[1]).await;
-        drop(pause);
+#[test]
+fn those_values_come_back_although_compaction_was_turned_off_meanwhile() {
+    on_virtual_host(async || interrupt_compaction_and_elect("cleanup.policy=delete").await);
+}
 
-        cluster.start(&[2]).await;
-        cluster.wait_for_partition("orders", 0, |partition| partition.leader == 2).await;
-        cluster.start(&[1]).await;
-        assert_every_replica_has(&cluster, &["kept", "kept too"]).await;
+async fn interrupt_compaction_and_elect(later_policy: &str) {
+    let cluster = Cluster::with_controller("").await;
+    let config = "segment.ms=300000 unclean.leader.election.enable=true min.insync.replicas=1";
+    cluster.create_topic("orders", &[&[1, 2]], config).await;
+    let write = async |segment: i64, key, value| {
+        let timestamp = stream_client::wall_millis() + segment * SEGMENT_STEP_MS;
+        cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), timestamp, key, value)).await;
+    };
+    write(0, "key", "kept").await;
+    write(0, "other key", "kept too").await;
+    cluster.stop(&[2]).await;
+    write(1, "key", "lost").await;
+    write(2, "last key", "lost too").await;
+
+    // The new segment is durable, so the next start completes the compaction. No checkpoint knows of it.
+    let pause = cluster.pause_disk(1, |operation, path, _| {
+        operation == Operation::Remove && path.ends_with("orders-0/00000000000000000000.log")
     });
+    cluster.alter_config(&ConfigResource::topic("orders"), "cleanup.policy=compact").await;
+    pause.reached().await;
+    cluster.kill(&[1]).await;
+    drop(pause);
+
+    cluster.start(&[2]).await;
+    cluster.wait_for_partition("orders", 0, |partition| partition.leader == 2).await;
+    cluster.alter_config(&ConfigResource::topic("orders"), later_policy).await;
+    cluster.start(&[1]).await;
+    assert_every_replica_has(&cluster, &["kept", "kept too"]).await;
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::LogReader;
 use stream_log::hold::ExpiredSegment;
+use stream_log::{LogReader, Unknown};
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::{CommitManifest, CompleteTieredRemoval};
 use stream_metadata::{Command, Reply};
@@ -118,6 +118,10 @@ impl TierHost for Host {
             return None;
         }
 
+        // New replicas would take the uploaded state for complete too. Retention in the tier goes on.
+        replica.request_tiered_state();
+        let is_state_known = replica.reader()?.unknown() == Unknown::default();
+
         let config = effective_topic_config(&image, &self.0.context.static_config, &topic.name);
         // A mirror deletes only below its source's log start.
         let has_retention = config.cleanup_policy.delete && !image.is_mirror(&topic.name);
@@ -132,7 +136,7 @@ impl TierHost for Host {
         let policy = TierPolicy {
             committed: image.tiered(topic_id, index),
             sequence: image.tiered_sequence(topic_id, index),
-            is_copy_enabled: config.tiering.is_some_and(|tiering| !tiering.is_copy_disabled),
+            is_copy_enabled: is_state_known && config.tiering.is_some_and(|tiering| !tiering.is_copy_disabled),
             copy_lag_ms: config.tiering.map(|tiering| tiering.copy_lag_ms).filter(|lag| *lag >= 0),
             copy_lag_bytes: config.tiering.and_then(|tiering| u64::try_from(tiering.copy_lag_bytes).ok()),
             retention_ms,

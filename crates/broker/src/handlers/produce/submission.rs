@@ -149,6 +149,11 @@ impl Submission {
                 Box::pin(transactional.report_sequence_errors(&broker, &mut outcomes)).await;
             }
 
+            // A producer that gives up after three retries must not use them up before its wait is over.
+            if outcomes.iter().any(|outcome| outcome.is_held) {
+                Box::pin(broker.stopping.sleep(stream_log::PRODUCER_HOLD / 3)).await;
+            }
+
             if is_acks_zero { ResponseAction::NoOp } else { response.finish(&broker, outcomes) }
         })
     }

@@ -1,7 +1,7 @@
 //! Damaged logs, open or not, records that they have lost or wait for, and checkpoint files that were damaged at startup.
 
 use stream_client::Finding;
-use stream_log::LogError;
+use stream_log::{LogError, Unknown};
 use stream_metadata::MetadataImage;
 use stream_replica::Phase;
 use stream_types::ProblemKind;
@@ -34,7 +34,13 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             );
             findings.push(Finding::new(ProblemKind::ReplicaDiverged, format!("{node}:{id}"), message));
         }
-        let Some(reason) = partition.damage() else {
+        let unknown = partition.reader().map(|reader| reader.unknown()).filter(|it| *it != Unknown::default());
+        let unknown = unknown.map(|unknown| format!("it does not know {unknown}"));
+        let reason = match (partition.damage(), unknown) {
+            (Some(damage), Some(unknown)) => Some(format!("{damage}; {unknown}")),
+            (damage, unknown) => damage.map(String::from).or(unknown),
+        };
+        let Some(reason) = reason else {
             if phase.delays_leadership() {
                 let message = format!(
                     "{id} waits on broker {node} for records that its backup may have; {obstacles}it serves once that has been \
@@ -48,6 +54,10 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             Some(_) if phase.delays_leadership() => {
                 format!("{obstacles}it serves once its backup has been read; to go on without that, run {force}")
             }
+            Some(_) if !partition.is_damaged() => format!(
+                "{obstacles}uploads wait for that state from tiered storage; if it is lost, run \
+                 'hanzo-stream cluster accept-loss {id} --dry-run'"
+            ),
             Some(_) => {
                 format!("{obstacles}if no copy has the records, run 'hanzo-stream cluster accept-loss {id} --dry-run'")
             }

@@ -110,6 +110,7 @@ impl Producing {
                 log_append_time: appended.append_time,
                 log_start_offset: appended.log_start,
                 record_errors: Vec::new(),
+                is_held: false,
             },
             Err(refusal) => self.partition.outcome_of(&refusal),
         };
@@ -130,7 +131,8 @@ impl Partition {
                 if refusal.is_no_space() {
                     tracing::error!(partition = %self.id, "cannot write records to this partition's log: {error}");
                 }
-                AppendOutcome::refused(error_map::append_error(error), error.to_string())
+                let is_held = matches!(error, AppendError::SequencesUnknown { .. });
+                AppendOutcome { is_held, ..AppendOutcome::refused(error_map::append_error(error), error.to_string()) }
             }
             Refusal::EarlierBatchRejected(error) => AppendOutcome::refused(
                 *error,

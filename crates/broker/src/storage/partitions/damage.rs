@@ -82,6 +82,9 @@ impl Partition {
     pub(super) fn report_missing(&self) {
         // A log that waits for its first sync has no published reader yet.
         let Some(reader) = self.writer().log().map(|log| log.reader()) else { return };
+        if reader.lacks_tiered_state() {
+            self.schedule_recovery();
+        }
         let Some(offsets) = reader.missing_offsets() else { return };
         let missing = ReadError::Missing { offsets }.to_string();
         tracing::error!(partition = %self.id, "{missing}; the damaged records are fetched from another copy, if there is one");
@@ -119,6 +122,18 @@ impl Partition {
     /// Whether the log has records that are damaged.
     pub(crate) fn is_damaged(&self) -> bool {
         self.has_reported_damage() || self.reader().is_some_and(|reader| reader.missing_offsets().is_some())
+    }
+
+    /// Whether the log waits for the producers or the leader epochs of its tiered records.
+    pub(crate) fn lacks_tiered_state(&self) -> bool {
+        self.reader().is_some_and(|reader| reader.lacks_tiered_state())
+    }
+
+    /// Has `recovery` fetch that state. A truncation, an election and an upload may each find that it is missing.
+    pub(crate) fn request_tiered_state(&self) {
+        if self.lacks_tiered_state() {
+            self.schedule_recovery();
+        }
     }
 
     /// Whether there is damage other than holes.

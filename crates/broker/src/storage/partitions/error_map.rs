@@ -13,7 +13,8 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         AppendError::NoSpace(_)
         | AppendError::Offline { .. }
         | AppendError::Damaged { .. }
-        | AppendError::LostTail { .. } => ErrorCode::KafkaStorageError,
+        | AppendError::LostTail { .. }
+        | AppendError::SequencesUnknown { .. } => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
         // librdkafka then aborts and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal to it.
         AppendError::SequenceReused { .. } => ErrorCode::UnknownProducerId,

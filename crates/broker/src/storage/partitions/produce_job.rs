@@ -24,6 +24,8 @@ pub(crate) struct AppendOutcome {
     pub(crate) log_start_offset: Offset,
     /// The records at fault, by their index in the batch (KIP-467).
     pub(crate) record_errors: Vec<(i32, String)>,
+    /// The producer has to wait for a repair: see [`stream_log::PRODUCER_HOLD`].
+    pub(crate) is_held: bool,
 }
 
 /// The outcomes of one request, in slot order.
@@ -39,6 +41,7 @@ impl AppendOutcome {
             log_append_time: WallMillis(-1),
             log_start_offset: Offset::NONE,
             record_errors: Vec::new(),
+            is_held: false,
         }
     }
 }

@@ -1,0 +1,208 @@
+//! Walks the batches of a segment that are intact and at their offsets, and reports the damage between them.
+//!
+//! The derivation and a repair's survey share this walk, so a repair isolates exactly what a derivation fails at.
+//!
+//! No checksum covers a base offset. A batch that continues the one before it is right. One behind a gap must fit
+//! before its successor. If nothing explains the gap and no intact batch follows, a neighbour's header must confirm it.
+
+use std::io;
+use std::ops::Range;
+
+use stream_codec::batch::{BatchHeader, HEADER_BYTES, Marker};
+use stream_types::Offset;
+
+use crate::damage::SegmentFile;
+use crate::disk::read_up_to;
+use crate::name;
+use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+
+/// What is known of a segment's offsets.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// The base offset of the next segment.
+    pub(crate) next_segment: Option<Offset>,
+    /// The log reaches at least so far, and once ended there.
+    pub(crate) log_end: Offset,
+    /// A batch that begins at or below this offset may follow a gap: see `gaps.rs`.
+    pub(crate) gap_limit: Offset,
+}
+
+/// A batch whose checksum matches.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IntactBatch {
+    pub(crate) position: u64,
+    pub(crate) header: BatchHeader,
+    pub(crate) marker: Option<Marker>,
+}
+
+/// Bytes that are no batch of the log.
+#[derive(Debug)]
+pub(crate) struct Damage {
+    pub(crate) bytes: Range<u64>,
+    /// Empty for stray bytes, and if nothing says how many records they held.
+    pub(crate) offsets: Range<Offset>,
+}
+
+/// The batches of a segment whose checksums match.
+pub(crate) struct IntactBatches<'a> {
+    segment: &'a SegmentFile,
+    scanner: Scanner,
+}
+
+pub(crate) struct PlacedBatches<'a> {
+    intact: IntactBatches<'a>,
+    limits: Limits,
+    /// The intact batch that was read ahead.
+    peeked: Option<IntactBatch>,
+    /// Where the last batch that was returned ends.
+    position: u64,
+    end: Offset,
+}
+
+impl Limits {
+    /// Where the segment's offsets end.
+    pub(crate) fn end(self) -> Offset {
+        self.next_segment.unwrap_or(self.log_end)
+    }
+}
+
+impl IntactBatch {
+    fn end_position(&self) -> u64 {
+        self.position + self.header.size() as u64
+    }
+}
+
+impl<'a> IntactBatches<'a> {
+    pub(crate) fn from(segment: &'a SegmentFile, position: u64) -> Self {
+        IntactBatches { segment, scanner: segment.scanner(position, WALK_CHUNK_BYTES) }
+    }
+
+    pub(crate) fn next(&mut self) -> io::Result<Option<IntactBatch>> {
+        loop {
+            let position = self.scanner.position();
+            match self.scanner.step_checked()? {
+                Step::Batch(header) if header.base_offset <= name::OFFSET_MAX => {
+                    let marker = self.scanner.marker(&header)?;
+                    self.scanner.skip(&header);
+                    return Ok(Some(IntactBatch { position, header, marker }));
+                }
+                Step::End => return Ok(None),
+                Step::Batch(_) | Step::Bad(_) => {}
+            }
+            let Some(next) = self.segment.next_intact_batch(position + 1)? else { return Ok(None) };
+            self.scanner = self.segment.scanner(next, WALK_CHUNK_BYTES);
+        }
+    }
+}
+
+impl<'a> PlacedBatches<'a> {
+    /// No batch begins below `start`.
+    pub(crate) fn new(segment: &'a SegmentFile, start: Offset, limits: Limits) -> Self {
+        PlacedBatches { intact: IntactBatches::from(segment, 0), limits, peeked: None, position: 0, end: start }
+    }
+
+    /// The damage before the next batch, and that batch. There is none at the end of the file.
+    pub(crate) fn next(&mut self) -> io::Result<(Option<Damage>, Option<IntactBatch>)> {
+        let batch = loop {
+            let batch = if self.peeked.is_some() { self.peeked.take() } else { self.intact.next()? };
+            match batch {
+                Some(batch) if !self.is_in_place(&batch)? => {}
+                batch => break batch,
+            }
+        };
+
+        let (position, offset) = match &batch {
+            Some(batch) => (batch.position, batch.header.base_offset),
+            None => (self.intact.segment.size, self.limits.end().max(self.end)),
+        };
+        let damage = Damage { bytes: self.position..position, offsets: self.end..offset };
+        (self.position, self.end) = batch.map_or((position, offset), |it| (it.end_position(), it.header.next_offset()));
+        Ok((Some(damage).filter(|damage| !damage.bytes.is_empty()), batch))
+    }
+
+    fn is_in_place(&mut self, batch: &IntactBatch) -> io::Result<bool> {
+        let header = &batch.header;
+        let (base, end) = (header.base_offset, header.next_offset());
+        let follows_damage = batch.position > self.position;
+        if base == self.end && !follows_damage {
+            return Ok(true);
+        }
+
+        // An interrupted split has copied it to the next segment already.
+        let is_copied = follows_damage && self.limits.next_segment.is_some_and(|next| base >= next);
+        if base < self.end || is_copied {
+            return Ok(false);
+        }
+
+        // One that is too high passes the segment's end, or runs into the next batch.
+        let previous_end = self.end;
+        let spans = |limit: Offset| base > previous_end && previous_end < limit && limit < end;
+        let is_out_of_range = header.last_offset().get() - self.intact.segment.base_offset.get() > i64::from(i32::MAX);
+        if spans(self.limits.end()) || (base > self.end && is_out_of_range) {
+            return Ok(false);
+        }
+        if follows_damage && self.offset_behind_damage(batch.position)? == Some(base) {
+            return Ok(true);
+        }
+        self.peeked = self.intact.next()?;
+        if self.peeked.is_some_and(|next| spans(next.header.base_offset)) {
+            return Ok(false);
+        }
+
+        // Releases before 0.8.0 left no evidence of their gaps, so one between two intact batches is believed.
+        let is_followed =
+            self.peeked.is_some_and(|it| it.position == batch.end_position() && it.header.base_offset >= end);
+        if base > previous_end && (base <= self.limits.gap_limit || (is_followed && !follows_damage)) {
+            return Ok(true);
+        }
+
+        // Stray bytes have no offsets. A damaged batch has, and the log's end may be known only to reach further.
+        let is_taken = base == previous_end && self.fields_at(self.position)?.is_some_and(|it| it.base_offset == base);
+        Ok(self.offset_behind(batch)? == Some(end) && (is_followed || !is_taken))
+    }
+
+    /// The base offset of what follows the batch, whatever else is damaged of that.
+    fn offset_behind(&self, batch: &IntactBatch) -> io::Result<Option<Offset>> {
+        if batch.end_position() == self.intact.segment.size {
+            return Ok(Some(self.limits.end()));
+        }
+        Ok(self.fields_at(batch.end_position())?.map(|fields| fields.base_offset))
+    }
+
+    /// Where the damaged batches before `position` end, if their headers still tell.
+    fn offset_behind_damage(&self, position: u64) -> io::Result<Option<Offset>> {
+        let (mut at, mut offset) = (self.position, self.end);
+        while at < position {
+            let Some(fields) = self.fields_at(at)? else { return Ok(None) };
+            offset = offset.plus(i64::from(fields.last_offset_delta) + 1);
+            at += fields.size.max(HEADER_BYTES as u64);
+        }
+        Ok(Some(offset))
+    }
+
+    fn fields_at(&self, position: u64) -> io::Result<Option<HeaderFields>> {
+        let mut bytes = [0; HEADER_BYTES];
+        let filled = read_up_to(&*self.intact.segment.file, &mut bytes, position)?;
+        Ok(HeaderFields::parse(&bytes[..filled]))
+    }
+}
+
+/// The fields of a header that place its batch, read without any validation.
+struct HeaderFields {
+    base_offset: Offset,
+    size: u64,
+    last_offset_delta: i32,
+}
+
+impl HeaderFields {
+    fn parse(bytes: &[u8]) -> Option<HeaderFields> {
+        const LENGTH_AT: usize = 8;
+        const LAST_OFFSET_DELTA_AT: usize = 23;
+        let length = u32::from_be_bytes(*bytes.get(LENGTH_AT..)?.first_chunk()?);
+        Some(HeaderFields {
+            base_offset: Offset(i64::from_be_bytes(*bytes.first_chunk()?)),
+            size: u64::from(length) + stream_codec::batch::BATCH_OVERHEAD_BYTES as u64,
+            last_offset_delta: i32::from_be_bytes(*bytes.get(LAST_OFFSET_DELTA_AT..)?.first_chunk()?),
+        })
+    }
+}
