@@ -240,6 +240,18 @@ impl Notes {
                 *extent = *newer;
             }
         }
+
+        if let Err(error) = self.write_other_files(disk, dir, &after) {
+            if error.is_no_space() {
+                self.take_back_log_starts(disk, dir, after)?;
+            }
+            return Err(error);
+        }
+        (self.extents, self.is_ahead) = (after.extents, false);
+        Ok(())
+    }
+
+    fn write_other_files(&mut self, disk: &dyn Disk, dir: &Path, after: &Notes) -> Result<(), LogError> {
         if self.topic_ids != after.topic_ids {
             self.write_offsets(disk, dir, &after.before_ids_change(self))?;
         }
@@ -248,9 +260,20 @@ impl Notes {
             self.topic_ids.clone_from(&after.topic_ids);
             self.outdated.remove(TOPIC_IDS);
         }
-        self.write_offsets(disk, dir, &after.offsets)?;
-        (self.extents, self.is_ahead) = (after.extents, false);
-        Ok(())
+        self.write_offsets(disk, dir, &after.offsets)
+    }
+
+    /// Only `hanzo-extents` has had room for `written`. A DeleteRecords is refused then, and the next start must not
+    /// carry it out. It cannot be confirmed instead, because that file may still have to go.
+    fn take_back_log_starts(&mut self, disk: &dyn Disk, dir: &Path, mut written: Notes) -> Result<(), LogError> {
+        let mut is_changed = false;
+        for (id, start) in &mut written.offsets[Noted::LogStart as usize] {
+            let Some(topic_id) = written.topic_ids.get(id) else { continue };
+            let recorded = self.get(Noted::LogStart, id, *topic_id).unwrap_or(Offset::ZERO);
+            is_changed |= recorded < *start;
+            *start = recorded.min(*start);
+        }
+        if is_changed { self.write_extents(disk, dir, &written) } else { Ok(()) }
     }
 
     /// If even its spare has no room, the file goes: retention has to delete segments that it lists, and a stale one

@@ -210,6 +210,23 @@ fn live(disk: &Arc<dyn Disk>, is_of_f9cd4f0: bool, known: &mut Known) -> Result<
 }
 
 #[test]
+fn a_log_start_that_a_full_disk_refused_is_not_found_by_the_next_start() {
+    let (memory, disk) = new_disk();
+    let dirs = load(&disk).expect("loads");
+    let mut log = open(&disk, &dirs, OLD).expect("opens");
+    work(&dirs, &mut log, 10, 2, &mut Known { topic_id: OLD, acknowledged: 0, log_start: 0 }).expect("works");
+
+    memory.set_capacity(Some(0));
+    let refused = dirs.note([(&id("t"), OLD, Update::Offset(Noted::LogStart, Offset(5)))]);
+    assert!(refused.is_err_and(|error| error.is_no_space()));
+    assert!(disk.file_len("/a/hanzo-extents".as_ref()).is_ok(), "its spare had room");
+
+    memory.crash(Loss::Everything);
+    let log = open(&disk, &load(&disk).expect("loads"), OLD).expect("opens");
+    assert_eq!(log.reader().log_start(), Offset(2));
+}
+
+#[test]
 fn a_log_that_begins_anew_is_not_measured_by_the_one_that_is_gone() {
     let (_, disk) = new_disk();
     let mut known = Known { topic_id: OLD, acknowledged: 0, log_start: 0 };
