@@ -38,7 +38,7 @@ pub enum Fault {
     NoSpace,
     /// The disk is full after half of the bytes.
     HalfWritten,
-    /// As `NoSpace`, but a file's sync fails too and drops its data, as on NFS and other file systems that allocate late.
+    /// As `NoSpace`, but a file's sync fails too and drops its data, as on file systems that allocate late.
     NoSpaceAtSync,
 }
 
