@@ -69,6 +69,8 @@ struct Run {
     is_idle: Cell<[bool; 2]>,
     /// The operator reassigns nothing, because a fault needs every replica.
     keeps_replicas: Cell<bool>,
+    /// The operator moves nothing between disks, because a fault needs a replica on a certain one.
+    keeps_log_dirs: Cell<bool>,
     /// Whether consumers also fetch old offsets.
     reads_the_past: Cell<bool>,
     /// The clients will be cut off in the middle of their work.

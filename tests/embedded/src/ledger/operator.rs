@@ -113,6 +113,7 @@ impl Run {
                 cluster.alter_config(&ConfigResource::topic(TOPIC), &format!("{COUNTER_KEY}={value}")).await;
             }
             Action::DeleteRecords => self.delete_records(client, partition, self.ends()[partition as usize] / 4).await,
+            Action::MoveReplica if self.keeps_log_dirs.get() => {}
             Action::MoveReplica => {
                 let dir = format!("{LOG_DIR}/{}", random.pick(&["a", "b"]));
                 let _ = client.alter_replica_log_dir(broker, (TOPIC, partition), &dir).await;

@@ -74,6 +74,7 @@ impl Run {
             reached: RefCell::default(),
             successes: Successes::default(),
             keeps_replicas: false.into(),
+            keeps_log_dirs: false.into(),
             leader_epochs: RefCell::default(),
             is_idle: [false; 2].into(),
             is_before_disaster: false.into(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Operation, eventually, on_virtual_host};
+use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host, within};
 
 use crate::repair::{one_node, write_segments};
 
@@ -63,4 +63,32 @@ fn a_move_that_is_cancelled_too_late_is_reversed() {
 #[test]
 fn a_move_that_is_cancelled_too_late_and_requested_again_runs_once() {
     on_virtual_host(async || request_during_the_switch(&[FIRST, SECOND]).await);
+}
+
+/// An operator who keeps sending a partition back keeps it from moving. One who repeats the request does not.
+#[test]
+fn a_slow_move_is_cancelled_by_a_request_to_stay_and_not_by_a_repeated_request() {
+    on_virtual_host(async || {
+        let cluster = one_node("log.dirs={dir}/a,{dir}/b").await;
+        let values = write_segments(&cluster, &[1], "").await;
+        request_move(&cluster, FIRST).await;
+        wait_until_only_in(&cluster, FIRST).await;
+        cluster.set_sync_latency(1, Duration::from_millis(300));
+
+        let alternate = async |dirs: [&str; 2]| {
+            for dir in dirs.into_iter().cycle() {
+                request_move(&cluster, dir).await;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                if cluster.partition_dir(1, "orders-0").starts_with(SECOND) {
+                    return;
+                }
+            }
+        };
+        never("a move that is cancelled again and again", alternate([SECOND, FIRST])).await;
+        within(Duration::from_secs(30), "a move that is requested again and again", alternate([SECOND, SECOND])).await;
+
+        wait_until_only_in(&cluster, SECOND).await;
+        assert_eq!(cluster.logged("cannot move"), [""; 0]);
+        assert_eq!(cluster.read("orders", 0).await, values);
+    });
 }

@@ -16,6 +16,9 @@ const REPORT_MS: u64 = 2_000;
 impl Run {
     pub(super) async fn fail_disk(&self, random: &mut Random) {
         let cluster = &self.cluster;
+        // Each request for the other disk cancels a move. One of a long log takes longer than the operator's pauses,
+        // and would never end.
+        self.keeps_log_dirs.set(true);
         self.keep_all_replicas().await;
 
         // A broker notices a failure only when it uses the disk.
@@ -29,6 +32,7 @@ impl Run {
         .await;
 
         cluster.set_dir_failure(broker, &dir, Some(*random.pick(&[DirFailure::ReadOnly, DirFailure::Io])));
+        self.keeps_log_dirs.set(false);
         self.check_failed_disk(broker).await;
 
         if random.chance(500) {
