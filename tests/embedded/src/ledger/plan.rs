@@ -106,10 +106,21 @@ pub struct Plan {
     pub(super) settings: Settings,
     /// Of a second idempotent producer for each partition, and of those whose transactions overlap.
     pub retry_limit: Option<RetryLimit>,
+    /// It has only the faults in [`Fault::PLAIN`], and no procedure that replaces a volume.
+    pub(super) is_plain: bool,
 }
 
 impl Plan {
     pub fn of_seed(seed: u64) -> Plan {
+        Plan::draw(seed, false)
+    }
+
+    /// With only the faults that every deployment meets: no file is damaged or lost.
+    pub fn plain(seed: u64) -> Plan {
+        Plan::draw(seed, true)
+    }
+
+    fn draw(seed: u64, is_plain: bool) -> Plan {
         let mut random = Random::new(seed, Stream::Scheduler);
         let is_lone = seed.is_multiple_of(2);
         let brokers: &[i32] = if is_lone { &[1] } else { &[1, 2, 3] };
@@ -123,6 +134,7 @@ impl Plan {
             complications: Vec::new(),
             settings: Settings::draw(&mut random),
             retry_limit: None,
+            is_plain,
         };
         plan.draw_features(&mut random);
         // Two brokers are down before an unclean election, and the quorum has to work meanwhile.
@@ -184,6 +196,10 @@ impl Plan {
 
     /// Whether this plan may run on so many brokers.
     pub(super) fn is_allowed(&self, brokers: usize) -> bool {
+        if self.is_plain && [Restore, RestoreToTime, Snapshot].iter().any(|feature| self.has(*feature)) {
+            return false;
+        }
+
         let mut rows = REFUSED.iter().copied().chain(EXCLUDED.iter().map(|(parts, _)| *parts));
         !rows.any(|parts| parts != forced_parts(self.seed) && parts.iter().all(|part| self.contains(*part, brokers)))
     }

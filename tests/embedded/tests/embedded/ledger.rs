@@ -16,7 +16,20 @@ const REACHED: &str = "reached: ";
 #[test]
 #[cfg(target_env = "gnu")]
 fn the_rules_hold_in_virtual_time() {
-    let host = virtual_ledger();
+    let reached = run_seeds(&virtual_ledger());
+    assert!(seeds() != CI_SEEDS || reached.values().all(|count| *count > 0), "CI's seeds reach every outcome");
+}
+
+/// For `tests/run hunt --plain`.
+#[test]
+#[cfg(target_env = "gnu")]
+fn the_rules_hold_with_plain_faults() {
+    run_seeds(&host_for(Plan::plain));
+}
+
+/// Runs a seed on each CPU at a time, and fails if any has. Returns how often each rare branch was reached.
+#[cfg(target_env = "gnu")]
+fn run_seeds(host: &VirtualHost) -> ledger::Outcomes {
     let seeds = seeds();
     let next = AtomicU64::new(seeds.start);
     let run_some = || -> Vec<Report> {
@@ -42,7 +55,7 @@ fn the_rules_hold_in_virtual_time() {
     // Past the capture, so that a run that passes shows it too.
     let summary = format!("\n{} seeds of the ledger {REACHED}{reached:?}\n", reports.len());
     let _ = std::io::Write::write_all(&mut std::io::stdout(), summary.as_bytes());
-    assert!(seeds != CI_SEEDS || reached.values().all(|count| *count > 0), "CI's seeds reach every outcome");
+    reached
 }
 
 /// Threads that really run at once meet races that the scheduler cannot, such as between two atomic operations.
@@ -84,6 +97,19 @@ fn the_plans_of_ci_are_small_and_have_every_feature_and_fault() {
     }
 }
 
+#[test]
+fn plain_plans_have_the_plain_faults_and_no_others() {
+    let plans: Vec<Plan> = (0..SEEDS_FOR_ALL_PAIRS).map(Plan::plain).collect();
+    for fault in Fault::ALL.into_iter().chain(Fault::SPECIFIC).chain(Fault::LASTING_ON_DISKS) {
+        assert_eq!(plans.iter().any(|plan| plan.meets(fault)), Fault::PLAIN.contains(&fault), "{fault:?}");
+    }
+
+    let replacing_volumes = [Feature::Restore, Feature::RestoreToTime, Feature::Snapshot];
+    for feature in Feature::ALL {
+        assert_eq!(plans.iter().any(|plan| plan.has(feature)), !replacing_volumes.contains(&feature), "{feature:?}");
+    }
+}
+
 /// `--long` begins at a random seed.
 #[test]
 fn consecutive_seeds_cover_every_pair_of_features() {
@@ -98,8 +124,12 @@ fn consecutive_seeds_cover_every_pair_of_features() {
 
 /// A host whose seed picks the plan too.
 pub(crate) fn virtual_ledger() -> VirtualHost {
-    VirtualHost::new(async |seed, bugs| {
-        for (outcome, count) in ledger::run(Plan::of_seed(seed), bugs).await {
+    host_for(Plan::of_seed)
+}
+
+fn host_for(plan: fn(u64) -> Plan) -> VirtualHost {
+    VirtualHost::new(async move |seed, bugs| {
+        for (outcome, count) in ledger::run(plan(seed), bugs).await {
             println!("{REACHED}{count} {outcome}");
         }
     })

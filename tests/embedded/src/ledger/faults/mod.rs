@@ -167,6 +167,29 @@ impl Fault {
     ];
     /// These last until the ledger has seen what must go on meanwhile. They come last in some plans.
     pub const LASTING_ON_DISKS: [Fault; 3] = [Headroom, FullDisks, FailedDisk];
+    /// Crashes and restarts, power loss, network faults and full disks.
+    pub const PLAIN: [Fault; 20] = [
+        Restart,
+        RestartAll,
+        Kill,
+        KillTwo,
+        KillAll,
+        LongOutage,
+        PowerLoss,
+        PowerLossAll,
+        ShrinkingIsr,
+        OrphanedLeader,
+        RivalLeaders,
+        Isolation,
+        OneWayCut,
+        SilentPort,
+        SilentLeader,
+        CutLink,
+        FullDisk,
+        FullDiskCrash,
+        FullDisks,
+        Headroom,
+    ];
     /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
     pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
     pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
@@ -200,6 +223,10 @@ impl Fault {
 
     /// Whether it can happen to this plan on so many brokers, and the manual promises that nothing else is lost by it.
     pub(super) fn applies(self, plan: &Plan, brokers: usize) -> bool {
+        if plan.is_plain && !Fault::PLAIN.contains(&self) {
+            return false;
+        }
+
         let is_replicated = brokers > 1 && !plan.has(Feature::Unreplicated);
         let has_other_copy = is_replicated || plan.has(Feature::Continuous);
         let has_closed_segments = plan.settings.segment_ms.is_some();

@@ -38,7 +38,7 @@ impl Complication {
             LostPartition => plan.has(Feature::Recreation) && plan.brokers.len() > 1,
         };
         // With a standby, both procedures are about what the other cluster keeps.
-        is_possible && !plan.has(Feature::Standby)
+        is_possible && !plan.has(Feature::Standby) && !plan.is_plain
     }
 }
 
