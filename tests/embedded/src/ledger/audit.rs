@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stream_client::{AclFilter, ClientError, ConfigResource, OffsetSpec};
 
-use super::clients::read_log;
+use super::clients::{read_log, read_log_with_responses};
 use super::model::{Fate, Model, Read};
 use super::operator::{Action, COUNTER_KEY, INTERNAL_TOPICS, RING, RING_BATCHES, TEMPORARY, acl, temporary};
 use super::{GROUP, PARTITIONS, Run, TOPIC, log_name, setup};
@@ -18,8 +18,9 @@ impl Run {
         for partition in PARTITIONS {
             for replica in self.cluster.wait_for_partition(TOPIC, partition, |_| true).await.replicas {
                 self.cluster.elect(TOPIC, partition, replica).await;
-                let checked = self.audit_partition(&self.cluster, partition).await;
-                let read = checked.unwrap_or_else(|broken| panic!("on broker {replica}: {broken}"));
+                let (read, responses) = read_log_with_responses(&self.cluster, (TOPIC, partition)).await;
+                self.check_log(&self.cluster, &read).unwrap_or_else(|broken| panic!("on broker {replica}: {broken}"));
+                self.audit_state(partition, &responses, read.offsets.end).await;
                 self.audit_lookup_by_time(&read).await;
             }
         }
@@ -54,7 +55,7 @@ impl Run {
     /// Compares what the leaders serve with the model.
     pub(super) async fn audit_records(&self, cluster: &Cluster) -> Result<(), String> {
         for partition in PARTITIONS {
-            self.audit_partition(cluster, partition).await?;
+            self.check_log(cluster, &read_log(cluster, (TOPIC, partition)).await)?;
         }
         Ok(())
     }
@@ -95,16 +96,15 @@ impl Run {
         .await;
     }
 
-    async fn audit_partition(&self, cluster: &Cluster, partition: i32) -> Result<Read, String> {
-        let read = read_log(cluster, (TOPIC, partition)).await;
+    fn check_log(&self, cluster: &Cluster, read: &Read) -> Result<(), String> {
         let is_standby = !std::ptr::eq(cluster, &self.cluster);
         // A standby may still have records that a rejoin is about to set aside.
         if !is_standby {
-            self.model.borrow_mut().observed(partition, &read.values);
+            self.model.borrow_mut().observed(read.partition, &read.values);
         }
-        let reasons = self.model.borrow().check_log(&read, is_standby)?;
+        let reasons = self.model.borrow().check_log(read, is_standby)?;
         reasons.into_iter().for_each(|reason| self.reach(reason));
-        Ok(read)
+        Ok(())
     }
 
     /// Retention by size never leaves less than its limit. The leader may have counted one batch that was not committed.

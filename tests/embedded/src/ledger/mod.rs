@@ -7,6 +7,8 @@
 //! 3. `read_committed` sees whole committed transactions only, with their offsets. Commits, configuration and ACLs do not go back.
 //! 4. When the faults end, each client resumes by itself, within a bound. No client gets an error that is fatal to real clients.
 //! 5. `cluster status` names losses and stalls, and is healthy otherwise. What it calls backed up, a restore returns.
+//! 6. Each replica's producers, aborted transactions and leader epochs agree with the batches that consumers were
+//!    served.
 //!
 //! That is one round, and an audit ends it. Each of the plan's `procedures`, such as a restore, is followed by another.
 //!
@@ -24,6 +26,7 @@ mod procedures;
 mod resumption;
 mod settings;
 mod setup;
+mod state;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -41,6 +44,7 @@ pub use self::outcomes::{Outcomes, expected_outcomes};
 use self::plan::Step;
 pub use self::plan::{Feature, Plan, SEEDS_FOR_ALL_PAIRS};
 use self::resumption::Successes;
+use self::state::History;
 use crate::{Cluster, Scratch};
 
 /// It has the plan's features.
@@ -61,6 +65,8 @@ struct Run {
     /// The ids of these two.
     names: [&'static str; 2],
     model: RefCell<Model>,
+    /// By partition.
+    histories: RefCell<[History; 2]>,
     reached: RefCell<Outcomes>,
     successes: Successes,
     /// The highest that a client has seen. Like real clients, they ignore older metadata.
@@ -71,6 +77,8 @@ struct Run {
     keeps_replicas: Cell<bool>,
     /// The operator moves nothing between disks, because a fault needs a replica on a certain one.
     keeps_log_dirs: Cell<bool>,
+    /// A fault has destroyed a copy, and the status has not been healthy since.
+    may_be_repairing: Cell<bool>,
     /// Whether consumers also fetch old offsets.
     reads_the_past: Cell<bool>,
     /// The clients will be cut off in the middle of their work.
@@ -113,6 +121,8 @@ impl Run {
         self.is_over.set(false);
         self.leader_epochs.take();
         self.successes.clear();
+        self.histories.replace(PARTITIONS.map(|_| History::new(self.plan.has(Feature::Compaction))));
+        self.model.borrow_mut().begin_load();
     }
 
     fn clusters(&self) -> impl Iterator<Item = &Cluster> {

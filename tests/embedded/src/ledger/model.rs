@@ -63,6 +63,13 @@ pub(super) struct PartitionModel {
     pub(super) released_below: i64,
     /// The test has done something to these offsets after which, by the manual, their event ids may be unknown.
     pub(super) unknown_ids: Vec<Range<i64>>,
+    /// The end at the last restore, promotion or refill. A procedure sets this and the next two to `i64::MAX`, because
+    /// the model learns only afterwards which records have survived it.
+    pub(super) may_forget_producers_below: i64,
+    /// The end at the last restore or promotion.
+    pub(super) must_forget_producers_below: i64,
+    /// The end at the last promotion or `topics restore`.
+    pub(super) promoted_below: i64,
 }
 
 /// The aggregator's output.
@@ -216,6 +223,31 @@ impl Model {
     /// Clients go on in a standby or a restored cluster. It may deliver accepted records of the queue again.
     pub(super) fn move_to_another_cluster(&mut self) {
         self.partitions.iter_mut().for_each(|model| model.accepted.clear());
+    }
+
+    /// The cluster was restored or promoted, which resets producer sequences.
+    pub(super) fn reset_producers(&mut self) {
+        for model in &mut self.partitions {
+            model.may_forget_producers_below = i64::MAX;
+            model.must_forget_producers_below = i64::MAX;
+        }
+    }
+
+    pub(super) fn promoted(&mut self) {
+        self.reset_producers();
+        for model in &mut self.partitions {
+            model.promoted_below = i64::MAX;
+        }
+    }
+
+    /// What a procedure has forgotten ends before the records that follow now.
+    pub(super) fn begin_load(&mut self) {
+        for model in &mut self.partitions {
+            let end = model.end();
+            model.may_forget_producers_below = model.may_forget_producers_below.min(end);
+            model.must_forget_producers_below = model.must_forget_producers_below.min(end);
+            model.promoted_below = model.promoted_below.min(end);
+        }
     }
 
     /// Of all records so far.
@@ -416,6 +448,15 @@ impl PartitionModel {
     /// The offset after the last acknowledged record.
     pub(super) fn end(&self) -> i64 {
         self.records.last_key_value().map_or(0, |(offset, _)| offset + 1)
+    }
+
+    /// The first offset that is certainly from after the moment when the acknowledged records ended at `end`. Markers
+    /// and batches without an acknowledgement may lie in between.
+    pub(super) fn first_record_from(&self, end: i64) -> i64 {
+        if end == 0 {
+            return 0;
+        }
+        self.records.range(end..).next().map_or(i64::MAX, |(offset, _)| *offset)
     }
 
     /// Whether that is further than before.

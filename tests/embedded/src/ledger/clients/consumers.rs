@@ -48,6 +48,7 @@ impl Run {
                 may_lag || data.log_start_offset >= deleted_below,
                 "rule 1: undeleted: offset {offset} of partition {partition}"
             );
+            self.record_batches(data);
             if isolation_level == 1 {
                 self.model.borrow_mut().read_committed(committed(data, offset));
             } else {
@@ -78,6 +79,7 @@ impl Link<'_> {
         if tolerate("Fetch", error, handled).is_err() {
             read.offsets.end = data.log_start_offset;
         }
+        self.run.record_batches(data);
         let end = read.offsets.end;
         if end > position {
             self.run.model.borrow_mut().read_committed(read);
@@ -87,7 +89,14 @@ impl Link<'_> {
 }
 
 /// Everything that the leader serves with `read_committed`, once no transaction is open.
-pub(in crate::ledger) async fn read_log(cluster: &Cluster, (topic, partition): Route) -> Read {
+pub(in crate::ledger) async fn read_log(cluster: &Cluster, route: Route) -> Read {
+    read_log_with_responses(cluster, route).await.0
+}
+
+pub(in crate::ledger) async fn read_log_with_responses(
+    cluster: &Cluster,
+    (topic, partition): Route,
+) -> (Read, Vec<PartitionData>) {
     let client = cluster.new_client();
     retry(&format!("rule 4: {topic}-{partition} is read to its end"), async || {
         let leader = describe(&client, topic, partition).await?.leader;
@@ -96,6 +105,7 @@ pub(in crate::ledger) async fn read_log(cluster: &Cluster, (topic, partition): R
         let mut start = 0;
         let mut position = 0;
         let mut values = Values::new();
+        let mut responses = Vec::new();
         while position < end {
             let request = FetchRequest {
                 isolation_level: 1,
@@ -122,8 +132,9 @@ pub(in crate::ledger) async fn read_log(cluster: &Cluster, (topic, partition): R
             start = start.max(data.log_start_offset);
             position = read.offsets.end;
             values.extend(read.values);
+            responses.push(data);
         }
-        Ok(Read { partition, offsets: start..position, values, time: wall_millis() })
+        Ok((Read { partition, offsets: start..position, values, time: wall_millis() }, responses))
     })
     .await
 }

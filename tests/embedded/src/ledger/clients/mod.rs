@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 
 use self::aggregator::MEMBERS;
 pub(super) use self::aggregator::TOTALS;
-pub(super) use self::consumers::read_log;
+pub(super) use self::consumers::{read_log, read_log_with_responses};
 pub use self::link::RetryLimit;
 pub(super) use self::link::Route;
 pub(super) use self::member::SESSION_TIMEOUT_MS;

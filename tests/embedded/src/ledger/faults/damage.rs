@@ -52,8 +52,26 @@ impl Run {
                 cluster.restore_files(broker, &snapshot);
             }
         }
+        if self.has_sole_replicas() {
+            self.expect_refill();
+        }
         sleep_ms(random.below(500)).await;
         cluster.start(&[broker]).await;
+    }
+
+    /// A log that no broker has comes back from the backup, which forgets its producers. It has every acknowledged
+    /// record, but may lack a later marker.
+    fn expect_refill(&self) {
+        for partition in PARTITIONS {
+            let has_log = |node: &i32| !self.cluster.segments(*node, &log_name(partition)).is_empty();
+            if self.cluster.brokers().iter().any(has_log) {
+                continue;
+            }
+
+            let end = self.ends()[partition as usize];
+            self.model.borrow_mut().partition(partition).may_forget_producers_below = end;
+            self.histories.borrow_mut()[partition as usize].forget(end..i64::MAX);
+        }
     }
 
     pub(super) async fn remove_segments(&self, random: &mut Random) {
@@ -93,6 +111,7 @@ impl Run {
         let is_missed = end > 0 && !self.plan.may_delete_records();
         if cluster.remove_oldest_segment(broker, &log_name(partition)) {
             self.model.borrow_mut().partition(partition).destroyed_below = end;
+            self.histories.borrow_mut()[partition as usize].forget(0..end);
         }
         cluster.start(&[broker]).await;
         if is_missed {

@@ -331,12 +331,18 @@ impl Run {
                 // The next fault may then meet clients that have not recovered yet.
                 self.wait_for_progress().await;
             }
+            Box::pin(self.compare_state()).await;
             self.prepare_for(first, &mut random).await;
             self.cluster.note(format_args!("{first:?} and {second:?}; idle: {:?}", self.is_idle.get()));
             // The second begins first.
             let faults = second.into_iter().chain([first]).map(|fault| self.inject(fault));
             futures_util::future::join_all(faults).await;
             self.keeps_replicas.set(false);
+
+            // Now, because a producer's next batch would correct its state.
+            self.may_be_repairing.set(self.may_be_repairing.get() || first.destroys_a_copy());
+            Box::pin(self.compare_state()).await;
+
             // A batch that is retried after a restore may be stored twice.
             let is_restored = self.has_sole_replicas() && matches!(first, LostDisk | RemovedPartition);
             self.lost_responses.set([!is_restored; 2]);

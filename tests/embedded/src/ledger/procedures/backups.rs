@@ -73,6 +73,7 @@ impl Run {
         if self.is_due(Complication::LostUploads) {
             Box::pin(self.restore_without_last_uploads(random)).await;
         }
+        self.model.borrow_mut().reset_producers();
     }
 
     /// Deletes the newest manifest of each topic's partition 0. Its segments are intact, so that may cost no record.
@@ -198,6 +199,7 @@ impl Run {
             self.promote_standby(Change::Force).await;
         } else {
             self.standby.as_ref().expect("there are two clusters").promote(Change::Force).await;
+            self.model.borrow_mut().promoted();
             self.restore_cluster(None).await;
             self.swap_clusters();
         }

@@ -80,6 +80,8 @@ impl Run {
         cluster.wait_for_restore(TOPIC).await;
         self.model.borrow_mut().move_to_another_cluster();
         self.model.borrow_mut().forget_event_ids();
+        // A restored topic is filled and opened as a mirror is.
+        self.model.borrow_mut().promoted();
         self.audit_records(cluster).await.unwrap_or_else(|broken| panic!("{broken}, after {report:?}"));
         self.audit_metadata(cluster).await;
         self.delete_standby_copy().await;
@@ -237,6 +239,7 @@ impl Run {
     /// The clusters then change places.
     async fn promote_standby(&mut self, change: Change) {
         self.standby.as_ref().expect("a promotion needs a standby").promote(change).await;
+        self.model.borrow_mut().promoted();
         self.model.borrow_mut().move_to_another_cluster();
         if self.plan.has(Feature::Tiering) {
             // Its replicas may have copied records from the source's tier, which has no append times.

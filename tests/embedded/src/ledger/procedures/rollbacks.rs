@@ -23,6 +23,7 @@ impl Run {
         self.restore_cluster(Some(time)).await;
         Box::pin(self.go_back(earlier)).await;
         self.model.borrow_mut().forget_event_ids();
+        self.model.borrow_mut().reset_producers();
     }
 
     pub(super) async fn restore_snapshots(&mut self, random: &mut Random) {
@@ -49,7 +50,12 @@ impl Run {
             cluster.take_over_store().await;
             cluster.back_up(cluster.brokers()).await;
         }
+
+        let is_restored_in_place = nodes.len() == 1;
         Box::pin(self.go_back(earlier)).await;
+        if is_restored_in_place {
+            self.model.borrow_mut().reset_producers();
+        }
     }
 
     /// A broker that has missed the last records is elected while the others are down. Those must then set their records aside.
