@@ -51,11 +51,12 @@ def test_the_default_run_has_no_timing_test():
         (["--all"], "cargo fmt*", "format", "0 passed, 1 failed"),
         (["--all"], "*setup/debian*", "install", "0 passed, 1 failed"),
         (["--all"], "cargo build*", "build", "0 passed, 1 failed"),
-        (["--all"], "cargo clippy*", "clippy", "489 passed, 1 failed"),
-        (["--all"], "*virtual_time*", "ledger", "489 passed, 2 failed"),
-        (["--all"], "*stream-sim/planted --no-run*", "compile-sim", "489 passed, 1 failed"),
-        (["--all"], "*seeds=all", "sim", "489 passed, 2 failed"),
-        (["--all"], "*pytest*", "suites smoke timing", "489 passed, 3 failed"),
+        (["--all"], "cargo clippy*", "clippy", "609 passed, 1 failed"),
+        (["--all"], "*virtual_time*", "ledger", "609 passed, 2 failed"),
+        (["ledger"], "*--test twin*", "ledger", "240 passed, 2 failed"),
+        (["--all"], "*stream-sim/planted --no-run*", "compile-sim", "609 passed, 1 failed"),
+        (["--all"], "*seeds=all", "sim", "609 passed, 2 failed"),
+        (["--all"], "*pytest*", "suites smoke timing", "609 passed, 3 failed"),
     ],
 )
 def test_a_failed_stage_fails_the_run_and_is_counted(start, arguments, fails, stages, count):
@@ -109,7 +110,7 @@ def test_all_includes_the_default_run_and_repeats_nothing(start):
     assert len(set(work)) == len(work)
     assert done.matching("seeds=all") == done.matching("stream-sim/planted(?! --no-run)") != []
     assert "--timing=only" in done.matching("^cargo|pytest")[-1]
-    assert (done.status, done.lines[-1]) == (0, "489 passed, 0 failed")
+    assert (done.status, done.lines[-1]) == (0, "609 passed, 0 failed")
 
 
 @pytest.mark.parametrize("arguments", ["--quick", "rust", "unit integration smoke", "--all"])

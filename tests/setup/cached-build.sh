@@ -8,7 +8,8 @@ test_features=(--features stream-types/planted,stream-rpc/paused-time,stream-sch
 
 # With exactly these packages, Cargo resolves the same features as for the broker, and reuses its crates. The test dependencies of
 # other packages may add features, which would compile everything above them again.
-optimised_packages=(--package stream-server --package stream-sim --package stream-embedded --package stream-fuzz)
+optimised_packages=(--package stream-server --package stream-sim --package stream-embedded --package stream-fuzz
+  --package stream-log)
 
 # The copy's path while this script holds its lock. A test that runs Cargo reads it too.
 export STREAM_CACHED_BUILD=''
