@@ -286,7 +286,7 @@ def select_tests(options: argparse.Namespace) -> list[Test]:
         function="a_log_equals_its_twin",
         seeds_variable="STREAM_TWIN_SEEDS",
         variables={"STREAM_TWIN_PLAIN": "1"} if options.plain else {},
-        failure_pattern=r"^twin: seed (\d+) failed: ?(.*)",
+        failure_pattern=r"\btwin: seed (\d+) failed: ?(.*)",
         seeds_per_job=CASES_PER_JOB,
         count=options.cases,
     )
