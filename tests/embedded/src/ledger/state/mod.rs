@@ -27,6 +27,8 @@ use crate::{fetch_request, retry};
 /// Each is one Fetch from each replica, twice for each fault.
 const SAMPLED_TRANSACTIONS: usize = 3;
 const SAMPLE_BYTES: i32 = 4_000;
+/// With it, a follower serves a consumer even without `replica.selector.class`.
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The responses of one replica.
 #[derive(Debug)]
@@ -121,8 +123,7 @@ impl Run {
         partition: i32,
     ) -> Result<PartitionData, ClientError> {
         let end = self.histories.borrow()[partition as usize].end().max(self.ends()[partition as usize]);
-        let data =
-            fetch(client, broker, &FetchRequest { max_bytes: 1, ..fetch_request(TOPIC, partition, end) }).await?;
+        let data = fetch(client, broker, &FetchRequest { max_bytes: 1, ..replica_fetch(partition, end) }).await?;
         ClientError::check("Fetch", data.error_code, None).map(|()| data)
     }
 
@@ -151,7 +152,7 @@ impl Run {
         let offsets = self.histories.borrow()[partition as usize].aborted_offsets();
         let mut responses = Vec::new();
         for offset in offsets.iter().rev().step_by(1 + offsets.len() / SAMPLED_TRANSACTIONS) {
-            let request = fetch_request(TOPIC, partition, *offset);
+            let request = replica_fetch(partition, *offset);
             let request = FetchRequest { isolation_level: 1, max_bytes: SAMPLE_BYTES, ..request };
             responses.extend(fetch(client, broker, &request).await);
         }
@@ -169,6 +170,10 @@ impl Run {
             }
         }
     }
+}
+
+fn replica_fetch(partition: i32, offset: i64) -> FetchRequest {
+    FetchRequest { replica_id: DEBUGGING_REPLICA_ID, ..fetch_request(TOPIC, partition, offset) }
 }
 
 async fn request_epoch_ends(
