@@ -185,7 +185,11 @@ impl Log {
     /// Writes a group whose batches `rest` begins with.
     fn write_replicated(&mut self, group: &mut Group, rest: &mut Bytes, now: WallMillis) -> Result<(), AppendError> {
         group.replicated = Some(rest.split_to(group.bytes as usize));
-        self.write_group(group, now)
+        self.write_group(group, now)?;
+
+        // Batches without a producer id reach a promotion offset too.
+        self.reader.producers.lock().forget_if_promoted(group.next_offset);
+        Ok(())
     }
 
     fn check_leaders_batches(&self, records: &Bytes) -> Result<Vec<Placed>, AppendError> {

@@ -50,6 +50,8 @@ pub(crate) struct Continuity {
     pub(crate) gaps_end: Offset,
     /// The segments below may be deleted after the next checkpoint.
     pub(crate) expiring_end: Offset,
+    /// The log is about to be emptied, and to begin again at `expiring_end`.
+    pub(crate) is_restarting: bool,
 }
 
 impl Extent {
@@ -168,6 +170,11 @@ impl LogReader {
             has_remote_part: (view.has_remote_part() || is_going_remote) && end >= first,
             ..Extent::NEW
         };
+        if view.continuity.is_restarting && view.has_remote_part() {
+            // The tiered offsets will be on this disk.
+            extent.start = expiring_end;
+        }
+
         // The next start has to find the missing offsets again.
         extent.segments_crc = extent.crc_of_segments(&view.segments) ^ u32::from(missing.is_some());
         // And it must not take the epochs for complete, whatever becomes of `hanzo-holes`.

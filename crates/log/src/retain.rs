@@ -306,6 +306,10 @@ impl Log {
             match deletion.rename(&**self.disk(), &path, &self.dir().join(&aside)) {
                 Ok(()) => names.push(aside),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                // A segment that stayed behind would later precede a gap.
+                Err(error) if crate::error::is_no_space(&error) => {
+                    deletion.remove(&**self.disk(), &path).map_err(|error| self.storage_failed(error))?;
+                }
                 Err(error) => {
                     let error = crate::error::DiskError::new("rename", &path, error);
                     return Err(self.storage_failed(error));

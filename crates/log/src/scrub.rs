@@ -132,7 +132,11 @@ impl ScrubRange {
             if let Err(error) = check_epoch(&header, reader.epoch_of(header.last_offset())) {
                 return Ok(Err(error));
             }
+            // A damaged header may claim that its batch ends below the log start.
             jump = Some(header.base_offset).filter(|base| *base > *offset);
+            if jump.is_some_and(|base| next_base < *offset && base > reader.gap_limit(&reader.view.read())) {
+                return Ok(Err(RangeError::WrongOffset { position }));
+            }
             next_base = header.next_offset();
             *offset = next_base;
             scanner.skip(&header);

@@ -247,7 +247,7 @@ impl Segment {
         let (mut scanner, mut end) = (self.scanner_before(name::OFFSET_MAX, self.size())?, self.base_offset);
         loop {
             match scanner.step()? {
-                Step::Batch(header) if header.base_offset <= name::OFFSET_MAX => {
+                Step::Batch(header) if (end..=name::OFFSET_MAX).contains(&header.base_offset) => {
                     end = header.next_offset();
                     scanner.skip(&header);
                 }

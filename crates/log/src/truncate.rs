@@ -188,8 +188,12 @@ impl Log {
         // A crash may leave any prefix of the log.
         self.forget_synced(Offset::ZERO);
         let expiring_end = std::mem::replace(&mut self.reader.view.write().continuity.expiring_end, offset);
-        lower_checkpoints(Offset::ZERO)
-            .inspect_err(|_| self.reader.view.write().continuity.expiring_end = expiring_end)?;
+        self.reader.view.write().continuity.is_restarting = true;
+        let lowered = lower_checkpoints(Offset::ZERO);
+        lowered.inspect_err(|_| {
+            let continuity = &mut self.reader.view.write().continuity;
+            (continuity.expiring_end, continuity.is_restarting) = (expiring_end, false);
+        })?;
         let result = self.restart(deletion, offset, &mut writer, files, now).map_err(|error| self.fail(error));
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
@@ -485,6 +489,7 @@ impl Log {
             self.adopt(derivation);
         }
 
+        let cuts_hole = self.reader.view.read().missing().any(|hole| hole.end > end);
         let epochs = {
             let mut view = self.reader.view.write();
             view.tail.clear();
@@ -506,6 +511,11 @@ impl Log {
         };
         self.reader.forget_hints();
         self.update_unknown_outcomes();
+        if cuts_hole {
+            // Its line would describe other batches if the same offsets were lost again. A start removes it too.
+            let file = self.reader.view.read().holes_file();
+            let _ = file.save(&**self.disk(), self.dir());
+        }
         files.replace(name::EPOCH_CHECKPOINT, epochs.as_bytes())?;
         self.is_changed = true;
         // Segments that were closed before the cut may still have to be synced.

@@ -104,6 +104,12 @@ impl EpochRuns {
         }
 
         let mut epochs = merge(&file, &runs);
+        if let Some(start) = confirming.map(|extent| extent.start.max(offsets.start))
+            && let Some(epoch) = file.epoch_of(start).filter(|epoch| epochs.epoch_of(start) < Some(*epoch))
+        {
+            // A damaged batch below the extent must not lower an epoch that the extent confirms.
+            epochs.insert(epoch, start);
+        }
         if let Some(Extent { end, last_epoch, .. }) = extent.filter(|extent| extent.end <= offsets.end)
             && epochs.epoch_of(end.plus(-1).max(offsets.start)) < Some(last_epoch)
         {
@@ -185,7 +191,8 @@ impl Log {
         let Some(UnconfirmedEpoch { claimed, previous }) = self.unconfirmed_epoch.take() else { return Ok(None) };
         let is_last = self.reader.view.read().epochs.entries().last() == Some(&claimed);
         if claimed.epoch <= issued || !is_last {
-            self.dirty.epochs_changed = true;
+            // Its segment may be closed, and then the next recovery would not read it.
+            self.dirty.epochs = true;
             return Ok(None);
         }
 

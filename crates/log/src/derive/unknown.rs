@@ -129,6 +129,8 @@ impl Log {
     pub(crate) fn held_offsets(&mut self, now: Monotonic) -> Option<Range<Offset>> {
         let until = match self.producer_hold {
             ProducerHold::Released => return None,
+            // Nothing is appended there anyway, for a reason that says more.
+            ProducerHold::Due if self.reader.view.read().lost_tail().is_some() => return None,
             ProducerHold::Due => now.plus(PRODUCER_HOLD),
             ProducerHold::Until(until) => until,
         };

@@ -84,8 +84,11 @@ impl Contents {
                 name::LOG => contents.segments.push(offset),
                 name::TXN_INDEX => contents.txn_indexes.push(offset),
                 name::UNFINISHED_TXN_INDEX => contents.unfinished_txn_indexes.push(offset),
-                _ if suffix.ends_with(name::DELETED) || suffix.ends_with(name::REPAIRED) => {
-                    remove_auxiliary(disk, &name::path(dir, offset, suffix))?
+                _ if suffix.ends_with(name::DELETED) => remove_auxiliary(disk, &name::path(dir, offset, suffix))?,
+                _ if suffix.ends_with(name::REPAIRED) => {
+                    // An interrupted repair may have written indexes that the extent does not know.
+                    contents.unfinished_txn_indexes.push(offset);
+                    remove_auxiliary(disk, &name::path(dir, offset, suffix))?;
                 }
                 _ => {}
             }

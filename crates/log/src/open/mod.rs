@@ -304,7 +304,7 @@ impl<'a> Opening<'a> {
         {
             let mut view = log.reader.view.write();
             let lost = self.listed.lost;
-            view.continuity = Continuity { missing: holes, lost, gaps_end, expiring_end: Offset::ZERO };
+            view.continuity = Continuity { missing: holes, lost, gaps_end, ..Continuity::default() };
             view.unrecorded_gaps_end = gap_limit;
             view.promotion_offset = promotion_offset;
             view.unknown.wants_tiered_state = self.wants_tiered_state;

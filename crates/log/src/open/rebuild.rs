@@ -49,6 +49,9 @@ impl Opening<'_> {
             self.source.log_start < self.source.segments[0].base_offset && self.remote_start.is_some();
         self.wants_tiered_state = has_remote_part
             && (doubts_epochs || doubts_aborts || lacks_first_epoch || has_new_first_epoch || was_lacking);
+        if has_remote_part && doubts_epochs {
+            derived.epochs.truncate_start(start);
+        }
         for hole in &mut self.source.holes {
             hole.lacks_epochs |= hole.offsets.end > derived.confirmed_end;
         }
@@ -78,8 +81,13 @@ impl Opening<'_> {
             let Some(segment) = segments.iter().rfind(|segment| segment.base_offset <= offset) else { return true };
             let batch = segment.locate(offset, segment.size()).map(|found| found.map(|located| located.header));
             segment.close_files();
-            let known = |batch: &BatchHeader| epochs.epoch_of(batch.last_offset()).unwrap_or(LeaderEpoch::NONE);
-            batch.is_ok_and(|batch| batch.is_none_or(|batch| known(&batch) >= batch.partition_leader_epoch))
+
+            // A damaged base offset may hide the batch that was looked for.
+            let is_known = |batch: BatchHeader| {
+                let known = epochs.epoch_of(batch.last_offset()).unwrap_or(LeaderEpoch::NONE);
+                batch.next_offset() <= *log_end && known >= batch.partition_leader_epoch
+            };
+            batch.is_ok_and(|batch| batch.is_none_or(is_known))
         };
         last < first || (has_epoch(first) && has_epoch(last))
     }

@@ -25,7 +25,7 @@ use crate::log::{Active, Recovery};
 use crate::name;
 use crate::repair::Hole;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
-use crate::segment::Segment;
+use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
 use crate::transaction::save_index;
@@ -256,7 +256,7 @@ impl Opening<'_> {
             .permit(offset..name::OFFSET_MAX, &self.source.dir)?
             .truncate(&*segment.file, position)
             .context("cut", &path)?;
-        segment.file.sync_data().context("sync", &path)?;
+        sync_segment_file(&*segment.file).context("sync", &path)?;
         self.note_cut(offset, segment.size - position + later_bytes, reason);
         Ok(())
     }
@@ -281,6 +281,10 @@ impl Opening<'_> {
             }
         }
 
+        // Behind a hole an intact snapshot is the only source of the state, and a full disk could destroy it.
+        if self.source.snapshot(derivation.end)?.is_some() {
+            return Ok(());
+        }
         let Some(content) = derivation.to_snapshot() else { return Ok(()) };
         let path = name::path(&self.source.dir, derivation.end, name::SNAPSHOT);
         let file = self.source.disk.create(&path).context("create", &path)?;

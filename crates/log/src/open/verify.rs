@@ -15,6 +15,7 @@ use crate::damage::SegmentFile;
 use crate::delete;
 use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
+use crate::gaps;
 use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
@@ -74,10 +75,9 @@ impl Opening<'_> {
 
         let before_first = extent.missing_before(self.source.segments[0].base_offset, self.recovery.log_start);
         let between = self.gaps(from..synced)?.into_iter().map(|gap| gap.offsets);
-        let between =
-            between.filter(|gap| gap.start < synced && gap.end > extent.gaps_end.max(self.recovery.log_start));
+        let legal_end = extent.gaps_end.max(self.accepted_gaps_end).max(self.recovery.log_start);
+        let between = between.filter(|gap| gap.start < synced && gap.end > legal_end);
         let mut gaps: Vec<_> = before_first.into_iter().chain(between).collect();
-        gaps.retain(|gap| gap.end > self.accepted_gaps_end);
         gaps.retain(|gap| holes.iter().all(|hole| hole.offsets != *gap));
         for gap in gaps {
             let lacks_epochs = holes.iter().any(|hole| hole.overlaps(&gap) && hole.lacks_epochs);
@@ -138,15 +138,20 @@ impl Opening<'_> {
     /// Where the batches of a closed segment end, and whether its file ends with them.
     fn end_of(&self, segment: &Segment, next: Offset) -> io::Result<(Offset, bool)> {
         // Apache Kafka's cleaner leaves a gap behind most segments, and those are not worth reading.
-        let is_legal = self.listed.holes.is_empty() && self.recovery.extent.is_none_or(|it| next <= it.gaps_end);
+        let has_no_holes = self.listed.holes.is_empty();
+        let gaps_end = self.recovery.extent.map_or(self.source.gap_limit, |extent| extent.gaps_end);
         let (scanned_end, is_whole) = segment.scan_end()?;
-        if is_whole && (scanned_end == next || is_legal) {
+        if is_whole && (scanned_end == next || (has_no_holes && next <= gaps_end)) {
             return Ok((scanned_end, true));
         }
 
+        // Without an extent, a gap behind intact batches is accepted whatever the policy is by now.
+        let may_be_legal = is_whole && has_no_holes && self.recovery.extent.is_none();
+        let gap_limit = if may_be_legal { gaps::ANYWHERE } else { self.source.gap_limit };
+
         // A damaged header may be the cause. A hole must not span the intact batches around it.
         let file = SegmentFile { file: segment.file()?, base_offset: segment.base_offset, size: segment.size() };
-        let limits = Limits { next_segment: Some(next), log_end: next, gap_limit: self.source.gap_limit };
+        let limits = Limits { next_segment: Some(next), log_end: next, gap_limit };
         let (mut batches, mut end) = (PlacedBatches::new(&file, segment.base_offset, limits), segment.base_offset);
         while let (_, Some(batch)) = batches.next()? {
             end = batch.header.next_offset();

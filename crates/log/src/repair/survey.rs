@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stream_codec::batch::{Attributes, BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, check_checksum};
+use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, EPOCH_AT, HEADER_BYTES, check_checksum};
 use stream_types::{LeaderEpoch, Offset, ProducerId, Sequence};
 
 use super::accept::LostTransaction;
@@ -444,8 +444,8 @@ impl RepairPlan {
     }
 }
 
-/// The producers of the transaction markers among damaged batches. `None` unless their headers account for every byte and offset, as
-/// they do when only records have changed.
+/// The producers of the transaction markers among damaged batches. `None` unless their headers account for every byte
+/// and offset, as they do when only records have changed.
 fn markers_in(segment: &SegmentFile, bytes: Range<u64>, offsets: Range<Offset>) -> Option<Vec<ProducerId>> {
     let (mut position, mut offset, mut markers) = (bytes.start, offsets.start, Vec::new());
     while position < bytes.end {
@@ -458,7 +458,7 @@ fn markers_in(segment: &SegmentFile, bytes: Range<u64>, offsets: Range<Offset>) 
         // One changed bit cannot hide both signs.
         let has_no_sequence = header.attributes.is_transactional() && header.base_sequence == Sequence::NONE;
         if header.attributes.is_control() || has_no_sequence {
-            markers.push(producer_of_marker(header, buffer.get(HEADER_BYTES..header.size())?)?);
+            markers.push(producer_of_marker(buffer.get(..header.size())?.to_vec())?);
         }
         (position, offset) = (position + header.size() as u64, header.next_offset());
     }
@@ -467,27 +467,29 @@ fn markers_in(segment: &SegmentFile, bytes: Range<u64>, offsets: Range<Offset>) 
 
 /// The producer of a single marker whose offset, length, magic or counts have changed.
 fn lone_marker(segment: &SegmentFile, bytes: &Range<u64>, offsets: &Range<Offset>) -> Option<Vec<ProducerId>> {
-    const ATTRIBUTES_AT: usize = CHECKSUMMED_AT;
-    const PRODUCER_ID_AT: usize = 43;
-    let mut header = [0; HEADER_BYTES];
-    read_up_to(&*segment.file, &mut header, bytes.start).ok()?;
-    let attributes = Attributes(i16::from_be_bytes(*header[ATTRIBUTES_AT..].first_chunk()?));
-    let is_alone = offsets.end == offsets.start.plus(1)
-        && (HEADER_BYTES as u64..=MARKER_BYTES_MAX as u64).contains(&(bytes.end - bytes.start));
-    let is_marker = attributes == Attributes::default().with_transactional(true).with_control(true);
-    (is_alone && is_marker).then_some(vec![ProducerId(i64::from_be_bytes(*header[PRODUCER_ID_AT..].first_chunk()?))])
+    const PLACEMENT_BYTES: usize = CHECKSUMMED_AT - size_of::<u32>();
+    let size = usize::try_from(bytes.end - bytes.start).ok()?;
+    if offsets.end != offsets.start.plus(1) || !(HEADER_BYTES..=MARKER_BYTES_MAX).contains(&size) {
+        return None;
+    }
+    let mut batch = vec![0; size];
+    read_up_to(&*segment.file, &mut batch, bytes.start).ok()?;
+
+    // No checksum covers the offset, the length, the epoch and the magic byte, and only two of them matter here.
+    let length = i32::try_from(size - EPOCH_AT).ok()?;
+    batch[..PLACEMENT_BYTES].copy_from_slice(&[&[0; 8][..], &length.to_be_bytes(), &[0, 0, 0, 0, 2]].concat());
+    Some(vec![producer_of_marker(batch)?])
 }
 
 /// Producer ids are close to each other, so a damaged one could name another open transaction. It counts only if the
 /// checksum says which byte has changed.
-fn producer_of_marker(header: BatchHeader, body: &[u8]) -> Option<ProducerId> {
-    let mut bytes = [&header.to_bytes()[..], body].concat();
+fn producer_of_marker(mut bytes: Vec<u8>) -> Option<ProducerId> {
     for position in CHECKSUMMED_AT - size_of::<u32>()..bytes.len() {
         let found = bytes[position];
         for value in 0..=u8::MAX {
             bytes[position] = value;
             if let Some(original) = BatchHeader::parse(&bytes).ok().filter(|it| check_checksum(&bytes, it).is_ok()) {
-                return Some(original.producer_id);
+                return original.attributes.is_control().then_some(original.producer_id);
             }
         }
         bytes[position] = found;

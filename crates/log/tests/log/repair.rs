@@ -10,7 +10,7 @@ use stream_log::{
     AbortedTransaction, AppendOrigin, FillError, Isolation, Log, LogConfig, LogError, LogReader, ReadBound, Recovery,
     RepairPlan, SetAsideReason, TransactionFate,
 };
-use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
+use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, WallMillis};
 
 use crate::support::transactional::{Record, Workload, consume, end, transactional, verified, write};
 use crate::support::*;

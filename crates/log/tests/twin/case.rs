@@ -49,8 +49,9 @@ impl Case {
         self.pending_damage.clear();
         self.step(Step::RepairAll);
         self.abort_all();
+        let may_tear = self.has_faults_ahead();
         self.step(Step::Stop);
-        assert!(self.replica.reader().holes().is_empty(), "a repaired log has holes after a restart");
+        assert!(may_tear || self.replica.reader().holes().is_empty(), "a repaired log has holes after a restart");
     }
 
     fn step(&mut self, step: Step) {
@@ -178,12 +179,15 @@ impl Case {
         self.attempt(Replica::restore_tiered_state);
 
         // After a crash in between, the twin would not know which placeholders the log has.
-        let has_faults_ahead = self.faults.iter().any(|(at, _)| *at >= self.replica.memory.operations());
-        if let Some(hole) = self.replica.reader().holes().first().filter(|_| !has_faults_ahead) {
+        if let Some(hole) = self.replica.reader().holes().first().filter(|_| !self.has_faults_ahead()) {
             let accepted = self.replica.accept_loss(&mut self.twin, hole);
             self.handle(accepted);
             self.compare();
         }
+    }
+
+    fn has_faults_ahead(&self) -> bool {
+        self.faults.iter().any(|(at, _)| *at >= self.replica.memory.operations())
     }
 
     /// Truncates what has diverged, and copies what the log lacks at its end.

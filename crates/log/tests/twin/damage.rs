@@ -97,10 +97,11 @@ impl Damage {
 impl Replica {
     /// Does what is detectable of `damages`. `log` is as it was before the stop.
     pub fn damage(&mut self, damages: &[Damage], log: &LogReader, may_have_gaps: bool) {
-        // A full disk may have kept a lost segment out of the list.
+        // A full disk may have kept a lost segment out of the list, or a damaged file from being restored.
         let listed = String::from_utf8_lossy(&self.memory.read_ignoring_errors(&self.dir.join(HOLES))).into_owned();
         let is_listed = |hole: &Hole| listed.contains(&format!("hole {} {} ", hole.offsets.start, hole.offsets.end));
-        if log.holes().iter().all(is_listed) && damages.iter().any(|damage| matches!(damage, Damage::LoseExtent)) {
+        let are_files_whole = log.holes().iter().all(is_listed) && !self.has_unrestored_files;
+        if are_files_whole && damages.iter().any(|damage| matches!(damage, Damage::LoseExtent)) {
             self.checkpoint.extent = None;
         }
         let segment_damages = damages.iter().filter(|damage| damage.may_shorten_log()).count();
@@ -110,9 +111,7 @@ impl Replica {
             match *damage {
                 Damage::Batch(_, Field::BaseOffset(_)) if may_have_gaps => {}
                 Damage::Batch(_, Field::Epoch(_)) if epoch_damages > 1 => {}
-                Damage::Batch(share, field) => {
-                    self.damage_batch(share, field, segment_damages == 1, log.latest_epoch())
-                }
+                Damage::Batch(share, field) => self.damage_batch(share, field, segment_damages == 1, log),
                 Damage::LoseSegment(share) => {
                     let Some(path) = share.of(&self.files(".log")).cloned() else { continue };
                     for extension in ["log", "index", "timeindex", "txnindex", "snapshot"] {
@@ -133,13 +132,17 @@ impl Replica {
     }
 
     /// `is_alone` if nothing else is damaged of the segments.
-    fn damage_batch(&self, share: Share, field: Field, is_alone: bool, last_epoch: Option<LeaderEpoch>) {
+    fn damage_batch(&self, share: Share, field: Field, is_alone: bool, log: &LogReader) {
         let mut batches = Vec::new();
         for path in self.files(".log") {
             let (bytes, mut position) = (self.memory.read_ignoring_errors(&path), 0);
             while let Some(header) = bytes.get(position..).and_then(|rest| BatchHeader::parse(rest).ok()) {
-                batches.push((path.clone(), position, header));
-                position += header.size();
+                // Behind a damaged length, the next change would hit another field than the one that was drawn.
+                let end = position + header.size();
+                if bytes.get(end..).is_some_and(|rest| rest.is_empty() || BatchHeader::parse(rest).is_ok()) {
+                    batches.push((path.clone(), position, header));
+                }
+                position = end;
             }
         }
         let index = batches.len() * share.0 / 100;
@@ -148,11 +151,16 @@ impl Replica {
         let neighbours = &batches[index.saturating_sub(2)..batches.len().min(index + 3)];
         let has_moved_neighbour = neighbours.windows(2).any(|pair| pair[0].2.next_offset() != pair[1].2.base_offset)
             || neighbours.iter().any(|(path, position, header)| *position == 0 && !is_named(path, header));
-        let previous = index.checked_sub(1).map(|previous| batches[previous].2.partition_leader_epoch);
-        let begins_epoch = previous != Some(header.partition_leader_epoch);
+        let previous = index.checked_sub(1).map(|previous| batches[previous].2);
+        let begins_epoch = header.base_offset <= log.log_start()
+            || previous.is_none_or(|previous| previous.partition_leader_epoch != header.partition_leader_epoch);
+
+        // The extent leaves out the segments that are in the tier, even if their deletion was interrupted.
+        let tiered_end = self.tier.last().map_or(Offset::ZERO, |state| state.offset);
         let is_attested = self.are_epochs_in_extent
-            && header.base_offset < self.checkpoint.recovery_point
-            && self.stored_epochs().last().map(|(epoch, _)| *epoch) == last_epoch;
+            && log.unknown().epochs.is_empty()
+            && (tiered_end..self.checkpoint.recovery_point).contains(&header.base_offset)
+            && self.stored_epochs().last().map(|(epoch, _)| *epoch) == log.latest_epoch();
 
         let (byte, bit) = match field {
             Field::BaseOffset(bit) if has_moved_neighbour || self.fits_hole(header, bit) => return,
@@ -201,7 +209,7 @@ impl Replica {
     }
 
     /// Sorted by name.
-    fn files(&self, kind: &str) -> Vec<PathBuf> {
+    pub fn files(&self, kind: &str) -> Vec<PathBuf> {
         let entries = self.disk.list(&self.dir).expect("lists").into_iter();
         let mut paths: Vec<_> = entries.filter(|it| it.name.ends_with(kind)).map(|it| self.dir.join(it.name)).collect();
         paths.sort();

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use stream_log::{Hole, ReadBound, RepairPlan, SetAsideReason, TransactionFate};
+use stream_codec::batch::{Batch, BatchHeader};
+use stream_log::{Hole, ReadBound, ReadError, RepairPlan, SetAsideReason, TransactionFate};
 
 use crate::replica::{Failure, NOW, Replica};
 use crate::support::TOPIC_ID;
@@ -21,11 +22,14 @@ impl Replica {
         Ok(())
     }
 
-    /// Turns the damage that the start or the scrub has found into holes. A broker surveys nothing without a reason.
+    /// Turns the damage that the start, the scrub or a read has found into holes. A broker surveys only for a reason.
     pub fn scrub(&mut self) -> Result<(), Failure> {
         let reader = self.reader();
         let found = self.log().segments_to_scrub().iter().find_map(|range| range.scrub(&reader, |_| true));
-        if found.is_none() && !reader.has_suspects() {
+
+        // With a damaged index, a read also meets the damage below the log start that the scrub skips.
+        let is_refused = matches!(reader.read_committed(reader.local_start(), 1, true), Err(ReadError::Corrupt { .. }));
+        if found.is_none() && !is_refused && !reader.has_suspects() {
             return Ok(());
         }
         self.isolate()?;
@@ -80,6 +84,13 @@ impl Replica {
         let lost = self.log().lost_transactions(hole)?;
         if lost.iter().any(|lost| lost.fate == TransactionFate::LeftOpen) {
             // The operator is refused.
+            return Ok(());
+        }
+
+        // The twin is not compacted. It would keep the records of a transaction that needs no marker in this log.
+        let is_replaced = |id| lost.iter().any(|lost| lost.transaction.producer_id == id);
+        let is_lost_marker = |header: &BatchHeader| header.attributes.is_control() && !is_replaced(header.producer_id);
+        if self.compactions > 0 && twin.read(hole.offsets.clone()).map(Batch::header).any(is_lost_marker) {
             return Ok(());
         }
         assert!(self.log().accept_loss(hole, &lost, NOW)?, "a loss is not accepted: {hole:?}");

@@ -41,6 +41,8 @@ pub struct Replica {
     pub compactions: i64,
     /// No leader epoch was unknown at the last checkpoint.
     pub are_epochs_in_extent: bool,
+    /// The last start had no space to replace a file.
+    pub has_unrestored_files: bool,
     deduplicates: bool,
     moves: u32,
 }
@@ -73,6 +75,7 @@ impl Replica {
             tier: Vec::new(),
             compactions: 0,
             are_epochs_in_extent: false,
+            has_unrestored_files: false,
             deduplicates: settings.deduplicates,
             moves: 0,
         };
@@ -91,6 +94,7 @@ impl Replica {
     pub fn open(&mut self) -> Result<(), Failure> {
         let (disk, config) = (Arc::clone(&self.disk), self.config.clone());
         let mut log = Log::open(disk, &self.dir, TOPIC_ID, config, self.checkpoint, NOW)?;
+        self.has_unrestored_files = !self.files(".tmp").is_empty();
         log.sync_now()?;
         self.activate(log);
         Ok(())
