@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::repository::{Offence, Repository};
 
+/// The one exception. It is built optimised for the stage `ledger` and for hunts, which the other tests need not be.
+const TWIN_TEST: &str = "crates/log/tests/twin/main.rs";
+
 /// A package's second test program, and test files that no program includes.
 pub fn check(repository: &Repository) -> Vec<Offence> {
     let mut offences = Vec::new();
@@ -13,6 +16,7 @@ pub fn check(repository: &Repository) -> Vec<Offence> {
         let parts: Vec<&str> = stem.split('/').collect();
 
         match parts[..] {
+            _ if file.path == TWIN_TEST => {}
             [top, package, "tests", _] | [top, package, "tests", _, "main"] => {
                 if let Some(other) = programs.insert((top, package), &file.path) {
                     let message =
