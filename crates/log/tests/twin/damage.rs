@@ -39,6 +39,8 @@ pub const FILE_KINDS: &[&str] = &[
 ];
 const EPOCHS: &str = "leader-epoch-checkpoint";
 const HOLES: &str = "hanzo-holes";
+/// No step writes a larger batch, and a damaged length exceeds it.
+const BATCH_BYTES_MAX: usize = 255;
 /// These have a checksum, or are compared with the batches when they are used.
 const SELF_CHECKING: &[&str] = &[".snapshot", ".index", ".timeindex", "hanzo-checkpoint.deleted"];
 
@@ -137,12 +139,8 @@ impl Replica {
         for path in self.files(".log") {
             let (bytes, mut position) = (self.memory.read_ignoring_errors(&path), 0);
             while let Some(header) = bytes.get(position..).and_then(|rest| BatchHeader::parse(rest).ok()) {
-                // Behind a damaged length, the next change would hit another field than the one that was drawn.
-                let end = position + header.size();
-                if bytes.get(end..).is_some_and(|rest| rest.is_empty() || BatchHeader::parse(rest).is_ok()) {
-                    batches.push((path.clone(), position, header));
-                }
-                position = end;
+                batches.push((path.clone(), position, header));
+                position += header.size();
             }
         }
         let index = batches.len() * share.0 / 100;
@@ -169,6 +167,8 @@ impl Replica {
             Field::Epoch(bit) if !is_attested && (bit == 0 || begins_epoch || !is_alone) => return,
             Field::Epoch(bit) => (15 - bit / 8, bit % 8),
             Field::Magic => (16, 0),
+            // With a damaged length, that could be any field of a later batch.
+            Field::Checksummed(_) if header.size() > BATCH_BYTES_MAX => return,
             Field::Checksummed(distance) => (17 + distance % (header.size() - 17), 0),
         };
         let flip = |content: &mut Vec<u8>| content.get_mut(position + byte).into_iter().for_each(|it| *it ^= 1 << bit);
