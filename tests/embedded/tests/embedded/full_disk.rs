@@ -15,7 +15,7 @@ const RUN_MARKER: &str = "hanzo-broker-epoch";
 /// Takes broker 1's reserved space for this file away, as if the disk had always been full.
 fn remove_spare(cluster: &Cluster, name: &str) {
     let spare = cluster.partition_dir(1, "orders-0").with_file_name(format!("{name}.spare"));
-    cluster.disk(1).remove(&spare).unwrap();
+    cluster.disk(1).remove(&spare).expect("removes");
 }
 
 /// Starts broker 1, and kills it before it does this to its run marker.
