@@ -20,7 +20,7 @@ const CALLS: [&str; 9] = [
 ];
 
 /// Where they may stand, and why no segment is at stake there.
-const EXEMPT: [(&str, &str); 14] = [
+const EXEMPT: [(&str, &str); 15] = [
     ("crates/broker/src/features/share/handover/file.rs", "that file"),
     ("crates/log/src/delete/", "the module itself"),
     ("crates/log/src/disk/", "implements the calls"),
@@ -30,6 +30,7 @@ const EXEMPT: [(&str, &str); 14] = [
     ("crates/log/src/staged_files.rs", "temporary files; one becomes the empty segment of a log that has none left"),
     ("crates/log/src/copy.rs", "gives a complete copy the partition's name"),
     ("crates/partition/src/dirs/notes.rs", "renames a damaged checkpoint"),
+    ("crates/partition/src/dirs/spare.rs", "the spare files of hanzo-extents and hanzo-broker-starts"),
     ("crates/server/src/adopt/", "metadata logs and checkpoints"),
     ("crates/server/src/ephemeral.rs", "the temporary directory of --ephemeral"),
     ("crates/server/src/offline/from_store/target.rs", "what an unfinished restore has written"),
