@@ -77,7 +77,7 @@ struct Run {
     keeps_replicas: Cell<bool>,
     /// The operator moves nothing between disks, because a fault needs a replica on a certain one.
     keeps_log_dirs: Cell<bool>,
-    /// A fault has destroyed a copy, and the status has not been healthy since.
+    /// A fault has destroyed a copy or its derived files, and the status has not been healthy since.
     may_be_repairing: Cell<bool>,
     /// Whether consumers also fetch old offsets.
     reads_the_past: Cell<bool>,

@@ -340,7 +340,8 @@ impl Run {
             self.keeps_replicas.set(false);
 
             // Now, because a producer's next batch would correct its state.
-            self.may_be_repairing.set(self.may_be_repairing.get() || first.destroys_a_copy());
+            let may_lose_state = first.destroys_a_copy() || first == Fault::DamagedDerivedFiles;
+            self.may_be_repairing.set(self.may_be_repairing.get() || may_lose_state);
             Box::pin(self.compare_state()).await;
 
             // A batch that is retried after a restore may be stored twice.
