@@ -40,9 +40,16 @@ pub(crate) struct DerivedEpochs {
     pub(crate) epochs: Epochs,
     /// Whether the extent confirms the file. If not, the result is right only where the batches were read.
     pub(crate) is_confirmed: bool,
-    /// No epoch that began below is missing.
-    pub(crate) confirmed_end: Offset,
+    /// No epoch that began there is missing.
+    pub(crate) confirmed: Range<Offset>,
     pub(crate) unconfirmed: Option<UnconfirmedEpoch>,
+}
+
+impl DerivedEpochs {
+    /// Whether the epochs of these offsets are known without their batches.
+    pub(crate) fn confirms(&self, offsets: &Range<Offset>) -> bool {
+        self.confirmed.start <= offsets.start && offsets.end <= self.confirmed.end
+    }
 }
 
 /// An epoch that only the log's last batch has. Only the metadata can tell whether it was ever issued.
@@ -124,7 +131,11 @@ impl EpochRuns {
 
         let confirmed_end = confirming.filter(|_| difference == Some(0)).map_or(Offset::ZERO, |extent| extent.end);
         let unconfirmed = self.unconfirmed(&epochs, stored, confirmed_end);
-        DerivedEpochs { epochs, is_confirmed, confirmed_end, unconfirmed }
+
+        // The extent leaves out the segments that were about to be deleted. Below the log start nothing is needed.
+        let confirmed_start = extent.map(|extent| extent.start).filter(|start| *start > offsets.start);
+        let confirmed = confirmed_start.unwrap_or(Offset::ZERO)..confirmed_end;
+        DerivedEpochs { epochs, is_confirmed, confirmed, unconfirmed }
     }
 
     /// The runs without those whose header is damaged. A Fetch or the scrub reports such a batch.

@@ -43,7 +43,7 @@ impl Opening<'_> {
 
         // The batches on this disk know neither the tiered epochs, nor where a transaction began in the tier.
         let has_new_first_epoch = self.epochs.epoch_of(start) != derived.epochs.epoch_of(start);
-        let was_lacking = extent.is_some_and(|extent| derived.confirmed_end < extent.end);
+        let was_lacking = extent.is_some_and(|extent| derived.confirmed.end < extent.end);
         let lacks_first_epoch = derived.epochs.epoch_of(self.source.log_start).is_none();
         let has_remote_part =
             self.source.log_start < self.source.segments[0].base_offset && self.remote_start.is_some();
@@ -53,7 +53,7 @@ impl Opening<'_> {
             derived.epochs.truncate_start(start);
         }
         for hole in &mut self.source.holes {
-            hole.lacks_epochs |= hole.offsets.end > derived.confirmed_end;
+            hole.lacks_epochs |= !derived.confirms(&hole.offsets);
         }
         Ok(self.replace_epochs(derived, doubts_epochs)?)
     }

@@ -299,9 +299,8 @@ impl RepairPlan {
         }
 
         // The file that is written now may match the extent, and still lack the epochs that began in a hole.
-        let confirmed_end = derived.confirmed_end;
         for loss in &mut self.losses {
-            loss.lacks_epochs |= loss.offsets.end > confirmed_end;
+            loss.lacks_epochs |= !derived.confirms(&loss.offsets);
         }
         self.epoch_checkpoint = derived.epochs.to_text_without(derived.unconfirmed);
     }
