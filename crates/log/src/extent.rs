@@ -37,6 +37,8 @@ pub struct Extent {
     pub(crate) segments_crc: u32,
     pub(crate) epochs_crc: u32,
     pub(crate) aborted_crc: u32,
+    /// The log start, and the checksum of the epochs from there to `start`. 0.8.0 ignores both, and writes neither.
+    tiered_epochs: Option<(Offset, u32)>,
 }
 
 /// What a log knows of the segments that it should have.
@@ -68,6 +70,7 @@ impl Extent {
         segments_crc: 0,
         epochs_crc: 0,
         aborted_crc: 0,
+        tiered_epochs: None,
     };
 
     /// Everything below was synced. A checkpoint's recovery point must not be lower, or a lost tail would go unnoticed.
@@ -90,6 +93,7 @@ impl Extent {
             segments_crc: next()?.try_into().ok()?,
             epochs_crc: next()?.try_into().ok()?,
             aborted_crc: next()?.try_into().ok()?,
+            tiered_epochs: next().map(Offset).zip(next().and_then(|crc| crc.try_into().ok())),
         })
     }
 
@@ -101,12 +105,14 @@ impl Extent {
 
     /// The checkpoint file may begin before the log start.
     pub(crate) fn crc_of_epochs(&self, epochs: &Epochs, log_start: Offset) -> u32 {
-        let start = self.start.max(log_start);
-        let first = epochs.epoch_of(start).filter(|_| start < self.end).map(|epoch| (epoch, start));
-        let later = epochs.entries().iter().map(|entry| (entry.epoch, entry.start_offset));
-        let entries = first.into_iter().chain(later.filter(|(_, offset)| start < *offset && *offset < self.end));
-        let fields = entries.flat_map(|(epoch, offset)| [i64::from(epoch.0), offset.0]);
-        crc32c(&fields.flat_map(i64::to_be_bytes).collect::<Vec<u8>>())
+        crc_of_epochs(epochs, self.start.max(log_start)..self.end)
+    }
+
+    /// Whether the epochs of the tiered offsets have changed. The file may have followed a later log start since.
+    pub(crate) fn contradicts_tiered_epochs(&self, epochs: &Epochs) -> bool {
+        self.tiered_epochs.is_some_and(|(log_start, crc)| {
+            epochs.epoch_of(log_start).is_some() && crc_of_epochs(epochs, log_start..self.start) != crc
+        })
     }
 
     pub(crate) fn crc_of_aborted(&self, aborted: &AbortedIndex) -> u32 {
@@ -132,13 +138,22 @@ impl Extent {
     }
 }
 
+fn crc_of_epochs(epochs: &Epochs, Range { start, end }: Range<Offset>) -> u32 {
+    let first = epochs.epoch_of(start).filter(|_| start < end).map(|epoch| (epoch, start));
+    let later = epochs.entries().iter().map(|entry| (entry.epoch, entry.start_offset));
+    let entries = first.into_iter().chain(later.filter(|(_, offset)| start < *offset && *offset < end));
+    let fields = entries.flat_map(|(epoch, offset)| [i64::from(epoch.0), offset.0]);
+    crc32c(&fields.flat_map(i64::to_be_bytes).collect::<Vec<u8>>())
+}
+
 impl fmt::Display for Extent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Extent { start, end, last_segment, last_epoch, gaps_end, tombstone_horizon, .. } = self;
         let (bytes, is_tiered) =
             (self.last_segment_bytes.map_or(-1, |bytes| bytes as i64), u8::from(self.has_remote_part));
         write!(f, "{start} {end} {last_segment} {bytes} {last_epoch} {gaps_end} {tombstone_horizon} {is_tiered} ")?;
-        write!(f, "{} {} {}", self.segments_crc, self.epochs_crc, self.aborted_crc)
+        write!(f, "{} {} {}", self.segments_crc, self.epochs_crc, self.aborted_crc)?;
+        self.tiered_epochs.map_or(Ok(()), |(log_start, crc)| write!(f, " {log_start} {crc}"))
     }
 }
 
@@ -179,7 +194,10 @@ impl LogReader {
         extent.segments_crc = extent.crc_of_segments(&view.segments) ^ u32::from(missing.is_some());
         // And it must not take the epochs for complete, whatever becomes of `hanzo-holes`.
         let lacks_epochs = view.unknown.wants_tiered_state || view.holes().any(|hole| hole.lacks_epochs);
-        extent.epochs_crc = extent.crc_of_epochs(&view.epochs, view.log_start.max(log_start)) ^ u32::from(lacks_epochs);
+        let log_start = view.log_start.max(log_start);
+        extent.epochs_crc = extent.crc_of_epochs(&view.epochs, log_start) ^ u32::from(lacks_epochs);
+        extent.tiered_epochs = (extent.has_remote_part && log_start < extent.start)
+            .then(|| (log_start, crc_of_epochs(&view.epochs, log_start..extent.start)));
         extent.aborted_crc = extent.crc_of_aborted(&view.transactions.aborted) ^ u32::from(missing.is_some());
         extent
     }

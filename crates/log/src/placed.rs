@@ -8,7 +8,8 @@
 use std::io;
 use std::ops::Range;
 
-use stream_codec::batch::{BatchHeader, HEADER_BYTES, Marker};
+use stream_codec::batch::crc32c;
+use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, Marker};
 use stream_types::Offset;
 
 use crate::damage::SegmentFile;
@@ -175,9 +176,28 @@ impl<'a> PlacedBatches<'a> {
         while at < position {
             let Some(fields) = self.fields_at(at)? else { return Ok(None) };
             offset = offset.plus(i64::from(fields.last_offset_delta) + 1);
-            at += fields.size.max(HEADER_BYTES as u64);
+
+            // A length that is too large may hide further batches.
+            let end = at + fields.size.max(HEADER_BYTES as u64);
+            if end > position && !self.is_one_batch(at..position)? {
+                return Ok(None);
+            }
+            at = end;
         }
         Ok(Some(offset))
+    }
+
+    /// Whether the checksum at the start of these bytes covers all of them.
+    fn is_one_batch(&self, bytes: Range<u64>) -> io::Result<bool> {
+        const BYTES_MAX: u64 = 16 << 20;
+        if !(HEADER_BYTES as u64..=BYTES_MAX).contains(&(bytes.end - bytes.start)) {
+            return Ok(false);
+        }
+
+        let mut batch = vec![0; (bytes.end - bytes.start) as usize];
+        read_up_to(&*self.intact.segment.file, &mut batch, bytes.start)?;
+        let (prefix, checksummed) = batch.split_at(CHECKSUMMED_AT);
+        Ok(prefix.ends_with(&crc32c(checksummed).to_be_bytes()))
     }
 
     fn fields_at(&self, position: u64) -> io::Result<Option<HeaderFields>> {

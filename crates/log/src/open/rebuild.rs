@@ -26,7 +26,8 @@ impl Opening<'_> {
 
         let is_confirmed =
             if extent.is_some() { derived.is_confirmed } else { self.has_plausible_epochs(&derived.epochs) };
-        let doubts_epochs = self.has_damaged_epochs || !is_confirmed;
+        let is_contradicted = extent.is_some_and(|extent| extent.contradicts_tiered_epochs(&self.epochs));
+        let doubts_epochs = self.has_damaged_epochs || !is_confirmed || is_contradicted;
         let doubts_aborts = self.doubts_aborts();
 
         // The extent leaves out the segments that retention was about to delete.
@@ -36,7 +37,7 @@ impl Opening<'_> {
             let mut replayed = self.replay_to(end, doubts_aborts)?;
             replayed.epochs.extend(walked);
             derived = replayed.epochs.derive(&self.epochs, extent, offsets);
-            if doubts_aborts || end < log_end {
+            if doubts_aborts || unconfirmed_end > start {
                 self.replace_aborted(&replayed)?;
             }
         }

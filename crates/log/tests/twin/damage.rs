@@ -8,7 +8,7 @@
 //!    that change alike, and for a batch that moves exactly to the end of a hole: older releases left such gaps.
 //! 3. A leader epoch that has no other evidence. In a header that the file and the extent do not cover, that is
 //!    a plausible one, or that of an epoch's first batch.
-//!    In the file, it is an entry behind the extent or before the local start. Or two pieces of evidence at once.
+//!    In the file, it is an entry behind the extent. Or two pieces of evidence at once.
 //! 4. Any change to the files that only record an event: `*.restored`, `hanzo-last-gap` and `hanzo-compacted-end`.
 //! 5. A lost tail behind the recovery point, in a compacted log that has diverged: it may have replaced earlier values.
 //!
@@ -169,6 +169,8 @@ impl Replica {
             Field::Magic => (16, 0),
             // With a damaged length, that could be any field of a later batch.
             Field::Checksummed(_) if header.size() > BATCH_BYTES_MAX => return,
+            // The count of offsets could change alike with the next base offset.
+            Field::Checksummed(_) if has_moved_neighbour => return,
             Field::Checksummed(distance) => (17 + distance % (header.size() - 17), 0),
         };
         let flip = |content: &mut Vec<u8>| content.get_mut(position + byte).into_iter().for_each(|it| *it ^= 1 << bit);
@@ -182,10 +184,9 @@ impl Replica {
         base_offset == self.checkpoint.recovery_point || self.files(".log").iter().any(is_next)
     }
 
-    /// Whether every entry of the epoch checkpoint is local, and below the extent's end.
+    /// Whether every entry of the epoch checkpoint is below the extent's end.
     fn are_epochs_covered(&self) -> bool {
         self.are_epochs_in_extent
-            && self.tier.is_empty()
             && self.stored_epochs().iter().all(|(_, start)| *start < self.checkpoint.recovery_point)
     }
 
