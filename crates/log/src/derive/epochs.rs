@@ -94,7 +94,9 @@ impl EpochRuns {
 
         // The checksum's last bit differs if a hole lacked epochs. Its batches may have come since.
         let difference = extent.map(|extent| extent.crc_of_epochs(&file, offsets.start) ^ extent.epochs_crc);
-        let is_confirmed = matches!(difference, Some(0 | 1)) && !runs.iter().any(|run| run.outweighs(&file));
+        let is_contradicted = runs.iter().any(|run| run.outweighs(&file))
+            || extent.is_some_and(|it| it.contradicts_tiered_epochs(stored));
+        let is_confirmed = matches!(difference, Some(0 | 1)) && !is_contradicted;
         let confirming = extent.filter(|_| is_confirmed);
         if let Some(extent) = confirming {
             runs.retain(|run| {
@@ -104,14 +106,15 @@ impl EpochRuns {
             for run in runs.iter_mut().filter(|run| run.offsets.start >= extent.start) {
                 run.offsets.start = run.offsets.start.max(extent.end);
             }
-        } else if let Some(extent) = extent {
+        } else if let Some(extent) = extent.filter(|extent| extent.last_epoch != LeaderEpoch::NONE) {
             // Within a hole, only the extent can contradict an epoch that damage has raised.
             file = stored.clone();
             file.retain(|it| it.start_offset >= extent.end || it.epoch <= extent.last_epoch);
         }
 
         let mut epochs = merge(&file, &runs);
-        if let Some(start) = confirming.map(|extent| extent.start.max(offsets.start))
+        if let Some(Range { start, end }) = confirming.map(|extent| extent.start.max(offsets.start)..extent.end)
+            && start < end
             && let Some(epoch) = file.epoch_of(start).filter(|epoch| epochs.epoch_of(start) < Some(*epoch))
         {
             // A damaged batch below the extent must not lower an epoch that the extent confirms.

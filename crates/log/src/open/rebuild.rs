@@ -26,8 +26,7 @@ impl Opening<'_> {
 
         let is_confirmed =
             if extent.is_some() { derived.is_confirmed } else { self.has_plausible_epochs(&derived.epochs) };
-        let is_contradicted = extent.is_some_and(|extent| extent.contradicts_tiered_epochs(&self.epochs));
-        let doubts_epochs = self.has_damaged_epochs || !is_confirmed || is_contradicted;
+        let doubts_epochs = self.has_damaged_epochs || !is_confirmed;
         let doubts_aborts = self.doubts_aborts();
 
         // The extent leaves out the segments that retention was about to delete.
