@@ -47,7 +47,8 @@ pub(super) fn compare(
     }
 
     if is_at_end {
-        let has_whole_past = known_from == 0 && state.log_start == 0;
+        // A snapshot remembers the producers of a segment that a fault has destroyed.
+        let has_whole_past = known_from == 0 && state.log_start == 0 && model.destroyed_below == 0;
         for found in state.producers.iter().filter(|it| !expected.contains_key(&it.producer_id)) {
             if has_whole_past {
                 return Err(format!("a producer has no batch: {found:?}"));
