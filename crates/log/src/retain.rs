@@ -271,7 +271,7 @@ impl Log {
             .permit(self.reader.local_start().min(first)..if count > 0 { first } else { Offset::ZERO }, self.dir())?;
         let start = if count > 0 { self.prepare_local_deletion(first)? } else { Offset::ZERO };
         if count > 0 && start < first {
-            self.save_ids_below(first);
+            self.save_ids_below(first)?;
         }
         let taken: Vec<_> = {
             let mut view = self.reader.view.write();

@@ -12,6 +12,7 @@ use stream_codec::batch::crc32c;
 use stream_types::{LeaderEpoch, Offset};
 
 use super::Dedup;
+use crate::error::{Context, DiskError};
 use crate::log::Log;
 
 pub(crate) const FILE_NAME: &str = "hanzo-event-ids";
@@ -43,27 +44,30 @@ impl Log {
     /// When the log is closed.
     pub(crate) fn save_ids(&mut self) {
         if self.dedup.as_ref().is_some_and(|dedup| dedup.index.len() >= IDS_MIN && dedup.saved_to < dedup.indexed_to) {
-            self.write_id_snapshot();
+            // A failure only costs the cache. Whatever else is wrong with the disk, the next append finds.
+            let _ = self.write_id_snapshot();
         }
     }
 
-    /// Before the segments below `end` are left to tiered storage.
-    pub(crate) fn save_ids_below(&mut self, end: Offset) {
+    /// Before the segments below `end` are left to tiered storage, after which the file has the only copy of their ids.
+    pub(crate) fn save_ids_below(&mut self, end: Offset) -> Result<(), DiskError> {
         let is_due =
             |dedup: &Dedup| dedup.saved_to < end && dedup.index.iter().next().is_some_and(|(first, _)| first < end);
-        if self.dedup.as_deref().is_some_and(is_due) {
-            self.write_id_snapshot();
+        if !self.dedup.as_deref().is_some_and(is_due) {
+            return Ok(());
         }
+
+        // A full disk needs the deletion more than the ids.
+        self.write_id_snapshot().or_else(|error| if error.is_no_space() { Ok(()) } else { Err(error) })
     }
 
-    /// A failure only costs the cache. Whatever else is wrong with the disk, the next append finds.
-    fn write_id_snapshot(&mut self) {
+    fn write_id_snapshot(&mut self) -> Result<(), DiskError> {
         let (mut extents, path) = (self.extents(), self.dir().join(FILE_NAME));
-        let Some(dedup) = &self.dedup else { return };
+        let Some(dedup) = &self.dedup else { return Ok(()) };
         let indexed_to = dedup.unreadable.map_or(dedup.indexed_to, |(offset, _)| offset.min(dedup.indexed_to));
         let indexed_to = dedup.skipped.as_ref().map_or(indexed_to, |(offset, _)| indexed_to.min(*offset));
         extents.retain(|extent| extent.end <= indexed_to);
-        let Some(end) = extents.last().map(|last| last.end) else { return };
+        let Some(end) = extents.last().map(|last| last.end) else { return Ok(()) };
         let mut content = self.snapshot_head(dedup);
         content.reserve(dedup.index.len() * ID_BYTES + 64 * (extents.len() + 1));
         content.put_slice(&dedup.config.hasher.secret());
@@ -86,11 +90,12 @@ impl Log {
             "ids are saved in the size in which they are loaded"
         );
         content.put_u32(crc32c(&content));
-        if self.disk().replace(&path, &content).is_ok()
-            && let Some(dedup) = &mut self.dedup
-        {
+
+        self.disk().replace(&path, &content).context("replace", &path)?;
+        if let Some(dedup) = &mut self.dedup {
             dedup.saved_to = end;
         }
+        Ok(())
     }
 
     /// Fills an empty index with what is still valid.
