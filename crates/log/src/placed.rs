@@ -142,7 +142,8 @@ impl<'a> PlacedBatches<'a> {
         if spans(self.limits.end()) || (base > self.end && is_out_of_range) {
             return Ok(false);
         }
-        if follows_damage && self.offset_behind_damage(batch.position)? == Some(base) {
+        let headers = follows_damage.then(|| self.damaged_headers(batch.position)).transpose()?;
+        if headers == Some(DamagedHeaders::EndAt(base)) {
             return Ok(true);
         }
         self.peeked = self.intact.next()?;
@@ -154,6 +155,12 @@ impl<'a> PlacedBatches<'a> {
         let is_followed =
             self.peeked.is_some_and(|it| it.position == batch.end_position() && it.header.base_offset >= end);
         if base > previous_end && (base <= self.limits.gap_limit || (is_followed && !follows_damage)) {
+            return Ok(true);
+        }
+
+        // Nothing can confirm the log's last batch behind a lost sector, and it may be acknowledged.
+        let is_last = self.limits.next_segment.is_none() && self.peeked.is_none() && end > self.limits.log_end;
+        if is_last && base > previous_end && headers == Some(DamagedHeaders::Destroyed) {
             return Ok(true);
         }
 
@@ -170,21 +177,23 @@ impl<'a> PlacedBatches<'a> {
         Ok(self.fields_at(batch.end_position())?.map(|fields| fields.base_offset))
     }
 
-    /// Where the damaged batches before `position` end, if their headers still tell.
-    fn offset_behind_damage(&self, position: u64) -> io::Result<Option<Offset>> {
+    /// Follows the headers of the damaged batches before `position`.
+    fn damaged_headers(&self, position: u64) -> io::Result<DamagedHeaders> {
         let (mut at, mut offset) = (self.position, self.end);
         while at < position {
-            let Some(fields) = self.fields_at(at)? else { return Ok(None) };
-            offset = offset.plus(i64::from(fields.last_offset_delta) + 1);
+            let Some(fields) = self.fields_at(at)?.filter(|fields| fields.size >= HEADER_BYTES as u64) else {
+                return Ok(DamagedHeaders::Destroyed);
+            };
 
             // A length that is too large may hide further batches.
-            let end = at + fields.size.max(HEADER_BYTES as u64);
+            let end = at + fields.size;
             if end > position && !self.is_one_batch(at..position)? {
-                return Ok(None);
+                let is_header = fields.base_offset == offset;
+                return Ok(if is_header { DamagedHeaders::Ambiguous } else { DamagedHeaders::Destroyed });
             }
-            at = end;
+            (at, offset) = (end, offset.plus(i64::from(fields.last_offset_delta) + 1));
         }
-        Ok(Some(offset))
+        Ok(DamagedHeaders::EndAt(offset))
     }
 
     /// Whether the checksum at the start of these bytes covers all of them.
@@ -205,6 +214,16 @@ impl<'a> PlacedBatches<'a> {
         let filled = read_up_to(&*self.intact.segment.file, &mut bytes, position)?;
         Ok(HeaderFields::parse(&bytes[..filled]))
     }
+}
+
+/// What the headers within damaged bytes say about the offset behind them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum DamagedHeaders {
+    EndAt(Offset),
+    /// One of them has a wrong length, and its batch has further damage.
+    Ambiguous,
+    /// One of them is overwritten.
+    Destroyed,
 }
 
 /// The fields of a header that place its batch, read without any validation.
