@@ -50,7 +50,7 @@ impl Opening<'_> {
         self.wants_tiered_state = has_remote_part
             && (doubts_epochs || doubts_aborts || lacks_first_epoch || has_new_first_epoch || was_lacking);
         if has_remote_part && doubts_epochs {
-            derived.epochs.truncate_start(start);
+            derived.epochs.truncate_start(self.source.segments[0].base_offset);
         }
         for hole in &mut self.source.holes {
             hole.lacks_epochs |= !derived.confirms(&hole.offsets);
