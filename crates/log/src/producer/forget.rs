@@ -43,13 +43,16 @@ impl Producers {
         self.open_offsets().eq(replayed.open_offsets()) && !self.entries.iter().map(|(id, it)| (*id, it)).any(is_behind)
     }
 
-    /// Takes over a derived state. The verification guards that markers have voided stay void.
-    pub(crate) fn replace(&mut self, mut derived: Producers) {
-        derived.last_expired_marker = self.last_expired_marker;
+    /// Takes over the state that was derived for `log_end`. The verification guards that markers have voided stay void.
+    pub(crate) fn replace(&mut self, mut derived: Producers, log_end: Offset) {
+        // A marker that was truncated would void new guards too, until the log had passed its offset again.
+        let kept = |marker: Offset| marker.min(log_end.plus(-1));
+
+        derived.last_expired_marker = kept(self.last_expired_marker);
         for (id, entry) in &self.entries {
             match derived.entries.get_mut(id) {
-                Some(derived) => derived.last_marker = entry.last_marker,
-                None => derived.last_expired_marker = derived.last_expired_marker.max(entry.last_marker),
+                Some(derived) => derived.last_marker = kept(entry.last_marker),
+                None => derived.last_expired_marker = derived.last_expired_marker.max(kept(entry.last_marker)),
             }
         }
         *self = derived;

@@ -362,3 +362,17 @@ fn a_producer_of_which_only_a_marker_is_left_continues_its_sequence() {
     let version_1 = verified(&log.reader(), transactional(7, 0, 5, "k", None), false);
     assert_eq!(try_append(&mut log, version_1).expect("its epoch spans transactions"), 1);
 }
+
+#[test]
+fn a_marker_that_was_truncated_voids_no_later_guard() {
+    let (_, _, mut log) = new_log(0, config());
+    for id in [7, 8, 7] {
+        write(&mut log, id, "k", Some("v")).expect("appends");
+        end(&mut log, id, true).expect("appends");
+    }
+
+    log.truncate_to(Offset(2), WallMillis(0)).expect("truncates");
+
+    // The log still knows the first producer, and no longer the second.
+    assert_eq!([7, 8].map(|id| write(&mut log, id, "k", Some("v")).ok()), [Some(2), Some(3)]);
+}
