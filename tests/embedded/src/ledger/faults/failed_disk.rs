@@ -39,12 +39,25 @@ impl Run {
             cluster.kill(&[broker]).await;
             cluster.start(&[broker]).await;
             self.reach("start with a failed disk");
+            if self.has_sole_replicas() {
+                self.expect_forgotten_producers(broker);
+            }
             self.check_failed_disk(broker).await;
         }
 
         cluster.kill(&[broker]).await;
         cluster.set_dir_failure(broker, &dir, None);
         cluster.start(&[broker]).await;
+    }
+
+    /// A sole replica that a start has missed counts as lost. Once back, it forgets its producers, as after a refill.
+    fn expect_forgotten_producers(&self, broker: i32) {
+        for partition in PARTITIONS {
+            if self.cluster.partition_dir(broker, &log_name(partition)).starts_with(second_disk()) {
+                let end = self.ends()[partition as usize];
+                self.model.borrow_mut().partition(partition).may_forget_producers_below = end;
+            }
+        }
     }
 
     async fn check_failed_disk(&self, broker: i32) {
