@@ -158,7 +158,10 @@ fn check_end(
         let view = reader.view.read();
         jump.is_some_and(|base| base > reader.gap_limit(&view)) && view.missing().any(|hole| hole.start == end)
     };
-    if is_doubtful || !reader.is_accounted_for(segment.base_offset, end) {
+
+    // The active segment may have grown and rolled since the scrub began. So its size is compared last.
+    let lacks_offsets = !reader.is_accounted_for(segment.base_offset, end) && position == segment.size();
+    if is_doubtful || lacks_offsets {
         return Err(RangeError::WrongOffset { position });
     }
     Ok(())

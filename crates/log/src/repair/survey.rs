@@ -404,7 +404,8 @@ impl LogReader {
                 Ok(len) => {
                     // A split lists the holes of the whole segment again, also the one behind its last batch.
                     let has_hole = plan.damaged.last() == Some(&base) && plan.listed_before(next).is_some();
-                    if len < size || has_hole || !self.is_accounted_for(base, plan.log_end) {
+                    let lacks_offsets = next_base.is_some() && !self.is_accounted_for(base, plan.log_end);
+                    if len < size || has_hole || lacks_offsets {
                         plan.lose_rest(base, len, next);
                     }
                 }

@@ -279,3 +279,17 @@ fn a_followers_clock_deletes_only_below_its_leaders_start() {
     log.advance_log_start(Offset(2)).expect("advances");
     assert_eq!((expire(&mut log, 202), log.reader().size().bytes), (1, 0));
 }
+
+#[test]
+fn a_segment_that_grows_and_rolls_during_its_scrub_is_no_damage() {
+    let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(0));
+    let mut log = create(&disk, Path::new("t-0"), config());
+    append(&mut log, records("first", 1, 1000));
+    let [range] = &log.segments_to_scrub()[..] else { panic!("the log has one segment") };
+
+    append(&mut log, records("second", 1, 1000));
+    log.roll_now(WallMillis(1000)).expect("rolls");
+
+    let damage = range.scrub(&log.reader(), |_| true);
+    assert!(damage.is_none(), "{damage:?}");
+}
