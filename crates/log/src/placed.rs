@@ -139,7 +139,9 @@ impl<'a> PlacedBatches<'a> {
         let previous_end = self.end;
         let spans = |limit: Offset| base > previous_end && previous_end < limit && limit < end;
         let is_out_of_range = header.last_offset().get() - self.intact.segment.base_offset.get() > i64::from(i32::MAX);
-        if spans(self.limits.end()) || (base > self.end && is_out_of_range) {
+        // The log may once have ended within the damaged bytes.
+        let is_beyond_end = follows_damage && base >= self.limits.end();
+        if (spans(self.limits.end()) && !is_beyond_end) || (base > self.end && is_out_of_range) {
             return Ok(false);
         }
         let headers = follows_damage.then(|| self.damaged_headers(batch.position)).transpose()?;
