@@ -235,6 +235,23 @@ impl World<'_> {
         Ok(())
     }
 
+    /// Gives a replica the state of its tiered records, as a broker's repair does. Its uploads wait for that.
+    pub(super) fn restore_tiered_state(&mut self, index: usize) -> Checked {
+        let Some(range) = self.committed() else { return Ok(()) };
+        let (now, reader, manifest) = (self.now(), self.replicas[index].reader(), self.load(range)?);
+        let local = reader.local_start()..=reader.log_end();
+
+        for segment in manifest.segments().filter(|segment| local.contains(&segment.id.end)) {
+            let stored = SegmentState::decode(self.object(&KEY.state(&segment.id))?, &segment.id).map_err(failed)?;
+            let state = LogState { offset: segment.id.end, epochs: stored.epochs, producers: stored.producers };
+            if self.replicas[index].log.restore_tiered_state(&state, now.wall)? {
+                self.note(format_args!("{index} takes its state at {} from the tier", state.offset));
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// The state at the end of the committed manifest, if the leader's log continues it.
     fn remote_state(&self) -> Result<Option<LogState>, Violation> {
         let Some(range) = self.committed() else { return Ok(None) };

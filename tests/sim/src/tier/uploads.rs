@@ -155,6 +155,10 @@ impl World<'_> {
                 self.request(token, Action::Put(KEY.log(&id), object.into()));
             }
             Err(CopyError::LogChanged) => self.complete(token, Outcome::Failed),
+            Err(_) if self.replicas[token.0].reader().lacks_tiered_state() => {
+                self.restore_tiered_state(token.0)?;
+                self.complete(token, Outcome::Failed);
+            }
             Err(error) => return Err(failed(error)),
         }
         Ok(())
