@@ -3,6 +3,7 @@
 //! A crash leaves a file too short, or with zeros in the sectors that were not written. It changes no bit otherwise.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, crc32c};
@@ -74,13 +75,20 @@ impl SegmentFile {
 
     /// Whether the rest of the file has the checksum of the batch at `position`, which is then complete.
     fn has_wrong_length(&self, position: u64, header: &[u8]) -> io::Result<bool> {
-        let (Ok(header), rest) = (BatchHeader::parse(header), self.size - position) else { return Ok(false) };
-        if !(HEADER_BYTES as u64..=BATCH_BYTES_MAX).contains(&rest) {
+        Ok(BatchHeader::parse(header).is_ok() && self.is_one_batch(position..self.size, BATCH_BYTES_MAX)?)
+    }
+
+    /// Whether the checksum at the start of these bytes covers all of them. More than `bytes_max` are not read.
+    pub(crate) fn is_one_batch(&self, bytes: Range<u64>, bytes_max: u64) -> io::Result<bool> {
+        let size = bytes.end - bytes.start;
+        if !(HEADER_BYTES as u64..=bytes_max).contains(&size) {
             return Ok(false);
         }
-        let mut bytes = vec![0; rest as usize];
-        read_up_to(&*self.file, &mut bytes, position)?;
-        Ok(crc32c(&bytes[CHECKSUMMED_AT..]) == header.crc)
+
+        let mut batch = vec![0; size as usize];
+        read_up_to(&*self.file, &mut batch, bytes.start)?;
+        let (prefix, checksummed) = batch.split_at(CHECKSUMMED_AT);
+        Ok(prefix.ends_with(&crc32c(checksummed).to_be_bytes()))
     }
 
     fn is_intact_from(&self, position: u64) -> io::Result<bool> {

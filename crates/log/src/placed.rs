@@ -8,8 +8,7 @@
 use std::io;
 use std::ops::Range;
 
-use stream_codec::batch::crc32c;
-use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, Marker};
+use stream_codec::batch::{BatchHeader, HEADER_BYTES, Marker};
 use stream_types::Offset;
 
 use crate::damage::SegmentFile;
@@ -181,6 +180,7 @@ impl<'a> PlacedBatches<'a> {
 
     /// Follows the headers of the damaged batches before `position`.
     fn damaged_headers(&self, position: u64) -> io::Result<DamagedHeaders> {
+        const BYTES_MAX: u64 = 16 << 20;
         let (mut at, mut offset) = (self.position, self.end);
         while at < position {
             let Some(fields) = self.fields_at(at)?.filter(|fields| fields.size >= HEADER_BYTES as u64) else {
@@ -189,26 +189,13 @@ impl<'a> PlacedBatches<'a> {
 
             // A length that is too large may hide further batches.
             let end = at + fields.size;
-            if end > position && !self.is_one_batch(at..position)? {
+            if end > position && !self.intact.segment.is_one_batch(at..position, BYTES_MAX)? {
                 let is_header = fields.base_offset == offset;
                 return Ok(if is_header { DamagedHeaders::Ambiguous } else { DamagedHeaders::Destroyed });
             }
             (at, offset) = (end, offset.plus(i64::from(fields.last_offset_delta) + 1));
         }
         Ok(DamagedHeaders::EndAt(offset))
-    }
-
-    /// Whether the checksum at the start of these bytes covers all of them.
-    fn is_one_batch(&self, bytes: Range<u64>) -> io::Result<bool> {
-        const BYTES_MAX: u64 = 16 << 20;
-        if !(HEADER_BYTES as u64..=BYTES_MAX).contains(&(bytes.end - bytes.start)) {
-            return Ok(false);
-        }
-
-        let mut batch = vec![0; (bytes.end - bytes.start) as usize];
-        read_up_to(&*self.intact.segment.file, &mut batch, bytes.start)?;
-        let (prefix, checksummed) = batch.split_at(CHECKSUMMED_AT);
-        Ok(prefix.ends_with(&crc32c(checksummed).to_be_bytes()))
     }
 
     fn fields_at(&self, position: u64) -> io::Result<Option<HeaderFields>> {
