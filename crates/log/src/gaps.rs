@@ -77,9 +77,8 @@ impl LogReader {
     /// Whether the offsets behind `end`, where the batches of `segment` end, are accounted for up to the next segment.
     pub(crate) fn is_accounted_for(&self, segment: Offset, end: Offset) -> bool {
         let view = self.view.read();
-        let Some(next) = view.segments.iter().map(|it| it.base_offset).find(|base| *base > segment) else {
-            return true;
-        };
+        let next_index = view.segments.partition_point(|it| it.base_offset <= segment);
+        let Some(next) = view.segments.get(next_index).map(|it| it.base_offset) else { return true };
 
         let legal_end = view.continuity.gaps_end.max(self.compacted_end.get());
         let end = end.max(view.log_start);
