@@ -484,6 +484,23 @@ groups:
           runbook: docs/production.md#file-descriptors
           action: "Raise LimitNOFILE or the container's limit; look for a client that leaks connections (kafka_connections)."
 
+      - alert: KafkaMemoryNearLimit
+        expr: process_resident_memory_bytes / hanzo_container_memory_limit_bytes > 0.85
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its container's memory"
+          runbook: docs/reference/memory.md#the-containers-limit
+          action: "Raise the container's memory limit; hanzo_memory_used_bytes shows what has grown."
+
+      - alert: KafkaMemoryRejections
+        expr: increase(hanzo_memory_rejections_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects new {{ $labels.purpose }} for lack of memory"
+          runbook: docs/reference/memory.md#what-clients-can-grow
+          action: "Run hanzo-stream cluster status, and find the application that creates a producer, group or transactional id for each run."
+
       - alert: KafkaCertificateExpires
         expr: kafka_ssl_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         for: 10m

@@ -693,6 +693,36 @@ tests:
         eval_time: 12m
         exp_samples:
           - {labels: '{alertname="KafkaFileDescriptors"}', value: 1}
+  - name: "KafkaMemoryNearLimit: 85 % of the container, for five minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'process_resident_memory_bytes{job="hanzo-stream",instance="kafka-0:8080"}', values: '840x5 860x10'}
+      - {series: 'hanzo_container_memory_limit_bytes{job="hanzo-stream",instance="kafka-0:8080"}', values: '1000x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="KafkaMemoryNearLimit"}', value: 1}
+  - name: "KafkaMemoryRejections: a rejection in the last ten minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_memory_rejections_total{job="hanzo-stream",instance="kafka-0:8080",purpose="groups"}', values: '0x5 3x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="KafkaMemoryRejections"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: "KafkaCertificateExpires: less than two weeks to the end of a certificate"
     interval: 1m
     input_series:

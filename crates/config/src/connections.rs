@@ -59,6 +59,16 @@ impl ConnectionLimits {
         }
     }
 
+    /// Unless `max.connections` is set, allows as many connections as a process with `memory_bytes` can hold.
+    #[must_use]
+    pub fn within(mut self, memory_bytes: u64) -> ConnectionLimits {
+        if self.connections_max >= NO_LIMIT as usize {
+            let count = memory_bytes / stream_types::limits::MEMORY_PER_CONNECTION_BYTES;
+            self.connections_max = usize::try_from(count).unwrap_or(usize::MAX);
+        }
+        self
+    }
+
     /// What holds now for these listeners: the metadata's values go before those of the configuration.
     pub fn effective(config: &StaticConfig, image: &MetadataImage, listeners: &[Listener]) -> ConnectionLimits {
         // A release before took 0, and then nobody could come to take it back.

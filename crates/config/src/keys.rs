@@ -87,6 +87,8 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.oauth.groups.claim.name",
     "hanzo.oauth.proxy",
     "hanzo.oauth.require.verified.email",
+    "hanzo.producer.state.max.bytes",
+    "hanzo.producer.state.min.idle.ms",
     "hanzo.reassignment.throttles",
     "hanzo.registry.listener",
     "hanzo.rest.fail.uncommitted",

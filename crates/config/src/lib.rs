@@ -325,6 +325,12 @@ pub struct ServerConfig {
     pub flush_policy: FlushPolicy,
     /// `hanzo.memory.bytes`
     pub memory_bytes: u64,
+    /// The limit of the container at the start, or else the machine's memory.
+    pub memory_limit_bytes: u64,
+    /// `hanzo.producer.state.max.bytes`
+    pub producer_state_bytes: u64,
+    /// `hanzo.producer.state.min.idle.ms`
+    pub producer_idle_min: Duration,
     /// `hanzo.disk.reserve.bytes`
     pub disk_reserve_bytes: u64,
     /// `hanzo.disk.priority.*`

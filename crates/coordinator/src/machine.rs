@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use stream_types::{Monotonic, Now, Offset};
 
-use crate::{CoordinatorError, Step, TxnMarker, TxnProducer};
+use crate::{CoordinatorError, Growth, Step, TxnMarker, TxnProducer};
 
 /// A state machine over the records of one partition. It changes durably only in [`Machine::replay`].
 pub trait Machine {
@@ -61,6 +61,12 @@ pub trait Machine {
 
     /// From now on the machine rejects a command if one record, or all records of an atomic step, would take more than `bytes`.
     fn limit_records(&mut self, bytes: usize);
+
+    /// About how much memory it takes. It may visit all of its state.
+    fn memory_bytes(&self) -> usize;
+
+    /// What a client's command would add to that; `None` for one that must be served even without memory.
+    fn growth(&self, command: &Self::Command) -> Option<Growth>;
 
     /// Whether the reply tells only of what no record holds, so that it may leave before anything is committed.
     fn can_reply_before_commit(reply: &Self::Reply) -> bool;

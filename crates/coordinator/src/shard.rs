@@ -16,6 +16,7 @@ use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, Sequence, planted};
 
+use crate::memory::MemoryMeter;
 use crate::{CoordinatorEvent, CoordinatorRecord, Machine, Replies, Step, StepKind};
 
 /// Records of one append, about (bytes); what is above goes with the next one.
@@ -69,6 +70,7 @@ pub(crate) struct Shard<M: Machine> {
     ready: Replies<M>,
     pub(crate) events: Vec<CoordinatorEvent>,
     batch_bytes_max: usize,
+    pub(crate) meter: MemoryMeter,
     /// A step was rejected after the machine had changed its soft state for it: the shard must be loaded again.
     is_poisoned: bool,
 }
@@ -91,6 +93,7 @@ impl<M: Machine> Shard<M> {
             events: Vec::new(),
             is_poisoned: false,
             batch_bytes_max: usize::MAX,
+            meter: MemoryMeter::default(),
         };
         shard.limit_batches(batch_bytes_max);
         let step = shard.machine.loaded(now);
@@ -100,6 +103,10 @@ impl<M: Machine> Shard<M> {
 
     pub(crate) fn machine(&self) -> &M {
         &self.machine
+    }
+
+    pub(crate) fn memory_bytes(&mut self, now: Monotonic) -> usize {
+        self.meter.bytes(now, || self.machine.memory_bytes())
     }
 
     /// The largest batch that the log takes now (bytes).
@@ -158,6 +165,7 @@ impl<M: Machine> Shard<M> {
             self.ready.extend(step.replies.into_iter().map(|(token, _)| (token, Err(ErrorCode::UnknownServerError))));
             return;
         }
+        self.meter.record_step(encoded_size(&step.records));
         self.events.extend(step.events);
         let (was_empty, first_offset) = (self.queue.is_empty(), self.next_offset);
         self.enqueue(step.kind, step.records, step.is_atomic);

@@ -28,6 +28,11 @@ pub trait Host: Debug + Send + Sync {
     /// The number of CPUs that the node may use.
     fn cpus(&self) -> usize;
 
+    /// The resident memory of the node, if it has a process of its own and the system tells.
+    fn resident_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Each thread that the node starts calls this first.
     fn enter_thread(&self) {}
 

@@ -55,6 +55,13 @@ impl Host for LinuxHost {
         std::thread::available_parallelism().map_or(2, usize::from)
     }
 
+    fn resident_bytes(&self) -> Option<u64> {
+        let status = std::fs::read_to_string("/proc/self/status").ok()?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+        let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+        Some(kibibytes * 1024)
+    }
+
     fn exit(&self, exit: Exit, message: &str) -> ! {
         if exit == Exit::Restart {
             (self.flush_log)();

@@ -86,10 +86,12 @@ impl Log {
         epoch: LeaderEpoch,
         batches: impl ExactSizeIterator<Item = (CheckedBatch, AppendOrigin)>,
     ) -> AppendResults {
+        self.make_room_for_producers(now, true);
         self.prepare_dedup(now);
         let mut results = AppendResults::with_capacity(batches.len());
         let mut group = Group::new(self.log_end(), self.reader.log_start());
         let mut failure = None;
+        let mut is_full = false;
         let held = self.held_offsets(now.monotonic);
 
         for (batch, origin) in batches {
@@ -122,6 +124,12 @@ impl Log {
                 continue;
             }
 
+            if origin == AppendOrigin::Client && self.rejects_new_producer(now, &batch.header, is_full) {
+                is_full = true;
+                results.push(Err(AppendError::TooManyProducers));
+                continue;
+            }
+
             let index = results.len();
             let producer_id = batch.header.producer_id;
             let result = self.place(&mut group, batch, epoch, origin, now.wall, index);
@@ -141,6 +149,19 @@ impl Log {
         results
     }
 
+    /// Whether the batch would add a producer that there is no room for.
+    ///
+    /// Another thread may evict between two batches. Once the log `is_full`, it stays so for the other batches of the
+    /// call, or a producer's second batch could overtake its first.
+    fn rejects_new_producer(&self, now: Now, header: &BatchHeader, is_full: bool) -> bool {
+        let mut producers = self.reader.producers.lock();
+        let is_rejected = producers.is_new(header) && (is_full || !producers.has_room());
+        if is_rejected {
+            producers.record_rejection(now.monotonic);
+        }
+        is_rejected
+    }
+
     /// Appends one batch as [`Log::append_as_leader`] does.
     pub fn append_one(
         &mut self,
@@ -156,6 +177,8 @@ impl Log {
     /// Appends batches as a leader sent them, offsets and epochs included. Returns the log's new end. Offsets may
     /// have gaps, but may not go back. All batches are checked first. After a disk error, the groups before it stay written.
     pub fn append_as_follower(&mut self, now: Now, records: &Bytes) -> Result<Offset, AppendError> {
+        self.make_room_for_producers(now, false);
+
         let log_start = self.reader.log_start();
         let mut rest = records.clone();
         let mut group = Group::new(self.log_end(), log_start);
@@ -242,7 +265,7 @@ impl Log {
         {
             return Ok(Appended {
                 first_offset: first.base_offset,
-                last_offset: first.last_offset,
+                last_offset: first.last_offset(),
                 append_time: if append_time.0 < 0 { append_time } else { WallMillis(first.timestamp) },
                 log_start: group.log_start,
                 is_duplicate: true,
@@ -258,14 +281,22 @@ impl Log {
         header.base_offset = group.next_offset;
         header.partition_leader_epoch = epoch;
         let placed = Placed { header, body, buffer_bytes, index };
+        let mut lacks_room = false;
         if let (Transactional::Marker { bumps_epoch }, Some(marker)) = (transactional, placed.marker()) {
-            self.reader.producers.lock().check_marker(&header, marker, bumps_epoch)?;
+            let producers = self.reader.producers.lock();
+            producers.check_marker(&header, marker, bumps_epoch)?;
+            lacks_room = producers.is_new(&header) && !producers.has_room();
         }
 
         self.apply(group, &placed, now);
         // A marker that bumps the epoch fences the batches of its transaction. Batches of its own epoch belong to the next one.
         if let Transactional::Marker { bumps_epoch: false } = transactional {
             self.reader.producers.lock().void_guards(header.producer_id, header.base_offset);
+        }
+
+        // A rejected producer aborts, and its marker cannot be rejected. It would add the entry that the batch was denied.
+        if lacks_room {
+            self.reader.producers.lock().forget_marker(header.producer_id);
         }
 
         group.push(placed);
@@ -283,7 +314,7 @@ impl Log {
         let header = &placed.header;
         if header.has_producer_id() || is_placeholder(header) {
             let mut producers = self.reader.producers.lock();
-            group.undo.push((header.producer_id, producers.get(header.producer_id).copied()));
+            group.undo.push((header.producer_id, producers.get(header.producer_id)));
             group.ended.extend(producers.apply(header, placed.marker(), now));
         }
     }

@@ -219,6 +219,12 @@ pub enum AppendError {
         /// See [`crate::Unknown::sequences`].
         offsets: std::ops::Range<Offset>,
     },
+    /// The batch is from a producer that the log does not know, and there is no memory for its state.
+    #[error(
+        "this partition has too many recent producers to take a new one (hanzo.producer.state.max.bytes); retry, and reuse \
+         producers instead of creating one for each record"
+    )]
+    TooManyProducers,
     /// The batch does not follow the producer's last one (KIP-98).
     #[error("producer {producer_id} epoch {producer_epoch}: sequence {found}, expected {expected}")]
     OutOfOrderSequence {

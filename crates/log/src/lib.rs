@@ -82,11 +82,11 @@ pub use forecast::{RetentionLimits, forecast_retention};
 pub use last_batch::{BatchMatch, LastBatch};
 pub use log::{Log, Recovery};
 pub use lookup::TimestampOffset;
-pub use memory::{Loan, MemoryBudget};
+pub use memory::{Charge, Loan, MemoryBudget, Usage};
 pub use open::{Cut, Recovered};
 pub use open_files::{is_for_logs, limit_descriptors};
 pub use partition_metadata::read_topic_id;
-pub use producer::{ActiveProducer, VerificationGuard};
+pub use producer::{ActiveProducer, ProducerLimits, ProducerStats, ProducerUsage, VerificationGuard};
 pub use read::{LogSlice, SlicePart};
 pub use reader::{CommitPosition, LogOffsets, LogReader, LogSize, ReadBound};
 pub use repair::{

@@ -59,7 +59,7 @@ pub struct Log {
     /// When expiry was looked at last.
     pub(crate) last_expiry: Option<Now>,
     pub(crate) retention_role: RetentionRole,
-    /// What the tail cache's memory is part of.
+    /// The budget of the tail cache and the producer state.
     pub(crate) memory: Option<Arc<MemoryBudget>>,
     pub(crate) cut: Option<Cut>,
     /// See [`Log::take_rebuilt`].
@@ -133,6 +133,8 @@ pub struct Recovery {
     pub extent: Option<Extent>,
     /// Of a promoted mirror: producer state starts empty there.
     pub promotion_offset: Option<Offset>,
+    /// [`crate::ProducerLimits::log_bytes_max`] of the budget that the log is going to share.
+    pub producer_bytes_max: Option<usize>,
 }
 
 pub(crate) struct Parts {
@@ -312,8 +314,10 @@ impl Log {
         self.config = config;
     }
 
-    /// Makes the tail cache share a budget with those of other logs, and with others who need memory.
+    /// Counts the tail cache and the producer state in a budget that other logs share. The caller then calls
+    /// [`MemoryBudget::evict_producers`], before it opens another log.
     pub fn share_memory(&mut self, budget: Arc<MemoryBudget>) {
+        self.share_producer_budget(&budget);
         self.reader.view.write().tail.set_limits(self.config.tail_cache_bytes_max, Some(Arc::clone(&budget)));
         self.memory = Some(budget);
     }

@@ -7,11 +7,13 @@
 //! another by its older half. Whether to ask for more than is left is for others to say.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::producer::{ProducerBudget, ProducerLimits};
 use crate::reader::LogReader;
 
 /// When caches have to give way, they free this part of the budget, so that it is not again each time...
@@ -22,6 +24,27 @@ const FREED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Deduplication indexes share at most this part of the budget.
 const INDEXES_PART: usize = 2;
 
+/// What a [`Charge`] is for. Its owner enforces the limit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Usage {
+    /// The logs' producer state.
+    Producers,
+    /// What partitions remember of batches that will be retried.
+    RejectedBatches,
+    /// The unused part of the connections' read buffers.
+    ReadBuffers,
+    /// The logs' lists of segments and of aborted transactions. Only retention limits them.
+    LogIndexes,
+    /// Groups with their members and committed offsets.
+    Groups,
+    /// Transactional ids and their transactions.
+    Transactions,
+    /// What the share coordinator stores of share partitions.
+    ShareState,
+}
+
+const USAGES: usize = Usage::ShareState as usize + 1;
+
 /// Memory that caches and borrowers share.
 #[derive(Debug)]
 pub struct MemoryBudget {
@@ -31,15 +54,26 @@ pub struct MemoryBudget {
     /// The part of `lent` that deduplication indexes have, and their number.
     indexed: AtomicUsize,
     indexes: AtomicUsize,
+    /// The parts of `lent` that are [`Charge`]s, by their [`Usage`].
+    charged: [AtomicUsize; USAGES],
+    /// Requests that were rejected at the limit of a [`Usage`].
+    rejections: [AtomicU64; USAGES],
+    pub(crate) producers: ProducerBudget,
     /// Logs with something in their tail caches; the first one has to give way next.
     keepers: Mutex<VecDeque<Weak<LogReader>>>,
 }
 
 impl MemoryBudget {
-    /// A budget of `bytes_max` bytes.
+    /// A budget of `bytes_max` bytes that never evicts a leader's producers.
     pub fn new(bytes_max: usize) -> Arc<MemoryBudget> {
-        let (lent, cached, indexed, indexes, keepers) = Default::default();
-        Arc::new(MemoryBudget { bytes_max, lent, cached, indexed, indexes, keepers })
+        MemoryBudget::with_producer_limits(bytes_max, ProducerLimits { bytes_max, idle_min: Duration::MAX })
+    }
+
+    /// A budget of `bytes_max` bytes, of which producer state takes a part.
+    pub fn with_producer_limits(bytes_max: usize, limits: ProducerLimits) -> Arc<MemoryBudget> {
+        let (lent, cached, indexed, indexes, charged, rejections, keepers) = Default::default();
+        let producers = ProducerBudget::new(limits);
+        Arc::new(MemoryBudget { bytes_max, lent, cached, indexed, indexes, charged, rejections, producers, keepers })
     }
 
     /// All there is (bytes).
@@ -60,6 +94,26 @@ impl MemoryBudget {
     /// What deduplication indexes have now (bytes). It is part of [`MemoryBudget::lent`].
     pub fn indexed(&self) -> usize {
         self.indexed.load(Ordering::Relaxed)
+    }
+
+    /// What is charged for `usage` now (bytes). It is part of [`MemoryBudget::lent`].
+    pub fn charged(&self, usage: Usage) -> usize {
+        self.charged[usage as usize].load(Ordering::Relaxed)
+    }
+
+    /// The part of [`MemoryBudget::lent`] that outlasts requests: the indexes and all charges (bytes).
+    pub fn retained(&self) -> usize {
+        self.indexed() + self.charged.iter().map(|bytes| bytes.load(Ordering::Relaxed)).sum::<usize>()
+    }
+
+    /// How many requests were rejected at the limit of `usage`.
+    pub fn rejections(&self, usage: Usage) -> u64 {
+        self.rejections[usage as usize].load(Ordering::Relaxed)
+    }
+
+    /// An empty charge.
+    pub fn charge(self: &Arc<Self>, usage: Usage) -> Charge {
+        Charge { budget: Arc::clone(self), usage, bytes: 0 }
     }
 
     /// Lends `bytes`, whatever is left.
@@ -140,6 +194,49 @@ impl Loan {
 }
 
 impl Drop for Loan {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+/// Counts state that outlasts a request, until it is dropped.
+///
+/// Unlike a [`Loan`] it takes no lock, so its owner may hold any. The caches give way at the next loan.
+#[derive(Debug)]
+pub struct Charge {
+    budget: Arc<MemoryBudget>,
+    usage: Usage,
+    bytes: usize,
+}
+
+impl Charge {
+    /// The budget that it is part of.
+    pub fn budget(&self) -> &Arc<MemoryBudget> {
+        &self.budget
+    }
+
+    /// Its size (bytes).
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Counts requests that were rejected, because its usage is at its limit.
+    pub fn count_rejections(&self, count: u64) {
+        self.budget.rejections[self.usage as usize].fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Sets its size, also beyond the budget.
+    pub fn resize(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        if bytes != before {
+            // The additions wrap, and so subtract when it shrinks.
+            self.budget.charged[self.usage as usize].fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+            self.budget.lent.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Charge {
     fn drop(&mut self) {
         self.resize(0);
     }

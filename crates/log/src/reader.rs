@@ -160,7 +160,7 @@ pub struct LogReader {
     /// See `gaps.rs`, for both.
     pub(crate) compacted_end: OffsetFile,
     pub(crate) last_gap: Arc<OffsetFile>,
-    /// Changed by the writer only, for as long as a batch is compared.
+    /// Changed by the writer, and by the evictions of any log's writer. No other lock is taken while it is held.
     pub(crate) producers: Mutex<Producers>,
     /// Changed by the writer only.
     pub(crate) restore: Mutex<RestoreState>,
@@ -365,6 +365,13 @@ impl LogReader {
         LogSize { bytes: view.segments.iter().map(|segment| segment.size()).sum(), segment_count: view.segments.len() }
     }
 
+    /// About how much memory its segments and aborted transactions take.
+    pub fn index_bytes(&self) -> usize {
+        const SEGMENT_BYTES: usize = 1024;
+        let view = self.view.read();
+        view.segments.len() * SEGMENT_BYTES + size_of_val(view.transactions.aborted.all())
+    }
+
     /// Whether a producer's batch was appended before.
     pub fn is_repeat(&self, header: &BatchHeader) -> bool {
         matches!(self.producers.lock().check(header, None), Ok(Verdict::Duplicate(_)))
@@ -375,9 +382,23 @@ impl LogReader {
         self.producers.lock().get(producer_id)?.next_sequence(epoch)
     }
 
-    /// DescribeProducers: the producers whose state is kept.
+    /// The producers whose state is kept.
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
-        self.producers.lock().active()
+        self.active_producers_up_to(usize::MAX)
+    }
+
+    /// The same with only the `count` highest ids, and the other producers that have an open transaction.
+    pub fn active_producers_up_to(&self, count: usize) -> Vec<ActiveProducer> {
+        let producers = self.producers.lock();
+        let skipped = producers.len().saturating_sub(count);
+
+        let mut listed = Vec::new();
+        for (index, producer) in producers.active().enumerate() {
+            if index >= skipped || producer.current_transaction_first_offset.is_some() {
+                listed.push(producer);
+            }
+        }
+        listed
     }
 
     /// Why nothing works any more, if so.

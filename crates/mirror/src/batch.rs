@@ -86,8 +86,7 @@ pub fn placeholder(end: Offset) -> Batch {
 
 /// Markers that abort all open transactions, from the log's end on.
 pub fn abort_markers(log: &LogReader, now: WallMillis) -> Vec<Batch> {
-    let open =
-        log.active_producers().into_iter().filter(|producer| producer.current_transaction_first_offset.is_some());
+    let open = log.active_producers_up_to(0).into_iter();
     let markers = open.map(|producer| Marker {
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,

@@ -9,10 +9,11 @@
 //! slow retry, but the order of requests can: a producer retries its oldest batch first ([`Gap::record_arrival`]).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::batch::BatchHeader;
-use stream_log::AppendError;
+use stream_log::{AppendError, Charge, MemoryBudget, Usage};
 use stream_types::{ErrorCode, Monotonic, ProducerEpoch, ProducerId, Sequence};
 
 use crate::append::Refusal;
@@ -25,6 +26,12 @@ const RENEWALS_MAX: u8 = 4;
 pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Producers whose rejected batches one table remembers.
 pub(crate) const GAPS_MAX: usize = 10_000;
+/// Gaps that a partition may have whatever the others take.
+const GAPS_MIN: usize = 8;
+/// The gaps of all partitions share this part of the memory budget.
+const GAPS_PART: usize = 32;
+/// A gap and its key, in a tree whose nodes are half full (bytes).
+const GAP_BYTES: usize = 2 * size_of::<((ProducerId, ProducerEpoch), Gap)>();
 
 /// The sequence numbers `first..end` of one producer, which it has to send again.
 #[derive(Debug, Clone, Copy)]
@@ -111,9 +118,16 @@ pub(crate) struct Gaps {
     next_sweep: Monotonic,
     /// The table was full. Until this time every producer that the log does not know must begin at sequence 0.
     overflow_until: Monotonic,
+    /// Their memory, once the log is open.
+    charge: Option<Charge>,
 }
 
 impl Gaps {
+    pub(crate) fn share_memory(&mut self, budget: &Arc<MemoryBudget>) {
+        self.charge = Some(budget.charge(Usage::RejectedBatches));
+        self.update_charge();
+    }
+
     /// Records that the replica has rejected a batch.
     pub(crate) fn note(&mut self, now: Monotonic, header: &BatchHeader, refusal: &Refusal) {
         let error = match refusal {
@@ -128,7 +142,8 @@ impl Gaps {
                 | AppendError::Offline { .. }
                 | AppendError::Damaged { .. }
                 | AppendError::LostTail { .. }
-                | AppendError::SequencesUnknown { .. },
+                | AppendError::SequencesUnknown { .. }
+                | AppendError::TooManyProducers,
             ) => ErrorCode::KafkaStorageError,
             Refusal::NotOpen
             | Refusal::NotLeader
@@ -158,11 +173,27 @@ impl Gaps {
             return;
         }
         self.sweep(now);
-        let has_room = self.gaps.len() < GAPS_MAX;
+        let has_room = self.has_room();
         match self.gaps.get_mut(&key(header)) {
             Some(known) => known.merge(gap),
             None if has_room => _ = self.gaps.insert(key(header), gap),
             None => self.overflow_until = gap.until,
+        }
+        self.update_charge();
+    }
+
+    /// A table grows only while it is smaller than what is left of the shared part, so that the largest stop first.
+    fn has_room(&self) -> bool {
+        let fits = |charge: &Charge| {
+            let budget = charge.budget();
+            charge.bytes() + budget.charged(Usage::RejectedBatches) < budget.bytes_max() / GAPS_PART
+        };
+        self.gaps.len() < GAPS_MIN || (self.gaps.len() < GAPS_MAX && self.charge.as_ref().is_none_or(fits))
+    }
+
+    fn update_charge(&mut self) {
+        if let Some(charge) = &mut self.charge {
+            charge.resize(self.gaps.len() * GAP_BYTES);
         }
     }
 
@@ -211,10 +242,12 @@ impl Gaps {
         Ok(())
     }
 
-    fn sweep(&mut self, now: Monotonic) {
+    /// Removes the expired gaps.
+    pub(crate) fn sweep(&mut self, now: Monotonic) {
         if now >= self.next_sweep {
             self.gaps.retain(|_, gap| gap.until > now);
             self.next_sweep = now.plus(SWEEP_INTERVAL);
+            self.update_charge();
         }
     }
 }

@@ -22,7 +22,7 @@ pub struct Shared {
     pub flush_policy: FlushPolicy,
     /// Where the logs are.
     pub disk: Arc<dyn Disk>,
-    /// What the logs' tail caches are part of.
+    /// The budget of the logs' tail caches and producer state.
     pub memory: Arc<MemoryBudget>,
 }
 
@@ -83,12 +83,13 @@ impl<Token> Replica<Token> {
         let disk = Arc::clone(&shared.disk);
         let opened = if plan.exists {
             let promotion_offset = self.state.lock().assignment.promotion_offset();
+            let producer_bytes_max = Some(shared.memory.producer_limits().log_bytes_max());
             Log::open(
                 disk,
                 &plan.dir,
                 self.topic_id,
                 plan.config,
-                Recovery { promotion_offset, ..plan.recovery },
+                Recovery { promotion_offset, producer_bytes_max, ..plan.recovery },
                 now.wall,
             )
         } else {
@@ -102,6 +103,8 @@ impl<Token> Replica<Token> {
         log.share_health(plan.health);
         log.share_journal(plan.journal, self.id.partition);
         log.share_memory(Arc::clone(&shared.memory));
+        shared.memory.evict_producers(now);
+        self.gaps.lock().share_memory(&shared.memory);
         self.dedup.configure(now, &mut log);
         self.set_saved_log_start(plan.recovery.log_start);
         let (cut, rebuilt) = (log.cut_off().cloned(), log.take_rebuilt());

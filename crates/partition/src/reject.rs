@@ -53,6 +53,11 @@ impl<Token> Replica<Token> {
         }
     }
 
+    /// Forgets the rejected batches that were not retried in time. Otherwise only the partition's next batch does that.
+    pub fn expire_rejections(&self, now: Monotonic) {
+        self.gaps.lock().sweep(now);
+    }
+
     pub(crate) fn not_leading(&self) -> Refusal {
         if self.is_offline() { Refusal::Offline } else { Refusal::NotLeader }
     }

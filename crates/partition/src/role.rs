@@ -195,6 +195,10 @@ impl<Token> ReplicaState<Token> {
         let is_delayed = self.recovery.phase().delays_leadership();
         let Assignment { leader, leader_epoch, partition_epoch, replicas, isr, eligible, .. } = &self.assignment;
         let (epoch, partition_epoch) = (*leader_epoch, *partition_epoch);
+        if *leader != Some(node) {
+            reader.stop_leading();
+        }
+
         let mut committed = Vec::new();
         let mut not_leader = Vec::new();
         let mut under_min_isr = Vec::new();

@@ -25,12 +25,18 @@ pub const COMMANDS_WAITING_FOR_LEADER_MAX: usize = 64;
 pub const LONG_REQUEST_THREADS: usize = 2;
 /// What one answer may take in memory, without record data and without what several of its parts share (bytes).
 pub const ANSWER_BYTES_MAX: usize = 48 * 1024 * 1024;
-/// Frames up to this size are read at once and never wait for their turn (bytes).
+/// Frames up to this size are always read at once (bytes).
+pub const TINY_FRAME_BYTES_MAX: usize = 4 * 1024;
+/// Frames up to this size wait only while thousands of them are in flight (bytes).
 pub const SMALL_FRAME_BYTES_MAX: usize = 64 * 1024;
 /// Bytes of larger frames that may be half received, broker-wide, before they have to take turns.
 pub const UNFINISHED_FRAME_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Frames whose turn it can be at the same time.
 pub const LARGE_FRAME_SLOTS: usize = 4;
+/// Small frames that are then read at the same time: so many Produce requests, and as many others.
+pub const SMALL_FRAME_SLOTS: usize = 64;
+/// The memory of the machine or container that one connection needs, unless `max.connections` is set (bytes).
+pub const MEMORY_PER_CONNECTION_BYTES: u64 = 64 * 1024;
 /// Largest frame of a connection that has not authenticated yet (bytes; Kafka's
 /// `sasl.server.max.receive.size`).
 pub const UNAUTHENTICATED_FRAME_BYTES_MAX: usize = 512 * 1024;
@@ -76,6 +82,8 @@ pub const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
 /// Who else may renew one delegation token.
 pub const TOKEN_RENEWERS_MAX: usize = 1000;
+/// Delegation tokens of a cluster, where a token counts once more for each KiB of its principals' names.
+pub const DELEGATION_TOKENS_MAX: usize = 20_000;
 /// Largest size that one record batch may have once it is decompressed (bytes).
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Compressed records of one Produce request that are opened on the connection's thread (bytes, decompressed).
@@ -90,6 +98,8 @@ pub const COLD_FETCHES_MAX: usize = 16;
 pub const TAIL_CACHE_BYTES_PER_PARTITION_MAX: usize = 4 * 1024 * 1024;
 /// Batches of one idempotent producer that are remembered to recognise repeats (KIP-98).
 pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
+/// Producers without an open transaction that one DescribeProducers response lists.
+pub const DESCRIBED_PRODUCERS_MAX: usize = 200_000;
 /// Longest transactional id (bytes), as in Kafka: its record counts it with 16 bits.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
 /// The id of a share group (bytes). Every record of its state repeats it.

@@ -130,6 +130,10 @@ kinds! {
         "Start the voters that are down. Recover the quorum only if their disks are gone.";
     StaleMetadata = "stale-metadata", Varies, Public, "reference/cluster.md#a-leader-that-cannot-serve",
         "Request the status from another broker, and check this one's network.";
+    MemoryNearLimit = "memory-near-limit", Warning, Public, "reference/memory.md#the-containers-limit",
+        "Raise the container's memory limit, or find what has grown.";
+    CoordinatorMemory = "coordinator-memory", Warning, Public, "reference/memory.md#groups-and-transactional-ids",
+        "Find the application that makes up new ids, or raise hanzo.memory.bytes.";
     SilentVoter = "silent-voter", Problem, Public, "problems.md#brokers-and-the-quorum",
         "Start the node, or check its controller listener.";
     VoterWithoutVote = "voter-without-vote", Problem, Public, "recovery.md#replace-a-node",
@@ -245,6 +249,10 @@ kinds! {
         "Fix the producer, then replay its dead letters.";
     RecordsRefused = "records-refused", Warning, Public, "problems.md#warnings",
         "Fix the client or the limit.";
+    ProducersRejected = "producers-rejected", Warning, Public, "reference/memory.md#producers",
+        "Make the application reuse its producers, or give producer state more memory.";
+    ProducersEvicted = "producers-evicted", Note, Public, "reference/memory.md#producers",
+        "Make the application reuse its producers.";
     DedupWindowShortened = "dedup-window-shortened", Problem, Public, "deduplication.md#memory",
         "Give deduplication more memory, or shorten the window.";
     DedupWindowIncomplete = "dedup-window-incomplete", Note, Public, "deduplication.md",

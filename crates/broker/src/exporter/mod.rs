@@ -12,6 +12,7 @@ mod fetch_sessions;
 mod health;
 pub(crate) mod http;
 mod lag;
+mod memory;
 mod mirror;
 mod process;
 mod queues;

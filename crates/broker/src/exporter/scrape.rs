@@ -12,6 +12,7 @@ use super::exporter_names::ExporterState;
 use super::families::{Families, Kind};
 use super::health::HealthGauges;
 use super::lag::LagMetrics;
+use super::memory::MemoryMetrics;
 use super::replication::ReplicationGauges;
 use super::retention_groups::HoldMetrics;
 use super::scrub::ScrubMetrics;
@@ -96,22 +97,9 @@ pub(crate) struct ClusterState {
     /// What the audit trail has seen.
     pub(crate) audit: AuditCount,
     /// What the broker's memory is used for now.
-    pub(crate) memory: MemoryUse,
+    pub(crate) memory: MemoryMetrics,
     /// Listeners that speak TLS, and when their certificates end (seconds since 1970).
     pub(crate) certificate_ends: Vec<(Box<str>, i64)>,
-}
-
-/// `hanzo.memory.bytes`, and who has how much of it (bytes).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct MemoryUse {
-    /// All that there is.
-    pub(crate) bytes_max: usize,
-    /// Requests that are not answered.
-    pub(crate) requests: usize,
-    /// Answers that are not taken, and what is built or opened for them.
-    pub(crate) answers: usize,
-    /// The newest records.
-    pub(crate) tail_caches: usize,
 }
 
 /// One replica on this broker.
@@ -348,19 +336,7 @@ fn write_network(families: &mut Families, metrics: &Metrics, state: &ClusterStat
     for (listener, end) in &state.certificate_ends {
         family.signed(&[("listener", listener)], *end);
     }
-    write_memory(families, &state.memory);
-}
-
-fn write_memory(families: &mut Families, memory: &MemoryUse) {
-    let MemoryUse { bytes_max, requests, answers, tail_caches } = *memory;
-    let help = "Bytes of requests that have been read and have no response yet.";
-    families.gauge("hanzo_request_memory_bytes", help, requests as f64);
-    families.gauge("hanzo_memory_limit_bytes", "The shared memory budget, hanzo.memory.bytes.", bytes_max as f64);
-    let help = "Use of the memory budget: requests, answers (responses, decompression and compaction), tail_caches.";
-    let mut family = families.family("hanzo_memory_used_bytes", Kind::Gauge, help);
-    for (purpose, bytes) in [("requests", requests), ("answers", answers), ("tail_caches", tail_caches)] {
-        family.integer(&[("purpose", purpose)], bytes as u64);
-    }
+    state.memory.write(families);
 }
 
 fn write_misfits(families: &mut Families, misfits: &[(Arc<str>, u64)]) {

@@ -12,9 +12,10 @@ use super::dedup::DedupMetrics;
 use super::exporter_names::ExporterState;
 use super::health::HealthGauges;
 use super::lag::LagMetrics;
+use super::memory::MemoryMetrics;
 use super::replication::ReplicationGauges;
 use super::retention_groups::HoldMetrics;
-use super::scrape::{ClusterState, LogDirState, MemoryUse, PartitionState, QuorumState};
+use super::scrape::{ClusterState, LogDirState, PartitionState, QuorumState};
 use super::scrub::ScrubMetrics;
 use super::store::StoreMetrics;
 use super::tiering::TieringMetrics;
@@ -51,7 +52,7 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
         archives: super::archive::take(broker, &image),
         client_metrics: broker.client_metrics.snapshot(broker.clock.monotonic()),
         audit: broker.audit.count(),
-        memory: memory(broker),
+        memory: MemoryMetrics::take(broker),
         offline_log_dirs: broker.log_dirs.offline().len() + broker.log_dirs.missing().len(),
         log_dirs: log_dirs(broker),
         disk_reserve_bytes: broker.config.disk_floor_bytes(),
@@ -76,16 +77,6 @@ pub(super) fn take(broker: &Arc<Broker>) -> ClusterState {
     state.group_lags.lost = broker.lag.lost.counts();
     state.group_lags.expired_unread = broker.lag.expired_unread.counts();
     state
-}
-
-fn memory(broker: &Broker) -> MemoryUse {
-    let budget = broker.memory.budget();
-    MemoryUse {
-        bytes_max: budget.bytes_max(),
-        requests: broker.memory.requests(),
-        answers: broker.memory.others(),
-        tail_caches: budget.cached(),
-    }
 }
 
 fn quorum(status: &QuorumStatus, node_id: NodeId) -> QuorumState {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stream_config::FlushPolicy;
 use stream_host::spawn_thread;
-use stream_log::{Log, LogError};
+use stream_log::{Charge, Log, LogError, Usage};
 use stream_types::{Monotonic, Now, PartitionIndex, Uuid};
 
 use super::cleaner::Cleaner;
@@ -74,6 +74,7 @@ impl Maintenance {
             synced: HashMap::new(),
             checkpoint_due_at: 0,
             appended_at_last_poll: 0,
+            log_indexes: broker.memory.budget().charge(Usage::LogIndexes),
         };
         let thread =
             spawn_thread(&broker.host, thread::Builder::new().name("maintenance".into()), move || maintainer.run())?;
@@ -101,6 +102,7 @@ struct Maintainer {
     /// The count of appended bytes at which segment checkpoints are due. Logs that were just opened may have none.
     checkpoint_due_at: u64,
     appended_at_last_poll: u64,
+    log_indexes: Charge,
 }
 
 impl Maintainer {
@@ -124,6 +126,7 @@ impl Maintainer {
                             schedule.hasten(Task::Retention, clock.monotonic(), Duration::ZERO);
                         }
                         self.expire_ids();
+                        self.broker.memory.budget().maintain_producers(clock.now());
                     }
                     Task::Idle => {
                         self.rest();
@@ -174,14 +177,23 @@ impl Maintainer {
         }
     }
 
-    /// Gives back what idle partitions hold, and sees to it that compacted ones are compacted.
+    /// Releases what idle partitions hold, counts what logs keep, and starts the cleaner if any is compacted.
     fn rest(&mut self) {
         let mut wants_cleaner = false;
-        let work = |_: &Arc<Partition>, log: &mut Log| {
+        let now = self.broker.clock.monotonic();
+        let work = move |partition: &Arc<Partition>, log: &mut Log| {
+            partition.expire_rejections(now);
             log.close_idle();
-            log.config().compact
+            (log.config().compact, log.reader().index_bytes())
         };
-        on_each_log(&self.broker.partitions.all(), work, |_, compact| wants_cleaner |= compact);
+
+        let mut index_bytes = 0;
+        on_each_log(&self.broker.partitions.all(), work, |_, (compact, bytes)| {
+            wants_cleaner |= compact;
+            index_bytes += bytes;
+        });
+        self.log_indexes.resize(index_bytes);
+
         if wants_cleaner && self.broker.config.log.cleaner_enable && self.cleaner.is_none() {
             match Cleaner::start(&self.broker, &self.signal) {
                 Ok(cleaner) => self.cleaner = Some(cleaner),

@@ -6,6 +6,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use stream_types::limits;
+use stream_wire::api::ApiKey;
 use stream_wire::frame::{self, FrameError};
 
 use super::frame_buffers::FRAME_BUFFERS;
@@ -96,6 +97,27 @@ impl FrameReader {
         &mut self.buffer
     }
 
+    /// The buffer as [`FrameReader::buffer_for_read`] has left it.
+    pub(crate) fn buffer(&mut self) -> &mut BytesMut {
+        &mut self.buffer
+    }
+
+    /// The memory that it holds beyond what has arrived. The smallest buffers, which every connection has, count as none.
+    pub(crate) fn unused_bytes(&self) -> usize {
+        if self.buffer_bytes > 2 * READ_BYTES_MIN { self.buffer_bytes.saturating_sub(self.buffer.len()) } else { 0 }
+    }
+
+    /// Reserves nothing for the sake of earlier frames, and replaces a buffer that is mostly unused by a smaller one.
+    pub(crate) fn economize(&mut self) {
+        self.read_size = 0;
+        self.frame_size = 0;
+
+        let needed = self.buffer.len() + READ_BYTES_MIN;
+        if self.buffer_bytes > 2 * needed && needed <= FITTED_BYTES_MAX {
+            self.grow(READ_BYTES_MIN);
+        }
+    }
+
     /// How much room the next read gets.
     fn next_read_bytes(&self) -> usize {
         let usual = self.read_size.clamp(READ_BYTES_MIN, limits::SMALL_FRAME_BYTES_MAX);
@@ -135,6 +157,9 @@ impl FrameReader {
 
     /// Notes how much one read brought, to size the next one.
     pub(crate) fn note_read(&mut self, bytes: usize) {
+        // A TLS record that did not fit has made the buffer grow.
+        self.buffer_bytes = self.buffer_bytes.max(self.buffer.capacity());
+
         if bytes >= self.read_size {
             self.read_size = (bytes + bytes / 2).min(limits::SMALL_FRAME_BYTES_MAX);
         } else if bytes < self.read_size / 4 {
@@ -145,6 +170,16 @@ impl FrameReader {
     /// Whether the next frame announces more than a small frame's size.
     pub(crate) fn announces_large(&self) -> bool {
         self.unchecked_size().is_some_and(|size| size > limits::SMALL_FRAME_BYTES_MAX)
+    }
+
+    /// Whether a frame has partly arrived that announces more than a tiny frame's size.
+    pub(crate) fn is_receiving(&self) -> bool {
+        !self.has_frame() && self.unchecked_size().is_some_and(|size| size > limits::TINY_FRAME_BYTES_MAX)
+    }
+
+    /// Whether the next frame is known to be a Produce request.
+    pub(crate) fn announces_produce(&self) -> bool {
+        self.buffer.get(SIZE_PREFIX_BYTES..SIZE_PREFIX_BYTES + 2) == Some(&(ApiKey::Produce as i16).to_be_bytes())
     }
 
     /// Whether more has arrived than a small frame has.

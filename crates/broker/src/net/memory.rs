@@ -1,11 +1,14 @@
 //! Accounts for the broker's memory, `hanzo.memory.bytes`.
 //!
 //! ```text
-//! requests + responses + reservations + deduplication indexes + tail caches <= bytes_max
+//! requests + responses + reservations + retained state + tail caches <= bytes_max
 //! ```
 //! - Tail caches shrink for everything else ([`MemoryBudget`]).
 //! - A request is charged for the bytes that have arrived, never for its announced size, until its response is ready. While the budget is
 //!   used up no new request is read. Responses and reservations cannot take the last quarter from requests.
+//! - Small requests do not wait for that. Only when thousands of connections send them at once do they take turns
+//!   (`connection/small_frames.rs`).
+//! - Retained state, such as producers, groups and deduplication indexes, has limits of its own.
 //! - A response is charged until it is written to the socket.
 //! - A handler reserves memory before it builds a large response or decompresses a large batch, and waits in FIFO order. That delays only
 //!   its own connection.
@@ -18,7 +21,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_log::{Loan, MemoryBudget};
+use stream_log::{Charge, Loan, MemoryBudget, Usage};
 use stream_types::limits;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
@@ -41,6 +44,10 @@ pub(crate) struct Memory {
     /// small request.
     partial_bytes: AtomicUsize,
     large_frame_slots: Arc<Semaphore>,
+    /// The request bytes that connections have read without waiting: up to a small frame's size of each.
+    small_request_bytes: AtomicUsize,
+    /// For Produce requests, and for all others.
+    small_frame_slots: [Arc<Semaphore>; 2],
     freed: Notify,
     /// The number of reservations for decompression.
     decompressions: Mutex<usize>,
@@ -73,6 +80,8 @@ impl Memory {
             others: AtomicUsize::new(0),
             partial_bytes: AtomicUsize::new(0),
             large_frame_slots: Arc::new(Semaphore::new(slots)),
+            small_request_bytes: AtomicUsize::new(0),
+            small_frame_slots: [(); 2].map(|()| Arc::new(Semaphore::new(limits::SMALL_FRAME_SLOTS))),
             freed: Notify::new(),
             decompressions: Mutex::new(0),
             waiting: AtomicUsize::new(0),
@@ -88,7 +97,7 @@ impl Memory {
 
     /// The bytes of requests in flight.
     pub(crate) fn requests(&self) -> usize {
-        self.budget.lent().saturating_sub(self.others() + self.budget.indexed())
+        self.budget.lent().saturating_sub(self.others() + self.budget.retained())
     }
 
     /// The bytes of unsent responses, and of reservations.
@@ -102,7 +111,7 @@ impl Memory {
         let complete = self.requests().saturating_sub(self.partial_bytes.load(Ordering::Relaxed));
         let bytes_max = self.budget.bytes_max();
         complete >= self.requests_max
-            || complete + (self.others() + self.budget.indexed()).min(bytes_max / 4 * 3) >= bytes_max
+            || complete + (self.others() + self.budget.retained()).min(bytes_max / 4 * 3) >= bytes_max
     }
 
     /// Whether partial large frames need a slot to continue, and stalled ones lose their connection: when they hold half of the budget, or
@@ -115,7 +124,30 @@ impl Memory {
 
     /// Whether the whole budget is in use. A client with unread responses then gets no further ones.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.budget.lent() >= self.budget.bytes_max()
+        // The first comparison spares the usual case the second.
+        self.budget.lent() >= self.budget.bytes_max() && self.used() >= self.budget.bytes_max()
+    }
+
+    /// What is lent. Retained state counts up to half of the budget only: waiting does not make it shrink.
+    fn used(&self) -> usize {
+        let excess = self.budget.retained().saturating_sub(self.budget.bytes_max() / 2);
+        self.budget.lent().saturating_sub(excess)
+    }
+
+    /// Whether connections should wait for requests with small buffers, because the unused part of theirs is too much.
+    pub(crate) fn limits_read_buffers(&self) -> bool {
+        self.budget.charged(Usage::ReadBuffers) >= self.budget.bytes_max() / 8 || self.limits_small_frames()
+    }
+
+    /// Whether small frames need a slot, because together they hold half of the budget.
+    pub(crate) fn limits_small_frames(&self) -> bool {
+        self.small_request_bytes.load(Ordering::Relaxed) >= self.budget.bytes_max() / 2
+    }
+
+    /// The slots for small frames. A Produce keeps its slot until followers have fetched its batches, so no other request
+    /// may wait for one of those.
+    pub(crate) fn small_frame_slots(&self, is_produce: bool) -> &Arc<Semaphore> {
+        &self.small_frame_slots[usize::from(is_produce)]
     }
 
     /// Whether a task waits for a reservation.
@@ -200,7 +232,7 @@ impl Memory {
             Purpose::Decompression => *decompressions == 0,
             Purpose::Keys | Purpose::Download => true,
         };
-        if !is_alone && self.budget.lent() + bytes > bytes_max {
+        if !is_alone && self.used() + bytes > bytes_max {
             return None;
         }
         *decompressions += usize::from(purpose == Purpose::Decompression);
@@ -279,13 +311,37 @@ pub(crate) struct MemoryAccount {
     requests: Loan,
     responses: Loan,
     partial_bytes: usize,
+    /// Its part of [`Memory::small_request_bytes`].
+    small_request_bytes: usize,
+    read_buffer: Charge,
 }
 
 impl MemoryAccount {
     /// An empty account.
     pub(crate) fn new(memory: &Arc<Memory>) -> MemoryAccount {
         let (requests, responses) = (memory.budget.lend(0), memory.budget.lend(0));
-        MemoryAccount { memory: Arc::clone(memory), requests, responses, partial_bytes: 0 }
+        let read_buffer = memory.budget.charge(Usage::ReadBuffers);
+        let memory = Arc::clone(memory);
+        MemoryAccount { memory, requests, responses, partial_bytes: 0, small_request_bytes: 0, read_buffer }
+    }
+
+    /// The bytes of the requests that have arrived, and are neither complete nor parked.
+    pub(crate) fn request_bytes(&self) -> usize {
+        self.requests.bytes()
+    }
+
+    /// Sets the unused part of a connection's read buffer, and counts its small requests. Call it before the connection waits.
+    pub(crate) fn set_read_buffer_bytes(&mut self, bytes: usize) {
+        self.read_buffer.resize(bytes);
+
+        // Tiny requests are left out, so that they cost no update of a shared counter.
+        let held = self.request_bytes();
+        let small = if held > limits::TINY_FRAME_BYTES_MAX { held.min(limits::SMALL_FRAME_BYTES_MAX) } else { 0 };
+        let before = std::mem::replace(&mut self.small_request_bytes, small);
+        if small != before {
+            // The addition wraps, and so subtracts when they shrink.
+            self.memory.small_request_bytes.fetch_add(small.wrapping_sub(before), Ordering::Relaxed);
+        }
     }
 
     /// Charges request bytes that have arrived.
@@ -329,6 +385,7 @@ impl Drop for MemoryAccount {
         self.set_partial_bytes(0);
         self.set_response_bytes(0);
         self.release_request_bytes(self.requests.bytes());
+        self.set_read_buffer_bytes(0);
     }
 }
 

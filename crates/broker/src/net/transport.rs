@@ -46,6 +46,14 @@ impl Transport {
         }
     }
 
+    /// About how many.
+    pub(crate) fn unsent_bytes(&self) -> usize {
+        match &self.layer {
+            Layer::Plain => 0,
+            Layer::Tls(session) => session.unsent_bytes(),
+        }
+    }
+
     /// Whether the client has sent something that was not read yet.
     pub(crate) fn has_unread(&self) -> bool {
         rustix::io::ioctl_fionread(self.read.as_ref()).is_ok_and(|bytes| bytes > 0)
@@ -60,10 +68,13 @@ impl Transport {
     ///
     /// # Errors
     /// When the peer is gone, or a promised file range cannot be read any more.
-    pub(crate) fn write_some(&mut self, output: &mut Output) -> io::Result<usize> {
+    pub(crate) fn write_some(&mut self, output: &mut Output, is_memory_short: bool) -> io::Result<usize> {
         let written = match &mut self.layer {
             Layer::Plain => output.write_some(self.write.as_ref())?,
-            Layer::Tls(session) => output.encrypt_some(session, self.write.as_ref())?,
+            Layer::Tls(session) => {
+                session.limit_output(is_memory_short);
+                output.encrypt_some(session, self.write.as_ref())?
+            }
         };
         self.ack.sent(written);
         Ok(written)

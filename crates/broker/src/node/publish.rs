@@ -184,7 +184,7 @@ impl Publisher {
         broker.store.remote_reads.configure(&broker.static_config, image);
 
         let limits = ConnectionLimits::effective(&broker.static_config, image, &broker.config.listeners);
-        broker.connection_quotas.set_limits(limits);
+        broker.connection_quotas.set_limits(limits.within(broker.config.memory_limit_bytes));
     }
 
     fn reconfigure_dedup(&self, before: &MetadataImage, image: &MetadataImage, topic: &TopicImage) {

@@ -9,8 +9,8 @@ use std::sync::atomic::AtomicI64;
 use stream_config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
 use stream_host::Host;
 use stream_http::{BindError, Sockets};
-use stream_log::MemoryBudget;
 use stream_log::disk::Disk;
+use stream_log::{MemoryBudget, ProducerLimits};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
 use stream_partition::Shared;
@@ -156,17 +156,21 @@ fn assemble(
     let workers = start_workers(context, data_dir, Arc::clone(&disk), &metrics, memory.budget(), cores)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
-    let groups = Arc::new(GroupCoordinator::start(clock, config, &group_metadata, cores));
-    let share_state = ShareState::start(shared(), Arc::clone(&groups), Arc::clone(&group_metadata));
+    let groups = Arc::new(GroupCoordinator::start(clock, memory.budget(), config, &group_metadata, cores));
+    let share_state = ShareState::start(shared(), memory.budget(), Arc::clone(&groups), Arc::clone(&group_metadata));
     let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));
     let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory, disk));
     let schemas = Arc::new(Schemas::new(shared()));
     let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
     let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
     let queues = Queues::new(shared(), &share_state, &store, &validation, &memory);
-    let transactions = Transactions::start(shared(), Arc::clone(&groups), cores);
+    let transactions = Transactions::start(shared(), memory.budget(), Arc::clone(&groups), cores);
     let credentials = Arc::new(Credentials::new(config, data_dir.directory_id, bearer_keys, &tokens));
-    let connection_quotas = ConnectionQuotas::new(clock, config.network.connections.clone(), config.quotas.window);
+    let connection_quotas = ConnectionQuotas::new(
+        clock,
+        config.network.connections.clone().within(config.memory_limit_bytes),
+        config.quotas.window,
+    );
     let services = MirrorServices {
         groups: Arc::clone(&groups),
         share_state: Arc::clone(&share_state),
@@ -254,7 +258,9 @@ fn start_workers(
 }
 
 fn memory(config: &ServerConfig) -> Arc<Memory> {
-    let budget = MemoryBudget::new(usize::try_from(config.memory_bytes).unwrap_or(usize::MAX));
+    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+    let producers = ProducerLimits { bytes_max: size(config.producer_state_bytes), idle_min: config.producer_idle_min };
+    let budget = MemoryBudget::with_producer_limits(size(config.memory_bytes), producers);
     Memory::new(budget, config.network.queued_request_bytes_max.unwrap_or(limits::IN_FLIGHT_REQUEST_BYTES_MAX))
 }
 

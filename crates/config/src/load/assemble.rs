@@ -75,6 +75,9 @@ pub(super) fn build(
         backup_retention: millis(reader, "hanzo.backup.retention.ms")?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,
+        memory_limit_bytes: machine.memory_bytes,
+        producer_state_bytes: producer_state_bytes(reader)?,
+        producer_idle_min: millis(reader, "hanzo.producer.state.min.idle.ms")?,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
         scrub_bytes_per_second: std::num::NonZeroU64::new(reader.long("hanzo.scrub.bytes.per.second")? as u64),
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
@@ -93,6 +96,12 @@ pub(super) fn build(
         founding_refusal: None,
         settings,
     })
+}
+
+fn producer_state_bytes(reader: Reader<'_>) -> Result<u64, ConfigError> {
+    const KEY: &str = "hanzo.producer.state.max.bytes";
+    let bytes = if reader.text(KEY).is_some() { reader.long(KEY)? } else { reader.long("hanzo.memory.bytes")? / 2 };
+    Ok(bytes as u64)
 }
 
 fn endpoints(

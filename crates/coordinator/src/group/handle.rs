@@ -10,7 +10,7 @@ use stream_types::{Monotonic, Now, Offset};
 use super::rebalances::{trigger_of_command, trigger_of_timer};
 use super::timers::{TimerKey, Timers};
 use super::*;
-use crate::{CoordinatorError, GroupCommand, GroupConfig, GroupReply, Machine, Step, TxnMarker, TxnProducer};
+use crate::{CoordinatorError, GroupCommand, GroupConfig, GroupReply, Growth, Machine, Step, TxnMarker, TxnProducer};
 
 impl<Token> Groups<Token> {
     /// A machine that knows nothing yet: [`Machine::replay`] every record of the log, then call [`Machine::loaded`]. `seed` makes
@@ -53,7 +53,10 @@ impl<Token> Groups<Token> {
             record_bytes_max: self.record_bytes_max,
             step,
         };
-        Some(transition(group, &mut context))
+        let result = transition(group, &mut context);
+
+        group.release_empty_maps();
+        Some(result)
     }
 
     /// The classic group, made if the id is free. `None` if it is another type's.
@@ -157,6 +160,14 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
 
     fn next_deadline(&self) -> Option<Monotonic> {
         self.timers.next()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.measure()
+    }
+
+    fn growth(&self, command: &GroupCommand) -> Option<Growth> {
+        self.growth_of(command)
     }
 
     /// A heartbeat tells of sessions and rebalances: a slow disk must not let members believe that their coordinator is gone.

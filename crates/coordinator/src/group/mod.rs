@@ -26,6 +26,7 @@ mod expire;
 mod fetch;
 mod handle;
 mod list;
+mod memory;
 mod mirror;
 mod offsets;
 mod partitions_emptied;

@@ -13,6 +13,7 @@ use stream_codec::Str;
 use stream_codec::stored::offset_commit::{OffsetCommitKey, OffsetCommitValue};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Uuid, WallMillis};
 
+use crate::memory::map_bytes;
 use crate::{CoordinatorRecord, record};
 
 /// A committed offset.
@@ -89,6 +90,11 @@ impl Slot {
         self.replayed.is_none() && self.proposed.is_none() && self.pending.is_empty()
     }
 
+    fn heap_bytes(&self) -> usize {
+        let pending = self.pending.values().map(|(_, offset)| 4 * size_of::<CommittedOffset>() + offset.metadata.len());
+        self.newest().map_or(0, |offset| offset.metadata.len()) + pending.sum::<usize>()
+    }
+
     fn newest(&self) -> Option<&CommittedOffset> {
         match &self.proposed {
             Some(proposed) => proposed.value.as_ref(),
@@ -110,6 +116,17 @@ impl Offsets {
     /// The newest offset of a partition.
     pub(crate) fn get(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
         self.groups.get(group_id)?.get(topic)?.get(&partition.0)?.newest()
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let mut bytes = map_bytes(&self.groups);
+        for (group_id, topics) in &self.groups {
+            bytes += group_id.len() + map_bytes(topics);
+            for (topic, partitions) in topics {
+                bytes += topic.len() + map_bytes(partitions) + partitions.values().map(Slot::heap_bytes).sum::<usize>();
+            }
+        }
+        bytes
     }
 
     /// The newest offsets of a group, sorted.

@@ -22,7 +22,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, Uuid};
 
 use crate::event::CoordinatorEvent;
 use crate::shard::{Append, Shard};
-use crate::{Load, LoadError, LoadId, Machine};
+use crate::{Load, LoadError, LoadId, Machine, MemoryUse};
 
 /// This broker's leadership of a shard's partition, according to the metadata image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,6 +103,9 @@ pub struct Shards<M: Machine> {
     new_machine: Box<dyn FnMut() -> M + Send>,
     load_count: u64,
     is_stopping: bool,
+    memory: MemoryUse,
+    /// Commands that were rejected for lack of memory, and not reported yet.
+    rejections: u64,
     replies: Replies<M>,
     notices: Vec<(i32, Notice)>,
 }
@@ -149,6 +152,8 @@ impl<M: Machine> Shards<M> {
             new_machine: Box::new(new_machine),
             load_count: 0,
             is_stopping: false,
+            memory: MemoryUse::UNLIMITED,
+            rejections: 0,
             replies: Vec::new(),
             notices: Vec::new(),
         }

@@ -12,7 +12,15 @@ impl<M: Machine> Shards<M> {
     pub fn handle(&mut self, now: Now, shard: i32, command: M::Command, token: M::Token) {
         let error = match self.led.get_mut(&shard).map(|led| &mut led.state) {
             _ if self.is_stopping => ErrorCode::NotCoordinator,
-            Some(State::Active(shard)) => return shard.handle(now, command, token),
+            Some(State::Active(shard)) => {
+                let growth = shard.machine().growth(&command);
+                let Some(Err(error)) = growth.map(|growth| self.memory.admit(growth)) else {
+                    shard.meter.record_growth(growth.map_or(0, |growth| growth.bytes));
+                    return shard.handle(now, command, token);
+                };
+                self.rejections += 1;
+                error
+            }
             Some(State::Loading(Loading { failures: 0, is_offline: false, .. })) => {
                 ErrorCode::CoordinatorLoadInProgress
             }
@@ -40,6 +48,27 @@ impl<M: Machine> Shards<M> {
                 State::Loading(loading) => loading.deferred.push((command, token)),
             }
         }
+    }
+
+    /// About how much memory the shards that serve take.
+    pub fn memory_bytes(&mut self, now: Now) -> usize {
+        let mut bytes = 0;
+        for led in self.led.values_mut() {
+            if let State::Active(shard) = &mut led.state {
+                bytes += shard.memory_bytes(now.monotonic);
+            }
+        }
+        bytes
+    }
+
+    /// Sets what the whole coordinator takes, with the shards of other owners. Call it before each batch of commands.
+    pub fn limit_memory(&mut self, memory: crate::MemoryUse) {
+        self.memory = memory;
+    }
+
+    /// How many commands were rejected for lack of memory since the last call.
+    pub fn take_rejections(&mut self) -> u64 {
+        std::mem::take(&mut self.rejections)
     }
 
     /// Sets the largest batch that the shard's log accepts (bytes).

@@ -69,6 +69,14 @@ impl Machine for Counter {
 
     fn limit_records(&mut self, _: usize) {}
 
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+
+    fn growth(&self, _: &Self::Command) -> Option<crate::Growth> {
+        None
+    }
+
     fn can_reply_before_commit(_: &usize) -> bool {
         false
     }

@@ -19,11 +19,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_types::share::{DeliveryState, ShareKey, StateOperation, StateResult, StoredState, Truncation};
-use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
+use stream_types::{ErrorCode, Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
-use crate::{ClusterMetadata, CoordinatorError, Machine, Step};
+use crate::{ClusterMetadata, CoordinatorError, Growth, Machine, Step};
 
 pub use ranges::apply;
+
+/// An entry and its key, in a tree whose nodes are half full (bytes).
+const ENTRY_BYTES: usize = 2 * size_of::<(ShareKey, Entry)>();
 
 /// The last loss of records of each of some data partitions.
 pub type Truncations = BTreeMap<(Uuid, PartitionIndex), Truncation>;
@@ -154,6 +157,24 @@ impl<Token: fmt::Debug> Machine for ShareStates<Token> {
 
     fn limit_records(&mut self, bytes: usize) {
         self.record_bytes_max = bytes;
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let bytes = |(key, state): (&ShareKey, &StoredState)| {
+            ENTRY_BYTES + key.group_id.len() + size_of_val(state.ranges.as_slice())
+        };
+        self.states().map(bytes).sum()
+    }
+
+    /// Writes are always served, because acknowledgements are what shrinks the state.
+    fn growth(&self, command: &StateCommand) -> Option<Growth> {
+        let StateCommand::Operate(key, StateOperation::Initialize { .. }) = command else { return None };
+        let bytes = ENTRY_BYTES + key.group_id.len();
+        (!self.entries.contains_key(key)).then_some(Growth {
+            bytes,
+            is_new_id: true,
+            error: ErrorCode::PolicyViolation,
+        })
     }
 
     /// That list only prompts leaders to read.

@@ -10,7 +10,7 @@ use stream_types::{ErrorCode, Monotonic, Now, Offset};
 
 use super::{TimerKey, TransactionConfig, Transactions, TxnCommand, TxnReply, TxnState, TxnStep, WriteMarkers};
 use crate::timers::Timers;
-use crate::{CoordinatorError, Machine, Step};
+use crate::{CoordinatorError, Growth, Machine, Step};
 
 impl<Token> Transactions<Token> {
     /// A machine that knows nothing yet: [`Machine::replay`] every record of the log, then call [`Machine::loaded`].
@@ -115,6 +115,15 @@ impl<Token: fmt::Debug> Machine for Transactions<Token> {
             None => {}
         }
         step
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.stored_bytes
+    }
+
+    fn growth(&self, command: &TxnCommand) -> Option<Growth> {
+        let (bytes, is_new_id) = self.added_bytes(command)?;
+        Some(Growth { bytes, is_new_id, error: ErrorCode::PolicyViolation })
     }
 
     fn next_deadline(&self) -> Option<Monotonic> {

@@ -42,6 +42,22 @@ impl<Token> Transactions<Token> {
         self.stored_bytes -= replaced.map_or(0, |transaction| transaction.memory_bytes(&id));
         Ok(())
     }
+
+    /// The memory that a command would add, and whether that is a new id.
+    pub(super) fn added_bytes(&self, command: &super::TxnCommand) -> Option<(usize, bool)> {
+        match command {
+            super::TxnCommand::InitProducer(init) if !self.ids.contains_key(&init.transactional_id) => {
+                Some((ENTRY_BYTES + init.transactional_id.len(), true))
+            }
+            super::TxnCommand::AddPartitions(add) => {
+                let known = &self.ids.get(&add.transactional_id)?.transaction.partitions;
+                let added = add.partitions.iter().filter(|partition| !known.contains(partition));
+                let bytes = added.map(|partition| PARTITION_BYTES + partition.topic.len()).sum();
+                (bytes > 0).then_some((bytes, false))
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Transaction {

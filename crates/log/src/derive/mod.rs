@@ -8,7 +8,7 @@
 //! 1. A snapshot stands for all batches below its offset. None is written while sequences are unknown.
 //! 2. Only verified bytes count. Damage at or above the log start is an error, until a repair has made it a hole.
 //! 3. State is never stale, only absent: what may have changed in offsets that cannot be read is dropped.
-//! 4. What a restore, a promotion, an accepted loss, expiry or compaction drops is forgotten, and not unknown.
+//! 4. What a restore, a promotion, an accepted loss, expiry, eviction or compaction drops is forgotten, and not unknown.
 //!
 //! See docs/contributors/adr/2027-01-04-one-derivation.md.
 
@@ -52,7 +52,7 @@ impl Derivation {
     /// The state before the first offset that belongs on this disk.
     pub(crate) fn new(source: Source) -> Derivation {
         let end = source.start;
-        let mut producers = Producers::default();
+        let mut producers = Producers::new(source.producer_bytes_max);
         producers.expect_promotion(source.promotion_offset, end);
 
         // The producers of deleted batches are forgotten. Those of tiered ones count, unless a restore came since.
@@ -191,7 +191,7 @@ impl Derivation {
     fn skip_gap(&mut self, offset: Offset) {
         // Above the log start such a gap is compaction's. Below, nobody looks for lost segments.
         if self.end < offset.min(self.source.log_start) {
-            self.producers = Producers::default();
+            self.producers = Producers::new(self.source.producer_bytes_max);
             self.producers.expect_promotion(self.source.promotion_offset, offset);
         }
         self.end = self.end.max(offset);

@@ -10,7 +10,7 @@ use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::name;
 use crate::placed::Limits;
-use crate::producer::{Producers, Snapshot};
+use crate::producer::{LOG_BYTES_MAX_DEFAULT, Producers, Snapshot};
 use crate::reader::LogReader;
 use crate::repair::{Hole, LostTransaction, TransactionFate};
 use crate::segment::Segment;
@@ -46,6 +46,8 @@ pub(crate) struct Source {
     pub(crate) still_open: Vec<(Offset, ProducerId)>,
     /// Expiry counts from it for the producers whose batches are replayed.
     pub(crate) now: WallMillis,
+    /// Above it, the producers with the lowest offsets are evicted.
+    pub(crate) producer_bytes_max: usize,
 }
 
 /// What the names in a log's directory say.
@@ -82,9 +84,9 @@ impl LogReader {
         // The restore point in memory may not be saved yet.
         let restored_at = self.restore_point().map_or(Offset::ZERO, |point| point.offset);
         let listing = Listing { restored_at, ..Listing::read(&*self.disk, &self.dir())? };
-        let (still_open, last_abandoned) = {
+        let (still_open, last_abandoned, producer_bytes_max) = {
             let producers = self.producers.lock();
-            (producers.open_offsets().collect(), producers.open_transactions(true).last())
+            (producers.open_offsets().collect(), producers.open_transactions(true).last(), producers.bytes_max())
         };
 
         let view = self.view.read();
@@ -106,6 +108,7 @@ impl LogReader {
             aborted: view.transactions.aborted.get(first_hole..name::OFFSET_MAX).to_vec(),
             still_open,
             now,
+            producer_bytes_max,
         })
     }
 }
@@ -129,6 +132,7 @@ impl Source {
             aborted: Vec::new(),
             still_open: Vec::new(),
             now: WallMillis(0),
+            producer_bytes_max: LOG_BYTES_MAX_DEFAULT,
         }
     }
 
@@ -165,7 +169,7 @@ impl Source {
         let path = name::path(&self.dir, offset, name::SNAPSHOT);
         match self.disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path) {
             Err(error) if error.is_damage() => Ok(None),
-            bytes => Ok(Snapshot::parse(&bytes?, &path).ok()),
+            bytes => Ok(Snapshot::parse(&bytes?, &path, self.producer_bytes_max).ok()),
         }
     }
 

@@ -30,6 +30,7 @@ use crate::extent::Continuity;
 use crate::gaps;
 use crate::log::{Active, Log, Parts, Recovery};
 use crate::name;
+use crate::producer::LOG_BYTES_MAX_DEFAULT;
 use crate::reader::Place;
 use crate::repair::HolesFile;
 use crate::segment::Segment;
@@ -205,6 +206,7 @@ impl<'a> Opening<'a> {
             tombstone_horizon: contents.tombstone_horizon.get(),
             promotion_offset: recovery.promotion_offset,
             now,
+            producer_bytes_max: recovery.producer_bytes_max.unwrap_or(LOG_BYTES_MAX_DEFAULT),
             ..Source::new(disk, &dir, contents.listing.clone(), contents.segments[0])
         };
         for base_offset in &contents.segments {

@@ -67,7 +67,7 @@ impl Opening<'_> {
 
     /// An error needs no report here: if it matters, the whole walk meets it too.
     fn load(&self, checkpoint: &SegmentCheckpoint, segment: &Segment, derivation: &mut Derivation) -> Option<Active> {
-        let snapshot = Snapshot::parse(&checkpoint.producers, &self.source.dir).ok()?;
+        let snapshot = Snapshot::parse(&checkpoint.producers, &self.source.dir, self.source.producer_bytes_max).ok()?;
         let active = Active {
             unindexed: checkpoint.unindexed,
             max_timestamp: checkpoint.max_timestamp,

@@ -22,7 +22,7 @@ impl Producers {
             return Ok(Verdict::Append);
         }
         let (producer_id, entry) = (header.producer_id, self.get(header.producer_id));
-        if let Some(entry) = entry {
+        if let Some(entry) = &entry {
             if let Some(batch) = entry.find_repeat(header) {
                 return Ok(Verdict::Duplicate(*batch));
             }
@@ -171,7 +171,7 @@ mod tests {
         let producers = after(&[(0, i32::MAX - 1, 2)]);
         assert_eq!(answer(&producers, 0, 0, 1), "append");
         let producers = after(&[(0, i32::MAX - 1, 4)]);
-        assert_eq!(producers.get(ProducerId(7)).map(Entry::last_sequence), Some(Sequence(1)));
+        assert_eq!(producers.get(ProducerId(7)).as_ref().map(Entry::last_sequence), Some(Sequence(1)));
         assert_eq!(answer(&producers, 0, 2, 1), "append");
         assert_eq!(answer(&producers, 0, i32::MAX - 1, 4), "duplicate 0");
     }

@@ -10,11 +10,23 @@ use crate::error::AppendError;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct BatchRecord {
     pub(crate) base_sequence: Sequence,
-    pub(crate) last_sequence: Sequence,
+    pub(crate) last_offset_delta: i32,
     pub(crate) base_offset: Offset,
-    pub(crate) last_offset: Offset,
-    /// Its max timestamp, for the answer to a repeat (milliseconds).
+    /// Its max timestamp, for the response to a retry (milliseconds).
     pub(crate) timestamp: i64,
+}
+
+impl BatchRecord {
+    pub(crate) fn last_offset(&self) -> Offset {
+        self.base_offset.plus(i64::from(self.last_offset_delta))
+    }
+
+    pub(crate) fn last_sequence(&self) -> Sequence {
+        if self.base_sequence == Sequence::NONE {
+            return Sequence::NONE;
+        }
+        self.base_sequence.plus(self.last_offset_delta)
+    }
 }
 
 /// A producer's open transaction.
@@ -32,12 +44,14 @@ pub(crate) struct Entry {
     pub(crate) epoch: ProducerEpoch,
     /// Oldest first; only the first `batch_count` mean something.
     pub(super) batches: [BatchRecord; PRODUCER_BATCHES_REMEMBERED],
-    pub(super) batch_count: usize,
+    pub(super) batch_count: u8,
     pub(crate) last_timestamp: WallMillis,
     pub(crate) coordinator_epoch: i32,
     pub(crate) transaction: Option<Transaction>,
     /// The last marker that voided verification guards. Only the leader that appended it knows.
     pub(super) last_marker: Offset,
+    /// The last marker of any kind, unless that came before the snapshot from which the entry was read.
+    pub(super) ended_at: Offset,
 }
 
 impl Default for Entry {
@@ -50,13 +64,14 @@ impl Default for Entry {
             coordinator_epoch: -1,
             transaction: None,
             last_marker: Offset::NONE,
+            ended_at: Offset::NONE,
         }
     }
 }
 
 impl Entry {
     pub(crate) fn batches(&self) -> &[BatchRecord] {
-        &self.batches[..self.batch_count]
+        &self.batches[..usize::from(self.batch_count)]
     }
 
     pub(crate) fn last_batch(&self) -> Option<&BatchRecord> {
@@ -64,7 +79,12 @@ impl Entry {
     }
 
     pub(crate) fn last_sequence(&self) -> Sequence {
-        self.last_batch().map_or(Sequence::NONE, |batch| batch.last_sequence)
+        self.last_batch().map_or(Sequence::NONE, BatchRecord::last_sequence)
+    }
+
+    /// The offset of its last batch or marker.
+    pub(super) fn last_offset(&self) -> Offset {
+        self.last_batch().map_or(Offset::NONE, BatchRecord::last_offset).max(self.ended_at)
     }
 
     /// What the next batch of this epoch or a later one begins with; any is right for `None`.
@@ -74,7 +94,7 @@ impl Entry {
             _ if epoch > self.epoch => Some(Sequence(0)),
             // Only a marker tells this epoch. Its batches may have been deleted before this replica saw them.
             None => None,
-            Some(last) => Some(last.last_sequence.plus(1)),
+            Some(last) => Some(last.last_sequence().plus(1)),
         }
     }
 
@@ -85,9 +105,9 @@ impl Entry {
         }
 
         let batches = if header.attributes.is_transactional() { self.open_batches() } else { self.batches() };
-        batches
-            .iter()
-            .find(|batch| batch.base_sequence == header.base_sequence && batch.last_sequence == header.last_sequence())
+        batches.iter().find(|batch| {
+            batch.base_sequence == header.base_sequence && batch.last_sequence() == header.last_sequence()
+        })
     }
 
     /// Rejects a transactional batch that begins with a sequence of an ended transaction.
@@ -103,7 +123,7 @@ impl Entry {
             Some((open, oldest)) => {
                 i64::from(oldest.base_sequence.lead_over(found)) > oldest.base_offset.0 - open.first_offset.0
             }
-            None => last.last_sequence.plus(1).lead_over(found) > 0,
+            None => last.last_sequence().plus(1).lead_over(found) > 0,
         };
         if is_reused {
             let producer_id = header.producer_id;
@@ -137,6 +157,7 @@ impl Entry {
         self.last_timestamp = seen;
         if let Some(marker) = marker {
             self.transaction = None;
+            self.ended_at = header.base_offset;
             self.coordinator_epoch = self.coordinator_epoch.max(marker.coordinator_epoch);
         }
         if header.attributes.is_control() {
@@ -149,19 +170,18 @@ impl Entry {
         }
         self.push(BatchRecord {
             base_sequence: header.base_sequence,
-            last_sequence: header.last_sequence(),
+            last_offset_delta: header.last_offset_delta,
             base_offset: header.base_offset,
-            last_offset: header.last_offset(),
             timestamp: header.max_timestamp,
         });
     }
 
     pub(crate) fn push(&mut self, batch: BatchRecord) {
-        if self.batch_count == PRODUCER_BATCHES_REMEMBERED {
+        if usize::from(self.batch_count) == PRODUCER_BATCHES_REMEMBERED {
             self.batches.rotate_left(1);
             self.batch_count -= 1;
         }
-        self.batches[self.batch_count] = batch;
+        self.batches[usize::from(self.batch_count)] = batch;
         self.batch_count += 1;
     }
 }

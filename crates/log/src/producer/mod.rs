@@ -2,27 +2,35 @@
 //!
 //! A batch is new if its first sequence follows the producer's last, or if nothing is known of the
 //! producer in its epoch; it is a repeat if it is one of the five, unless its transaction has ended.
-//! State changes only in [`Producers::apply`], which the writer calls after a write and recovery for each batch read.
+//! Entries change only in [`Producers::apply`], which the writer calls for a write and recovery for each batch read.
+//! They are forgotten when they expire, or earlier for lack of memory (`budget`).
 
+mod budget;
 mod check;
 mod entry;
+mod evict;
+mod eviction_round;
 mod forget;
 mod promoted;
 mod restored;
 mod snapshot;
+mod table;
 mod verification;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use stream_codec::batch::{BatchHeader, Marker};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
 use crate::transaction::{AbortedTransaction, Ended, IndexEntry, OpenState, OpenTransaction};
+pub(crate) use budget::{LOG_BYTES_MAX_DEFAULT, ProducerBudget};
+pub use budget::{ProducerLimits, ProducerStats, ProducerUsage};
 pub(crate) use check::Verdict;
 pub(crate) use entry::{BatchRecord, Entry};
 pub(crate) use forget::{LOST_SEQUENCE, is_placeholder};
 pub(crate) use restored::{RestoreState, write_restore_point};
 pub(crate) use snapshot::Snapshot;
+use table::Table;
 pub use verification::VerificationGuard;
 
 /// A producer as DescribeProducers shows it.
@@ -45,54 +53,67 @@ pub struct ActiveProducer {
 /// All producers of one log.
 #[derive(Clone, Debug)]
 pub(crate) struct Producers {
-    entries: HashMap<ProducerId, Entry>,
+    entries: Table,
     /// The producers with an open transaction, by its first offset.
     open: BTreeMap<Offset, ProducerId>,
-    /// The highest `last_marker` of the producers that have expired.
+    /// The highest marker of the producers that have expired or were evicted.
     last_expired_marker: Offset,
+    /// Those producers wrote last below this offset.
+    forgotten_below: Offset,
     /// A promotion offset that the log has not reached yet.
     promotion_ahead: Option<Offset>,
+    /// Unless the log leads, it evicts above this size.
+    bytes_max: usize,
+    /// Evictions from before the log shared a budget.
+    early_evictions: usize,
 }
 
 impl Default for Producers {
     fn default() -> Producers {
-        Producers {
-            entries: HashMap::new(),
-            open: BTreeMap::new(),
-            last_expired_marker: Offset::NONE,
-            promotion_ahead: None,
-        }
+        Producers::new(LOG_BYTES_MAX_DEFAULT)
     }
 }
 
 impl Producers {
-    pub(crate) fn active(&self) -> Vec<ActiveProducer> {
-        let mut active: Vec<_> = self
-            .entries
-            .iter()
-            .map(|(id, entry)| ActiveProducer {
-                producer_id: *id,
-                producer_epoch: entry.epoch,
-                last_sequence: entry.last_sequence(),
-                last_timestamp: entry.last_timestamp,
-                coordinator_epoch: entry.coordinator_epoch,
-                current_transaction_first_offset: entry.transaction.map(|transaction| transaction.first_offset),
-            })
-            .collect();
-        active.sort_by_key(|producer| producer.producer_id);
-        active
+    pub(crate) fn new(bytes_max: usize) -> Producers {
+        Producers {
+            entries: Table::default(),
+            open: BTreeMap::new(),
+            last_expired_marker: Offset::NONE,
+            forgotten_below: Offset::NONE,
+            promotion_ahead: None,
+            bytes_max,
+            early_evictions: 0,
+        }
     }
 
-    pub(crate) fn get(&self, id: ProducerId) -> Option<&Entry> {
-        self.entries.get(&id)
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
+    /// In the order of their ids.
+    pub(crate) fn active(&self) -> impl Iterator<Item = ActiveProducer> {
+        self.entries.iter().map(|(producer_id, entry)| ActiveProducer {
+            producer_id,
+            producer_epoch: entry.epoch,
+            last_sequence: entry.last_sequence(),
+            last_timestamp: entry.last_timestamp,
+            coordinator_epoch: entry.coordinator_epoch,
+            current_transaction_first_offset: entry.transaction.map(|transaction| transaction.first_offset),
+        })
+    }
+
+    pub(crate) fn get(&self, id: ProducerId) -> Option<Entry> {
+        self.entries.get(id)
     }
 
     /// Puts back what was there before a batch that could not be written.
     pub(crate) fn restore(&mut self, id: ProducerId, entry: Option<Entry>) {
-        let replaced = match entry {
-            Some(entry) => self.entries.insert(id, entry),
-            None => self.entries.remove(&id),
-        };
+        let replaced = self.entries.set(id, entry);
         if let Some(transaction) = replaced.and_then(|entry| entry.transaction) {
             self.open.remove(&transaction.first_offset);
         }
@@ -111,15 +132,21 @@ impl Producers {
         if !header.has_producer_id() {
             return None;
         }
+
         let producer_id = header.producer_id;
-        let entry = self.entries.entry(producer_id).or_default();
-        let before = entry.transaction;
-        entry.apply(header, marker, seen);
-        if let (None, Some(begun)) = (before, entry.transaction) {
-            self.open.insert(begun.first_offset, producer_id);
+        let (before, after) = self.entries.update(producer_id, |entry| {
+            let before = entry.transaction;
+            entry.apply(header, marker, seen);
+            (before, entry.transaction)
+        });
+        match (before, after) {
+            (None, Some(begun)) => _ = self.open.insert(begun.first_offset, producer_id),
+            (Some(ended), None) => _ = self.open.remove(&ended.first_offset),
+            _ => {}
         }
+        self.evict_above_limit();
+
         let (ended, marker) = before.zip(marker)?;
-        self.open.remove(&ended.first_offset);
         let transaction =
             AbortedTransaction { producer_id, first_offset: ended.first_offset, last_offset: header.base_offset };
         let last_stable = self.open.keys().next().copied().unwrap_or(header.next_offset());
@@ -153,8 +180,7 @@ impl Producers {
             |id: &&ProducerId| self.get(**id).and_then(|entry| entry.transaction).is_some_and(|open| open.is_abandoned);
         let count = self.open.values().take_while(is_abandoned).count();
         let as_aborted = |OpenTransaction { producer_id, first_offset, .. }| {
-            let last =
-                self.get(producer_id).and_then(Entry::last_batch).map_or(first_offset, |batch| batch.last_offset);
+            let last = self.last_batch_offset(producer_id).unwrap_or(first_offset);
             AbortedTransaction { producer_id, first_offset, last_offset: last.max(first_offset) }
         };
         OpenState {
@@ -166,21 +192,12 @@ impl Producers {
     /// Abandons the open transactions that began below `end`.
     pub(crate) fn abandon_before(&mut self, end: Offset) {
         for (_, producer_id) in self.open.range(..end) {
-            if let Some(transaction) = self.entries.get_mut(producer_id).and_then(|entry| entry.transaction.as_mut()) {
-                transaction.is_abandoned = true;
-            }
+            self.entries.update(*producer_id, |entry| {
+                if let Some(transaction) = &mut entry.transaction {
+                    transaction.is_abandoned = true;
+                }
+            });
         }
-    }
-
-    /// Forgets producers that have been silent for `expiration_ms` and have no open transaction.
-    pub(crate) fn expire(&mut self, now: WallMillis, expiration_ms: i64) {
-        self.entries.retain(|_, entry| {
-            let stays = entry.transaction.is_some() || now.0.saturating_sub(entry.last_timestamp.0) < expiration_ms;
-            if !stays {
-                self.last_expired_marker = self.last_expired_marker.max(entry.last_marker);
-            }
-            stays
-        });
     }
 
     /// Whether only markers tell the producer's current epoch, and this is one of them. Compaction keeps it, so that a replica that
@@ -193,6 +210,10 @@ impl Producers {
     /// Whether `last_offset` is that of its producer's newest batch; compaction keeps that batch even if
     /// it holds no record any more, for the sequence number.
     pub(crate) fn is_last_batch(&self, id: ProducerId, last_offset: Offset) -> bool {
-        self.get(id).and_then(|entry| entry.last_batch()).is_some_and(|batch| batch.last_offset == last_offset)
+        self.last_batch_offset(id) == Some(last_offset)
+    }
+
+    fn last_batch_offset(&self, id: ProducerId) -> Option<Offset> {
+        self.get(id)?.last_batch().map(BatchRecord::last_offset)
     }
 }

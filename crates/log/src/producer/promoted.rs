@@ -14,7 +14,7 @@ impl Producers {
     /// The log has reached `offset`. No transaction is open at a promotion, unless an election has lost its marker since.
     pub(crate) fn forget_if_promoted(&mut self, offset: Offset) {
         if self.promotion_ahead.take_if(|promotion| offset >= *promotion).is_some() {
-            self.entries.retain(|_, entry| entry.transaction.is_some());
+            self.forget_all_but_open();
         }
     }
 }

@@ -14,7 +14,7 @@ use std::path::Path;
 use stream_types::recovery::RestorePoint;
 use stream_types::{LeaderEpoch, Offset};
 
-use super::Producers;
+use super::{Entry, Producers};
 use crate::append::Group;
 use crate::delete::remove_auxiliary;
 use crate::disk::Disk;
@@ -164,9 +164,17 @@ impl Log {
 impl Producers {
     /// Drops producers whose last batch is below `offset`, unless they have an open transaction.
     pub(crate) fn forget_before(&mut self, offset: Offset) {
-        self.entries.retain(|_, entry| {
-            entry.transaction.is_some() || entry.last_batch().is_none_or(|batch| batch.last_offset >= offset)
-        });
+        if offset <= Offset::ZERO {
+            return;
+        }
+
+        let is_restored = |entry: &Entry| {
+            entry.transaction.is_none() && entry.last_batch().is_some_and(|batch| batch.last_offset() < offset)
+        };
+        let ids: Vec<_> = self.entries.iter().filter(|(_, entry)| is_restored(entry)).map(|(id, _)| id).collect();
+        for id in ids {
+            self.entries.set(id, None);
+        }
     }
 }
 

@@ -25,6 +25,8 @@ use crate::error::LogError;
 
 const VERSION: i16 = 1;
 const CRC_END: usize = 6;
+const ENTRY_BYTES: usize = 46;
+const OLDER_BATCH_BYTES: usize = 40;
 const OLDER_BATCHES: [u8; 4] = *b"HZPB";
 const TRANSACTIONS: [u8; 4] = *b"HZTX";
 
@@ -40,44 +42,26 @@ pub(crate) struct Snapshot {
 impl Producers {
     /// The content of a snapshot file.
     pub(crate) fn to_snapshot(&self, unreplicated: &[Range<Offset>]) -> Vec<u8> {
-        let mut ids: Vec<_> = self.entries.keys().copied().collect();
-        ids.sort();
-        let entries = || ids.iter().filter_map(|id| self.entries.get(id).map(|entry| (*id, entry)));
-        let mut out = vec![0; CRC_END];
-        out[..2].copy_from_slice(&VERSION.to_be_bytes());
+        let older_count: usize = self.entries.iter().map(|(_, entry)| older_batches(&entry).len()).sum();
+        let mut out = Vec::with_capacity(self.entries.len() * ENTRY_BYTES + older_count * OLDER_BATCH_BYTES + 64);
+        out.extend_from_slice(&VERSION.to_be_bytes());
+        out.resize(CRC_END, 0);
+
         out.extend_from_slice(&(self.entries.len() as i32).to_be_bytes());
-        for (id, entry) in entries() {
-            let last = entry.last_batch();
-            let last_offset = last.map_or(-1, |batch| batch.last_offset.0);
-            let delta = last.map_or(0, |batch| (batch.last_offset.0 - batch.base_offset.0) as i32);
-            out.extend_from_slice(&id.0.to_be_bytes());
-            out.extend_from_slice(&entry.epoch.0.to_be_bytes());
-            out.extend_from_slice(&entry.last_sequence().0.to_be_bytes());
-            out.extend_from_slice(&last_offset.to_be_bytes());
-            out.extend_from_slice(&delta.to_be_bytes());
-            out.extend_from_slice(&entry.last_timestamp.0.to_be_bytes());
-            out.extend_from_slice(&entry.coordinator_epoch.to_be_bytes());
-            let first = entry.transaction.map_or(Offset::NONE, |transaction| transaction.first_offset);
-            out.extend_from_slice(&first.0.to_be_bytes());
+        for (id, entry) in self.entries.iter() {
+            write_entry(id, &entry, &mut out);
         }
-        let older: Vec<_> = entries()
-            .flat_map(|(id, entry)| {
-                let batches = entry.batches();
-                batches[..batches.len().saturating_sub(1)].iter().map(move |batch| (id, batch))
-            })
-            .collect();
-        if !older.is_empty() {
+
+        if older_count > 0 {
             out.extend_from_slice(&OLDER_BATCHES);
-            out.extend_from_slice(&(older.len() as i32).to_be_bytes());
-            for (id, batch) in older {
-                out.extend_from_slice(&id.0.to_be_bytes());
-                out.extend_from_slice(&batch.base_sequence.0.to_be_bytes());
-                out.extend_from_slice(&batch.last_sequence.0.to_be_bytes());
-                out.extend_from_slice(&batch.base_offset.0.to_be_bytes());
-                out.extend_from_slice(&batch.last_offset.0.to_be_bytes());
-                out.extend_from_slice(&batch.timestamp.to_be_bytes());
+            out.extend_from_slice(&(older_count as i32).to_be_bytes());
+            for (id, entry) in self.entries.iter() {
+                for batch in older_batches(&entry) {
+                    write_batch(id, batch, &mut out);
+                }
             }
         }
+
         self.write_transactions(unreplicated, &mut out);
         let crc = crc(&out);
         out[2..CRC_END].copy_from_slice(&crc.to_be_bytes());
@@ -101,9 +85,36 @@ impl Producers {
     }
 }
 
+fn older_batches(entry: &Entry) -> &[BatchRecord] {
+    entry.batches().split_last().map_or(&[], |(_, older)| older)
+}
+
+fn write_entry(id: ProducerId, entry: &Entry, out: &mut Vec<u8>) {
+    let last = entry.last_batch();
+    let first = entry.transaction.map_or(Offset::NONE, |transaction| transaction.first_offset);
+    out.extend_from_slice(&id.0.to_be_bytes());
+    out.extend_from_slice(&entry.epoch.0.to_be_bytes());
+    out.extend_from_slice(&entry.last_sequence().0.to_be_bytes());
+    out.extend_from_slice(&last.map_or(Offset::NONE, BatchRecord::last_offset).0.to_be_bytes());
+    out.extend_from_slice(&last.map_or(0, |batch| batch.last_offset_delta).to_be_bytes());
+    out.extend_from_slice(&entry.last_timestamp.0.to_be_bytes());
+    out.extend_from_slice(&entry.coordinator_epoch.to_be_bytes());
+    out.extend_from_slice(&first.0.to_be_bytes());
+}
+
+fn write_batch(id: ProducerId, batch: &BatchRecord, out: &mut Vec<u8>) {
+    out.extend_from_slice(&id.0.to_be_bytes());
+    out.extend_from_slice(&batch.base_sequence.0.to_be_bytes());
+    out.extend_from_slice(&batch.last_sequence().0.to_be_bytes());
+    out.extend_from_slice(&batch.base_offset.0.to_be_bytes());
+    out.extend_from_slice(&batch.last_offset().0.to_be_bytes());
+    out.extend_from_slice(&batch.timestamp.to_be_bytes());
+}
+
 impl Snapshot {
-    /// Reads the content of a snapshot file at `path`.
-    pub(crate) fn parse(bytes: &[u8], path: &Path) -> Result<Snapshot, LogError> {
+    /// Reads the content of a snapshot file at `path`. Producers that exceed `bytes_max` are evicted meanwhile: an
+    /// earlier release, or a broker with more memory, may have written it.
+    pub(crate) fn parse(bytes: &[u8], path: &Path, bytes_max: usize) -> Result<Snapshot, LogError> {
         let malformed = |reason: &str| LogError::Malformed { path: path.to_owned(), reason: reason.to_owned() };
         let mut fields = Fields(bytes);
         if fields.take().map(i16::from_be_bytes) != Some(VERSION) {
@@ -112,32 +123,32 @@ impl Snapshot {
         if fields.take().map(u32::from_be_bytes) != Some(crc(bytes)) {
             return Err(malformed("checksum does not match"));
         }
-        let mut producers = Producers::default();
-        let mut newest = Vec::new();
+
+        let mut snapshot = Snapshot { producers: Producers::new(bytes_max), ..Snapshot::default() };
         let count = fields.int().ok_or_else(|| malformed("no entry count"))?;
-        for _ in 0..count {
-            let (id, entry, last) = read_entry(&mut fields).ok_or_else(|| malformed("an entry is cut short"))?;
-            producers.restore(id, Some(entry));
-            newest.extend(last.map(|batch| (id, batch)));
-        }
+        let mut entries = fields.section(count, ENTRY_BYTES).ok_or_else(|| malformed("an entry is cut short"))?;
+        let mut older = Fields(&[]);
         if fields.0.first_chunk() == Some(&OLDER_BATCHES) {
             let _marker: Option<[u8; 4]> = fields.take();
             let count = fields.int().ok_or_else(|| malformed("no batch count"))?;
-            for _ in 0..count {
-                let (id, batch) = read_batch(&mut fields).ok_or_else(|| malformed("a batch is cut short"))?;
-                if let Some(entry) = producers.entries.get_mut(&id) {
-                    entry.push(batch);
-                }
-            }
+            older = fields.section(count, OLDER_BATCH_BYTES).ok_or_else(|| malformed("a batch is cut short"))?;
         }
-        for (id, batch) in newest {
-            if let Some(entry) = producers.entries.get_mut(&id) {
+
+        // Both sections are in the order of the ids, so each entry is complete before the next eviction.
+        let mut older = std::iter::from_fn(|| read_batch(&mut older)).peekable();
+        while let Some((id, mut entry, last)) = read_entry(&mut entries) {
+            while let Some((_, batch)) = older.next_if(|(owner, _)| *owner == id) {
                 entry.push(batch);
             }
+            if let Some(last) = last {
+                entry.push(last);
+            }
+            snapshot.producers.restore(id, Some(entry));
+            snapshot.producers.evict_above_limit();
         }
-        let has_transaction_state = fields.take() == Some(TRANSACTIONS);
-        let mut snapshot = Snapshot { producers, unreplicated: Vec::new(), has_transaction_state };
-        if has_transaction_state {
+
+        snapshot.has_transaction_state = fields.take() == Some(TRANSACTIONS);
+        if snapshot.has_transaction_state {
             snapshot.read_transactions(&mut fields).ok_or_else(|| malformed("a transaction is cut short"))?;
         }
         Ok(snapshot)
@@ -145,9 +156,12 @@ impl Snapshot {
 
     fn read_transactions(&mut self, fields: &mut Fields<'_>) -> Option<()> {
         for _ in 0..fields.int()? {
-            let transaction = self.producers.entries.get_mut(&ProducerId(fields.long()?))?.transaction.as_mut()?;
+            let id = ProducerId(fields.long()?);
+            let mut entry = self.producers.get(id)?;
+            let transaction = entry.transaction.as_mut()?;
             transaction.started = WallMillis(fields.long()?);
             transaction.is_abandoned = fields.take()? != [0];
+            self.producers.restore(id, Some(entry));
         }
         for _ in 0..fields.int()? {
             self.unreplicated.push(Offset(fields.long()?)..Offset(fields.long()?));
@@ -175,9 +189,8 @@ fn read_entry(fields: &mut Fields<'_>) -> Option<(ProducerId, Entry, Option<Batc
     };
     let batch = BatchRecord {
         base_sequence: back(last_sequence, offset_delta),
-        last_sequence,
+        last_offset_delta: offset_delta,
         base_offset: Offset(last_offset.0.saturating_sub(i64::from(offset_delta))),
-        last_offset,
         timestamp,
     };
     Some((id, entry, (last_sequence.0 >= 0).then_some(batch)))
@@ -185,14 +198,11 @@ fn read_entry(fields: &mut Fields<'_>) -> Option<(ProducerId, Entry, Option<Batc
 
 fn read_batch(fields: &mut Fields<'_>) -> Option<(ProducerId, BatchRecord)> {
     let id = ProducerId(fields.long()?);
-    let batch = BatchRecord {
-        base_sequence: Sequence(fields.int()?),
-        last_sequence: Sequence(fields.int()?),
-        base_offset: Offset(fields.long()?),
-        last_offset: Offset(fields.long()?),
-        timestamp: fields.long()?,
-    };
-    Some((id, batch))
+    let base_sequence = Sequence(fields.int()?);
+    let _last_sequence = fields.int()?;
+    let base_offset = Offset(fields.long()?);
+    let last_offset_delta = fields.long()?.wrapping_sub(base_offset.0) as i32;
+    Some((id, BatchRecord { base_sequence, last_offset_delta, base_offset, timestamp: fields.long()? }))
 }
 
 /// The sequence `delta` before `last`, which may lie before a wrap.
@@ -207,7 +217,15 @@ fn crc(bytes: &[u8]) -> u32 {
 
 struct Fields<'a>(&'a [u8]);
 
-impl Fields<'_> {
+impl<'a> Fields<'a> {
+    /// Takes `count` records of `record_bytes` each.
+    fn section(&mut self, count: i32, record_bytes: usize) -> Option<Fields<'a>> {
+        let bytes = usize::try_from(count).unwrap_or(0).checked_mul(record_bytes)?;
+        let (section, rest) = self.0.split_at_checked(bytes)?;
+        self.0 = rest;
+        Some(Fields(section))
+    }
+
     fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (field, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
@@ -235,13 +253,12 @@ mod tests {
                 let base = 100 + 3 * number;
                 entry.push(BatchRecord {
                     base_sequence: Sequence(i32::MAX - 5).plus(3 * number),
-                    last_sequence: Sequence(i32::MAX - 5).plus(3 * number + 2),
+                    last_offset_delta: 2,
                     base_offset: Offset(i64::from(base)),
-                    last_offset: Offset(i64::from(base) + 2),
                     timestamp: 77,
                 });
             }
-            producers.entries.insert(ProducerId(id), entry);
+            producers.restore(ProducerId(id), Some(entry));
         }
         let transaction = Some(Transaction { first_offset: Offset(9), started: WallMillis(55), is_abandoned: true });
         producers.restore(ProducerId(6), Some(Entry { coordinator_epoch: 3, transaction, ..Entry::default() }));
@@ -252,11 +269,12 @@ mod tests {
     fn a_snapshot_is_read_back_with_every_batch() {
         let producers = sample();
         let unreplicated = [Offset(3)..Offset(5), Offset(4)..Offset(8)];
-        let read = Snapshot::parse(&producers.to_snapshot(&unreplicated), Path::new("x")).expect("valid");
-        assert_eq!((read.producers.entries, read.producers.open), (producers.entries, producers.open));
+        let read = Snapshot::parse(&producers.to_snapshot(&unreplicated), Path::new("x"), usize::MAX).expect("valid");
+        assert_eq!(Vec::from_iter(read.producers.entries.iter()), Vec::from_iter(producers.entries.iter()));
+        assert_eq!(read.producers.open, producers.open);
         assert_eq!(read.unreplicated, unreplicated);
-        let empty = Snapshot::parse(&Producers::default().to_snapshot(&[]), Path::new("x")).expect("valid");
-        assert!(empty.producers.entries.is_empty() && empty.has_transaction_state);
+        let empty = Snapshot::parse(&Producers::default().to_snapshot(&[]), Path::new("x"), usize::MAX).expect("valid");
+        assert!(empty.producers.entries.len() == 0 && empty.has_transaction_state);
     }
 
     #[test]
@@ -265,8 +283,8 @@ mod tests {
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 4;
-            assert!(Snapshot::parse(&damaged, Path::new("x")).is_err(), "byte {at}");
-            assert!(Snapshot::parse(&bytes[..at], Path::new("x")).is_err(), "cut at {at}");
+            assert!(Snapshot::parse(&damaged, Path::new("x"), usize::MAX).is_err(), "byte {at}");
+            assert!(Snapshot::parse(&bytes[..at], Path::new("x"), usize::MAX).is_err(), "cut at {at}");
         }
     }
 }

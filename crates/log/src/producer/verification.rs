@@ -50,8 +50,8 @@ impl LogReader {
 impl Producers {
     /// Voids the guards that were taken before the marker at `offset`.
     pub(crate) fn void_guards(&mut self, producer_id: ProducerId, offset: Offset) {
-        if let Some(entry) = self.entries.get_mut(&producer_id) {
-            entry.last_marker = offset;
+        if self.entries.contains(producer_id) {
+            self.entries.update(producer_id, |entry| entry.last_marker = offset);
         }
     }
 

@@ -13,7 +13,7 @@ use crate::epoch::{EpochStart, Epochs};
 use crate::error::{Context, DiskError, LogError, ReadError};
 use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
-use crate::producer::{Producers, Snapshot};
+use crate::producer::{LOG_BYTES_MAX_DEFAULT, Producers, Snapshot};
 use crate::reader::{LogReader, Mark, Place};
 use crate::segment::Segment;
 use crate::staged_files::StagedFiles;
@@ -58,7 +58,7 @@ impl LogState {
             earliest = start_offset;
         }
         epochs.truncate_start(log_start);
-        if !self.producers.is_empty() && Snapshot::parse(&self.producers, dir).is_err() {
+        if !self.producers.is_empty() && Snapshot::parse(&self.producers, dir, LOG_BYTES_MAX_DEFAULT).is_err() {
             return Err(malformed("its producer snapshot is damaged"));
         }
         Ok(epochs)

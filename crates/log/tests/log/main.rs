@@ -17,6 +17,7 @@ mod old_lies;
 mod open_files;
 #[path = "../../../../tests/lib/own_process.rs"]
 mod own_process;
+mod producer_budget;
 mod repair;
 mod restore_point;
 mod segment_checkpoint;

@@ -30,7 +30,7 @@ pub struct Case {
 impl Case {
     pub fn new(settings: Settings, is_traced: bool) -> Case {
         Case {
-            twin: Twin::default(),
+            twin: Twin { evicts_producers: settings.evicts_producers, ..Twin::default() },
             replica: Replica::new(settings),
             diverged_at: None,
             pending_damage: Vec::new(),
@@ -117,6 +117,7 @@ impl Case {
                     Ok(appended) => assert!(!appended.is_duplicate, "a new batch is taken for a retry: {header:?}"),
                     Err(AppendError::SequencesUnknown { .. }) if is_unknown && header.has_producer_id() => {}
                     Err(AppendError::LostTail { .. }) => {}
+                    Err(AppendError::TooManyProducers) if replica.checkpoint.producer_bytes_max.is_some() => {}
                     Err(error) => return Err(error.into()),
                 }
                 Ok(())

@@ -149,6 +149,7 @@ impl Comparison<'_> {
         let (twin, log) = (self.twin, self.log);
         let unknown_end = log.unknown().sequences.map_or(Offset::ZERO, |range| range.end);
         let known_from = twin.log_start.max(twin.restored_at).max(twin.accepted_end).max(unknown_end);
+        let known_from = known_from.max(twin.evicted_below[id as usize]);
 
         let epoch = twin.producer_epoch(id);
         if twin.headers_of(id).last().is_some_and(|last| last.base_offset >= known_from) && !self.was_compacted {

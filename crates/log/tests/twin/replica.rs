@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use stream_codec::batch::RecordView;
 use stream_log::disk::Disk;
@@ -9,15 +10,17 @@ use stream_log::disk::memory::{Loss, MemoryDisk};
 use stream_log::disk::watched::WatchedDisk;
 use stream_log::{
     AppendError, CompactionError, DedupConfig, DirHealth, DiskError, EventId, Extent, FillError, IdHasher, IdSource,
-    LocalRetention, Log, LogConfig, LogCopy, LogError, LogReader, LogState, ReadError, Recovery, RemoteRange,
-    SetAsideReason,
+    LocalRetention, Log, LogConfig, LogCopy, LogError, LogReader, LogState, MemoryBudget, ProducerLimits, ReadError,
+    Recovery, RemoteRange, SetAsideReason,
 };
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
-use crate::steps::Settings;
+use crate::steps::{PRODUCERS_KEPT, Settings};
 use crate::support::{self, TOPIC_ID, now};
 
 pub const NOW: WallMillis = WallMillis(1000);
+/// The most that one producer's entry takes.
+const PRODUCER_BYTES: usize = 288;
 
 /// Why an operation has failed, as far as the broker cares.
 #[derive(Debug)]
@@ -71,7 +74,12 @@ impl Replica {
             dir,
             log: None,
             config,
-            checkpoint: Recovery { extent: Some(Extent::NEW), may_resume: true, ..Recovery::default() },
+            checkpoint: Recovery {
+                extent: Some(Extent::NEW),
+                may_resume: true,
+                producer_bytes_max: settings.evicts_producers.then_some(PRODUCERS_KEPT * PRODUCER_BYTES),
+                ..Recovery::default()
+            },
             tier: Vec::new(),
             compactions: 0,
             are_epochs_in_extent: false,
@@ -107,6 +115,10 @@ impl Replica {
     }
 
     fn activate(&mut self, mut log: Log) {
+        if let Some(log_bytes_max) = self.checkpoint.producer_bytes_max {
+            let limits = ProducerLimits { bytes_max: 4 * log_bytes_max, idle_min: Duration::MAX };
+            log.share_memory(MemoryBudget::with_producer_limits(usize::MAX, limits));
+        }
         if self.deduplicates {
             let hasher = IdHasher::new(ValueId, [7; 16]);
             log.set_dedup(now(NOW.0), Some(DedupConfig { hasher, id_settings: "value".to_owned(), window_ms: 60_000 }));

@@ -10,6 +10,8 @@ const STEPS: usize = 40;
 pub const TRANSACTIONAL_PRODUCERS: i64 = 3;
 pub const PRODUCERS: i64 = TRANSACTIONAL_PRODUCERS + 2;
 
+pub const PRODUCERS_KEPT: usize = 3;
+
 /// What stays the same during a case.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
@@ -19,6 +21,8 @@ pub struct Settings {
     /// A tiered log is never compacted.
     pub is_tiered: bool,
     pub deduplicates: bool,
+    /// The log has memory for only [`PRODUCERS_KEPT`].
+    pub evicts_producers: bool,
 }
 
 /// Chooses one of a list, whatever its length is when the step runs (percent).
@@ -137,6 +141,7 @@ pub fn draw(seed: u64, is_plain: bool) -> (Settings, Vec<Step>) {
         segment_bytes: pick(random, &[400, 1 << 20]),
         is_tiered: random.below(4) == 0,
         deduplicates: random.below(4) == 0,
+        evicts_producers: seed % 4 == 3,
     };
 
     // Features mask each other, so a case has about half of the kinds.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, Marker};
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
-use crate::steps::TRANSACTIONAL_PRODUCERS;
+use crate::steps::{PRODUCERS, PRODUCERS_KEPT, TRANSACTIONAL_PRODUCERS};
 use crate::support::transactional::marker;
 
 /// A record's key is its offset modulo this, and its value is its offset.
@@ -28,6 +28,9 @@ pub struct Twin {
     /// The end of the last loss that was accepted.
     pub accepted_end: Offset,
     pub has_had_gaps: bool,
+    pub evicts_producers: bool,
+    /// For each producer, the log may have evicted what it wrote below this offset.
+    pub evicted_below: [Offset; PRODUCERS as usize],
 }
 
 impl Twin {
@@ -65,13 +68,39 @@ impl Twin {
         self.end = header.next_offset();
         self.written.push(batch.clone());
         self.stored.push(batch.clone());
+        self.allow_evictions();
         batch
+    }
+
+    /// A producer without an open transaction may be evicted once the others that come before it fill the memory.
+    fn allow_evictions(&mut self) {
+        if !self.evicts_producers {
+            return;
+        }
+
+        for id in (0..PRODUCERS).filter(|id| !self.has_open_transaction(*id)).collect::<Vec<_>>() {
+            // A snapshot does not have the offsets of markers.
+            let last_batch = self.batches_of(id).last().map(|last| last.base_offset);
+            let comes_before = |other: &i64| {
+                self.has_open_transaction(*other)
+                    || self.headers_of(*other).last().map(|it| it.base_offset) > last_batch
+            };
+            if (0..PRODUCERS).filter(|other| *other != id).filter(comes_before).count() >= PRODUCERS_KEPT {
+                self.evicted_below[id as usize] = self.end;
+            }
+        }
+    }
+
+    fn has_open_transaction(&self, id: i64) -> bool {
+        self.headers_of(id).last().is_some_and(|last| has_records(&last) && last.attributes.is_transactional())
     }
 
     pub fn truncate(&mut self, end: Offset) {
         self.written.retain(|batch| batch.header().base_offset < end);
         self.stored.retain(|batch| batch.header().base_offset < end);
         self.end = end;
+        self.evicted_below = self.evicted_below.map(|below| below.min(end));
+        self.allow_evictions();
     }
 
     /// Replaces the batches in `offsets`.

@@ -5,7 +5,7 @@
 //! - Who may ask is decided before, except for what depends on the token itself.
 
 use serde::{Deserialize, Serialize};
-use stream_types::limits::TOKEN_RENEWERS_MAX;
+use stream_types::limits::{DELEGATION_TOKENS_MAX, TOKEN_RENEWERS_MAX};
 use stream_types::{ErrorCode, Now, Uuid};
 
 use super::{ApiError, Controller, Decision, RandomSource};
@@ -75,6 +75,13 @@ impl Controller {
             expiration_timestamp: now.saturating_add(self.millis("delegation.token.expiry.time.ms")).min(max_timestamp),
             token_id: self.new_token_id(random).into(),
         };
+
+        // Every node keeps all tokens in memory, and any user may create them.
+        let stored: usize = self.image.security().tokens.values().map(weight).sum();
+        if stored + weight(&record) > DELEGATION_TOKENS_MAX {
+            let message = format!("the cluster has its maximum of {DELEGATION_TOKENS_MAX} delegation tokens");
+            return Decision::nothing(Err(ApiError::new(ErrorCode::PolicyViolation, message)));
+        }
         Decision { records: vec![record.clone().into()], reply: Ok(record) }
     }
 
@@ -153,6 +160,12 @@ fn changed(record: Result<DelegationTokenRecord, ApiError>, expires: i64) -> Dec
     }
 }
 
+/// What a token counts towards [`DELEGATION_TOKENS_MAX`].
+fn weight(token: &DelegationTokenRecord) -> usize {
+    let names = [&token.owner, &token.requester].into_iter().chain(&token.renewers);
+    1 + names.map(|name| size_of_val(name) + name.len()).sum::<usize>() / 1024
+}
+
 fn is_over(record: &DelegationTokenRecord, now: i64) -> bool {
     record.max_timestamp < now || record.expiration_timestamp < now
 }
@@ -179,6 +192,22 @@ mod tests {
     const DAY: i64 = 86_400_000;
 
     struct Tokens(MetadataImage);
+
+    #[test]
+    fn tokens_with_long_names_reach_the_limit_sooner() {
+        let mut tokens = Tokens(MetadataImage::empty(""));
+        let renewers = vec![format!("User:{}", "x".repeat(1024 * 1024)); 8];
+        let command =
+            CreateDelegationToken { owner: "User:a".into(), requester: "User:a".into(), renewers, lifetime_max_ms: 0 };
+
+        let mut errors = Vec::new();
+        for number in 1..=3 {
+            let mut random = |bytes: &mut [u8]| bytes.fill(number);
+            let decision = tokens.controller().create_delegation_token(at(0), &mut random, &command);
+            errors.push(tokens.keep(decision).err().map(|error| error.code));
+        }
+        assert_eq!(errors, [None, None, Some(ErrorCode::PolicyViolation)]);
+    }
 
     impl Tokens {
         fn controller(&self) -> Controller {

@@ -102,6 +102,15 @@ impl Registry {
         self.subjects.values().map(live).sum()
     }
 
+    /// About how much memory it takes, with the schemas that are only soft-deleted.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        const VERSION_BYTES: usize = 1024;
+        let versions: usize = self.subjects.values().map(|versions| versions.len()).sum();
+        let schemas = self.contexts.values().flat_map(|context| context.schemas());
+        versions * VERSION_BYTES + schemas.map(|(_, stored)| stored.text.len()).sum::<usize>()
+    }
+
     /// Decides a change.
     ///
     /// # Errors

@@ -43,6 +43,9 @@ enum Part {
     Name(String),
 }
 
+/// Clients whose ids agree in so many bytes share a quota. Thousands of ids are remembered, and one can have 32 KB.
+const CLIENT_ID_BYTES_MAX: usize = 512;
+
 /// Those who use up one quota together.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct SharedBy {
@@ -135,8 +138,9 @@ impl QuotaTable {
         for entity in order {
             if let Some(limit) = limits.get(&entity) {
                 let named = |part: &Part, name: &str| (*part != Part::Any).then(|| name.to_owned());
+                let client_id = &client.client_id[..client.client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)];
                 let shared_by =
-                    SharedBy { user: named(&entity.0, client.user), client_id: named(&entity.1, client.client_id) };
+                    SharedBy { user: named(&entity.0, client.user), client_id: named(&entity.1, client_id) };
                 return Some(Found { limit: *limit, shared_by });
             }
         }

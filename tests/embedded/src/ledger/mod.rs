@@ -8,7 +8,7 @@
 //! 4. When the faults end, each client resumes by itself, within a bound. No client gets an error that is fatal to real clients.
 //! 5. `cluster status` names losses and stalls, and is healthy otherwise. What it calls backed up, a restore returns.
 //! 6. Each replica's producers, aborted transactions and leader epochs agree with the batches that consumers were
-//!    served.
+//!    served. Only in a flooded topic may it have forgotten the oldest producers.
 //!
 //! That is one round, and an audit ends it. Each of the plan's `procedures`, such as a restore, is followed by another.
 //!

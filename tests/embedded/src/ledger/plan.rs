@@ -106,6 +106,8 @@ pub struct Plan {
     pub(super) settings: Settings,
     /// Of a second idempotent producer for each partition, and of those whose transactions overlap.
     pub retry_limit: Option<RetryLimit>,
+    /// Short-lived producers flood another topic.
+    pub(super) has_flood: bool,
     /// It has only the faults in [`Fault::PLAIN`], and no procedure that replaces a volume.
     pub(super) is_plain: bool,
 }
@@ -134,6 +136,7 @@ impl Plan {
             complications: Vec::new(),
             settings: Settings::draw(&mut random),
             retry_limit: None,
+            has_flood: false,
             is_plain,
         };
         plan.draw_features(&mut random);
@@ -156,6 +159,7 @@ impl Plan {
                 Some(if gives_up_by_count { RetryLimit::ThreeRetries } else { RetryLimit::DeliveryTimeout });
         }
         plan.complications.extend(Some(Complication::LostUploads).filter(|it| it.applies(&plan)));
+        plan.has_flood = random.chance(400) && plan.procedures().next().is_none();
         plan
     }
 

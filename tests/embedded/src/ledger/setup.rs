@@ -8,7 +8,7 @@ use stream_client::{ConfigResource, NewSchema, OffsetSpec, Registry, ResourceTyp
 use stream_mirror::api::Change;
 use stream_sim::random::{Random, Stream};
 
-use super::clients::{DEAD_LETTERS, SESSION_TIMEOUT_MS, TOTALS, WORKERS};
+use super::clients::{DEAD_LETTERS, FLOOD_SETTINGS, FLOODED, SESSION_TIMEOUT_MS, TOTALS, WORKERS};
 use super::faults::{ANALYTICS, HEADROOM_BYTES, RESERVE_BYTES};
 use super::model::Model;
 use super::operator::{Action, RING, RING_BATCHES, RING_VALUE};
@@ -48,6 +48,9 @@ impl Run {
         cluster.create_topic(TOTALS, &[plan.brokers], config).await;
         if plan.meets(Fault::FullDisks) || plan.meets(Fault::Headroom) {
             cluster.create_topic(ANALYTICS, &[plan.brokers], config).await;
+        }
+        if plan.has_flood {
+            cluster.create_topic(FLOODED, &[plan.brokers], config).await;
         }
         if plan.actions.contains(&Action::FillRing) {
             let bytes = RING_BATCHES as usize * record(None, Some(RING_VALUE)).len();
@@ -187,6 +190,7 @@ fn drawn_settings(plan: &Plan) -> String {
             settings.fetches_from_followers,
             "broker.rack=rack-{id} replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
         ),
+        (plan.has_flood, FLOOD_SETTINGS),
         // A pass over the logs each second.
         (Fault::SILENT.iter().any(|fault| plan.meets(*fault)), "hanzo.scrub.bytes.per.second=4294967296"),
     ];

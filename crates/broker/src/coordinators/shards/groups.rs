@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stream_codec::Str;
 use stream_config::ServerConfig;
 use stream_coordinator::{GroupCommand, GroupConfig, GroupReply, Groups, Heartbeat, TopicsDeleted, TxnMarker};
+use stream_log::{MemoryBudget, Usage};
 use stream_metadata::{MetadataImage, TopicChanges};
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};
 
@@ -27,6 +28,8 @@ impl Kind for GroupKind {
 
     const TOPIC: &str = OFFSETS_TOPIC;
     const NAME: &str = "group";
+    const USAGE: Usage = Usage::Groups;
+    const MEMORY_DIVISOR: usize = 2;
 
     fn weight(command: &GroupCommand) -> usize {
         command.weight()
@@ -37,12 +40,13 @@ impl GroupCoordinator {
     /// Starts at most `owner_count` owners; they have nothing to do until [`GroupCoordinator::follow`].
     pub(crate) fn start(
         clock: Clock,
+        budget: &Arc<MemoryBudget>,
         config: &ServerConfig,
         metadata: &Arc<GroupMetadata>,
         owner_count: usize,
     ) -> GroupCoordinator {
         let (config, metadata) = (Arc::new(group_config(config)), Arc::clone(metadata));
-        Coordinator::with_owners(clock, owner_count, move || {
+        Coordinator::with_owners(clock, budget, owner_count, move || {
             Groups::new(Arc::clone(&config), clock::random_u64()).with_metadata(Arc::clone(&metadata) as _)
         })
     }

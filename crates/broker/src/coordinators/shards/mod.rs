@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 
 use parking_lot::Mutex;
 use stream_coordinator::{CoordinatorEvent, GroupReply, Leadership, Machine, Shards, partition_for_group};
+use stream_log::{MemoryBudget, Usage};
 use stream_metadata::{MetadataImage, TopicChanges};
 use stream_types::{ErrorCode, Monotonic, NodeId, PartitionIndex};
 use tokio::sync::oneshot;
@@ -70,6 +71,10 @@ pub(crate) trait Kind: Debug + Sized + 'static {
     const TOPIC: &str;
     /// What it coordinates, for log lines.
     const NAME: &str;
+    /// What its memory is charged as.
+    const USAGE: Usage;
+    /// It takes no new id above `hanzo.memory.bytes` divided by this.
+    const MEMORY_DIVISOR: usize;
 
     /// About how many things the command looks at.
     fn weight(command: &Self::Command) -> usize;
@@ -103,6 +108,7 @@ impl<Reply> PendingReply<Reply> {
 impl<K: Kind> Coordinator<K> {
     fn with_owners(
         clock: Clock,
+        budget: &Arc<MemoryBudget>,
         count: usize,
         new_machine: impl FnMut() -> K::Machine + Clone + Send + 'static,
     ) -> Self {
@@ -110,11 +116,17 @@ impl<K: Kind> Coordinator<K> {
             let mailbox = Arc::new(Mailbox::new());
             tasks::spawn_draining(
                 "coordinator",
-                Owner::new(clock, Shards::new(new_machine.clone()), Arc::clone(&mailbox)).run(),
+                Owner::new(clock, Shards::new(new_machine.clone()), Arc::clone(&mailbox), budget.charge(K::USAGE))
+                    .run(),
             );
             mailbox
         });
         Coordinator { owners: owners.collect(), partition_count: AtomicI32::new(0), led: Mutex::new(BTreeMap::new()) }
+    }
+
+    /// What its shards on this broker take, and their limit.
+    pub(crate) fn memory_use(&self, budget: &MemoryBudget) -> stream_coordinator::MemoryUse {
+        owner::memory_use::<K>(budget)
     }
 
     /// The partition that keeps a group or a transactional id, once the topic exists.

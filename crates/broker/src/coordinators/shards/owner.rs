@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use stream_coordinator::{
-    Append, CoordinatorEvent, Effects, Leadership, Load, LoadId, LogState, Notice, OpenLog, Shards,
+    Append, CoordinatorEvent, Effects, Leadership, Load, LoadId, LogState, MemoryUse, Notice, OpenLog, Shards,
 };
-use stream_log::{CheckedBatch, ReadBound, ReadError};
+use stream_log::{Charge, CheckedBatch, MemoryBudget, ReadBound, ReadError};
 use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, limits};
 use tokio::sync::oneshot;
 
@@ -109,11 +109,18 @@ pub(super) struct Owner<K: Kind> {
     partitions: BTreeMap<i32, Arc<Partition>>,
     /// Woken when the log of a loading shard opens, changes its role or commits records.
     log_changed: Arc<FetchWaiter>,
+    /// The memory of its shards.
+    memory: Charge,
+}
+
+/// What all owners of a coordinator take, and their limit.
+pub(super) fn memory_use<K: Kind>(budget: &MemoryBudget) -> MemoryUse {
+    MemoryUse { bytes: budget.charged(K::USAGE), bytes_max: budget.bytes_max() / K::MEMORY_DIVISOR }
 }
 
 impl<K: Kind> Owner<K> {
     /// An owner without shards.
-    pub(super) fn new(clock: Clock, shards: Shards<K::Machine>, mailbox: Arc<Mailbox<K>>) -> Owner<K> {
+    pub(super) fn new(clock: Clock, shards: Shards<K::Machine>, mailbox: Arc<Mailbox<K>>, memory: Charge) -> Owner<K> {
         Owner {
             clock,
             mailbox,
@@ -122,6 +129,7 @@ impl<K: Kind> Owner<K> {
             listener: None,
             partitions: BTreeMap::new(),
             log_changed: Arc::default(),
+            memory,
         }
     }
 
@@ -141,9 +149,11 @@ impl<K: Kind> Owner<K> {
             let mut turn = || {
                 let now = self.clock.now();
                 self.limit_batches();
+                self.limit_memory(now);
                 events.drain(..).for_each(|event| self.handle(now, event));
                 self.shards.tick(now);
                 self.carry_out(now);
+                self.limit_memory(now);
             };
             if weight > limits::QUICK_COMMANDS_MAX {
                 // Whatever else is to run on this thread goes on elsewhere meanwhile.
@@ -198,6 +208,17 @@ impl<K: Kind> Owner<K> {
     fn limit_batches(&mut self) {
         for (shard, partition) in &self.partitions {
             self.shards.limit_batches(*shard, partition.segment_bytes_max());
+        }
+    }
+
+    /// Charges what these shards take, and tells them what the other owners take.
+    fn limit_memory(&mut self, now: Now) {
+        self.memory.resize(self.shards.memory_bytes(now));
+        self.shards.limit_memory(memory_use::<K>(self.memory.budget()));
+
+        let rejections = self.shards.take_rejections();
+        if rejections > 0 {
+            self.memory.count_rejections(rejections);
         }
     }
 

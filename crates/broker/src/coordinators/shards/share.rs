@@ -7,6 +7,7 @@ use stream_codec::Str;
 use stream_coordinator::share::{ShareChange, ShareCommand, ShareReply};
 use stream_coordinator::share_state::{ShareStates, StateCommand, StateReply};
 use stream_coordinator::{AssignedTopic, GroupCommand, GroupReply, Rejection};
+use stream_log::{MemoryBudget, Usage};
 use stream_rpc::Backoff;
 use stream_types::ErrorCode;
 use stream_types::share::{ShareKey, StateOperation, StateResult};
@@ -34,6 +35,8 @@ impl Kind for ShareKind {
 
     const TOPIC: &str = SHARE_STATE_TOPIC;
     const NAME: &str = "share state";
+    const USAGE: Usage = Usage::ShareState;
+    const MEMORY_DIVISOR: usize = 8;
 
     fn weight(command: &StateCommand) -> usize {
         match command {
@@ -46,9 +49,14 @@ impl Kind for ShareKind {
 
 impl ShareCoordinator {
     /// Starts one owner, so that the writes of one request reach the log together.
-    pub(crate) fn start(clock: Clock, updates_per_snapshot: u32, metadata: Arc<GroupMetadata>) -> ShareCoordinator {
+    pub(crate) fn start(
+        clock: Clock,
+        budget: &Arc<MemoryBudget>,
+        updates_per_snapshot: u32,
+        metadata: Arc<GroupMetadata>,
+    ) -> ShareCoordinator {
         let new_machine = move || ShareStates::new(updates_per_snapshot).with_metadata(metadata.clone());
-        Coordinator::with_owners(clock, 1, new_machine)
+        Coordinator::with_owners(clock, budget, 1, new_machine)
     }
 
     /// Submits all operations at the call. The future has their committed results, in their order: COORDINATOR_NOT_AVAILABLE for those

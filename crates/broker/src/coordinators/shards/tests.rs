@@ -79,8 +79,9 @@ impl Running {
         partition.worker.send(event).unwrap();
         opened.await.unwrap().unwrap();
 
-        let mut groups =
-            GroupCoordinator::with_owners(clock, 1, || stream_coordinator::Groups::new(Arc::new(config()), 1));
+        let mut groups = GroupCoordinator::with_owners(clock, &MemoryBudget::new(usize::MAX), 1, || {
+            stream_coordinator::Groups::new(Arc::new(config()), 1)
+        });
         let leadership = Leadership { topic_id: Uuid::ZERO, epoch: LeaderEpoch(0), is_sole_replica: true };
         groups.owners[0].post(Event::Elected { shard: 0, leadership, partition: Arc::clone(&partition) });
         groups.partition_count = 1.into();
@@ -293,7 +294,9 @@ async fn offsets_of_deleted_topics_are_forgotten_durably() {
 fn an_inspection_ends_when_the_runtime_has_cancelled_the_owner() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let new_machine = || stream_coordinator::Groups::new(Arc::new(config()), 1);
-    let groups = runtime.block_on(async { GroupCoordinator::with_owners(Clock::start(), 1, new_machine) });
+    let groups = runtime.block_on(async {
+        GroupCoordinator::with_owners(Clock::start(), &MemoryBudget::new(usize::MAX), 1, new_machine)
+    });
     let (sender, inspected) = std::sync::mpsc::channel();
     std::thread::spawn(move || sender.send(groups.inspect(|_| ())));
     drop(runtime);

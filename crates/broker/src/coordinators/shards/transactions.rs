@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stream_config::ServerConfig;
 use stream_coordinator::transaction::{Transactions, TxnCommand, TxnReply, WriteMarkers};
+use stream_log::{MemoryBudget, Usage};
 use stream_types::ErrorCode;
 
 use super::{Coordinator, Kind, ReplyTo, TRANSACTIONS_TOPIC};
@@ -24,6 +25,8 @@ impl Kind for TransactionKind {
 
     const TOPIC: &str = TRANSACTIONS_TOPIC;
     const NAME: &str = "transaction";
+    const USAGE: Usage = Usage::Transactions;
+    const MEMORY_DIVISOR: usize = 4;
 
     fn weight(command: &TxnCommand) -> usize {
         command.weight()
@@ -32,9 +35,14 @@ impl Kind for TransactionKind {
 
 impl TransactionCoordinator {
     /// Starts at most `owner_count` owners; they have nothing to do until [`Coordinator::follow_leadership`].
-    pub(crate) fn start(clock: Clock, config: &ServerConfig, owner_count: usize) -> TransactionCoordinator {
+    pub(crate) fn start(
+        clock: Clock,
+        budget: &Arc<MemoryBudget>,
+        config: &ServerConfig,
+        owner_count: usize,
+    ) -> TransactionCoordinator {
         let config = Arc::new(config.transactions.coordinator.clone());
-        Coordinator::with_owners(clock, owner_count, move || Transactions::new(Arc::clone(&config)))
+        Coordinator::with_owners(clock, budget, owner_count, move || Transactions::new(Arc::clone(&config)))
     }
 
     /// As [`Coordinator::submit`], with a rejection as an error. The command is submitted at the call.

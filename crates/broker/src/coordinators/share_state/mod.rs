@@ -15,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use stream_coordinator::partition_for_group;
+use stream_log::MemoryBudget;
 use stream_types::share::{ShareKey, StateOperation, StateResult, StateWrite, StoredState};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use tokio::sync::Semaphore;
@@ -46,11 +47,12 @@ impl ShareState {
     /// Starts the coordinator, and serves the group coordinator's requests from now on.
     pub(crate) fn start(
         context: Arc<Context>,
+        budget: &Arc<MemoryBudget>,
         groups: Arc<GroupCoordinator>,
         metadata: Arc<GroupMetadata>,
     ) -> Arc<ShareState> {
         let updates_per_snapshot = context.config.share_state.updates_per_snapshot;
-        let coordinator = ShareCoordinator::start(context.clock, updates_per_snapshot, metadata);
+        let coordinator = ShareCoordinator::start(context.clock, budget, updates_per_snapshot, metadata);
         let state = Arc::new(ShareState {
             context,
             coordinator,

@@ -36,7 +36,7 @@ impl Incidents {
         let partition = format!("{TRANSACTIONS_TOPIC}-{index}");
         let message = format!(
             "{partition} has reached its limit of transactional ids, and new ones get POLICY_VIOLATION; have applications reuse \
-             their ids, or lower transactional.id.expiration.ms"
+             their ids, lower transactional.id.expiration.ms, or raise hanzo.memory.bytes if the status notes that they fill it"
         );
         self.add(now, Finding::new(ProblemKind::TransactionalIdLimit, partition, message), LIMIT_SHOWN_FOR);
     }

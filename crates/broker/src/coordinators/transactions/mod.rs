@@ -11,6 +11,7 @@ mod verify;
 
 use std::sync::Arc;
 
+use stream_log::MemoryBudget;
 use stream_types::TopicPartition;
 
 use crate::context::Context;
@@ -33,8 +34,13 @@ pub(crate) struct Transactions {
 
 impl Transactions {
     /// Starts the coordinator's owners, and sends their markers from now on.
-    pub(crate) fn start(context: Arc<Context>, groups: Arc<GroupCoordinator>, owner_count: usize) -> Arc<Transactions> {
-        let coordinator = TransactionCoordinator::start(context.clock, &context.config, owner_count);
+    pub(crate) fn start(
+        context: Arc<Context>,
+        budget: &Arc<MemoryBudget>,
+        groups: Arc<GroupCoordinator>,
+        owner_count: usize,
+    ) -> Arc<Transactions> {
+        let coordinator = TransactionCoordinator::start(context.clock, budget, &context.config, owner_count);
         let transactions = Arc::new(Transactions { context, coordinator, groups, incidents: Incidents::default() });
         send_markers::start(&transactions);
         transactions

@@ -43,6 +43,7 @@ impl Schemas {
         if !self.wait_for(topic, end, REPLAY_WAIT_MAX).await {
             return Err(timed_out("_schemas is not fully replicated yet"));
         }
+        let is_registration = matches!(request, Request::Register { .. });
         let registry = self.registry();
         let decided = spawn_blocking(isolated_fn(move || registry.decide(&request))).await;
         let decision = decided.unwrap_or_else(|_| Err(check_failed()))?;
@@ -56,6 +57,10 @@ impl Schemas {
                 "the registry is read-only while _schemas is a mirror or is demoted",
             ));
         }
+        if is_registration {
+            self.check_memory()?;
+        }
+
         let mut builder = BatchBuilder::new();
         for record in &decision.records {
             builder.push(self.context.clock.wall().0, Some(&record.key), record.value.as_deref(), &[]);
@@ -76,5 +81,19 @@ impl Schemas {
         };
         self.wait_for(topic, end, REPLAY_WAIT_MAX).await;
         Ok(Some(Served { response: decision.answer, is_changed: true, topic, end }))
+    }
+
+    /// Every broker keeps all schemas in memory, so they may take only an eighth of the budget.
+    fn check_memory(&self) -> Result<(), RegistryError> {
+        let bytes_max = self.context.config.memory_bytes / 8;
+        if (self.registry().memory_bytes() as u64) < bytes_max {
+            return Ok(());
+        }
+
+        let message = format!(
+            "the registry has its maximum of {} of schemas: delete unused ones permanently, or raise hanzo.memory.bytes",
+            stream_admin::figure::size(bytes_max)
+        );
+        Err(RegistryError::new(42205, message))
     }
 }

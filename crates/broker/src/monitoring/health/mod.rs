@@ -19,6 +19,7 @@ mod isolation;
 pub(crate) mod joining;
 mod journal;
 pub mod known_nodes;
+mod memory;
 pub(crate) mod min_isr;
 mod mirror;
 pub(crate) mod open_transactions;
@@ -63,6 +64,7 @@ const SOURCES: &[Source] = &[
     clock::findings,
     retention::findings,
     retention_groups::findings,
+    memory::findings,
     dedup::findings,
     store::findings,
     backup::findings,

@@ -7,6 +7,7 @@
 mod backpressure;
 mod requests;
 mod responses;
+mod small_frames;
 mod timeouts;
 
 use std::net::SocketAddr;
@@ -32,6 +33,7 @@ use super::throttle::ChannelThrottle;
 use super::tls;
 use super::transport::{Layer, Transport};
 use crate::telemetry::clients::{Presence, Visit};
+use small_frames::SmallSlot;
 
 /// Above this many unsent bytes, no further response is taken from the queue.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
@@ -52,6 +54,7 @@ enum Event {
     Begun,
     Check,
     LargeFrameSlot(OwnedSemaphorePermit),
+    SmallFrameSlot(OwnedSemaphorePermit),
     MemoryFreed,
     FrameReady,
     Unmuted,
@@ -74,6 +77,9 @@ struct Connection<S> {
     /// The memory that `input`, `queue` and `output` hold.
     memory: MemoryAccount,
     large_slot: Option<OwnedSemaphorePermit>,
+    small_slot: SmallSlot,
+    /// The frame that is arriving was limited as a small one at the last check too.
+    is_small_frame_late: bool,
     bytes_since_check: usize,
     /// Reading was paused at some time since the last check, so a lack of progress may not be the client's fault.
     was_paused: bool,
@@ -131,6 +137,8 @@ pub(crate) async fn serve<S: Service>(stream: TcpStream, peer: SocketAddr, mut s
         service,
         memory,
         large_slot: None,
+        small_slot: SmallSlot::None,
+        is_small_frame_late: false,
         bytes_since_check: 0,
         was_paused: false,
         last_activity: now,
@@ -201,6 +209,10 @@ impl<S: Service> Connection<S> {
                     self.large_slot = Some(permit);
                     self.bytes_since_check = LARGE_FRAME_PROGRESS_BYTES_MIN;
                 }
+                Event::SmallFrameSlot(permit) => {
+                    self.small_slot = SmallSlot::Receiving(permit);
+                    self.is_small_frame_late = false;
+                }
                 Event::Begun | Event::MemoryFreed | Event::FrameReady | Event::Unmuted => {}
                 Event::CloseRequested(reason) => return Some(reason),
                 Event::ShuttingDown => self.draining = true,
@@ -223,7 +235,8 @@ impl<S: Service> Connection<S> {
         self.complete_ready()?;
 
         if self.has_unsent() {
-            let written = match self.transport.write_some(&mut self.output) {
+            let is_memory_short = self.service.memory().is_exhausted();
+            let written = match self.transport.write_some(&mut self.output, is_memory_short) {
                 Ok(written) => written,
                 Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Err(error.to_string()),
                 Err(_) => return Err("the client disconnected before its response was sent".into()),
@@ -234,7 +247,8 @@ impl<S: Service> Connection<S> {
         }
 
         // After the write, so that a response that leaves at once is never charged.
-        self.memory.set_response_bytes(self.output.memory_bytes() + self.queue.ready_memory_bytes());
+        let unsent_bytes = self.output.memory_bytes() + self.transport.unsent_bytes();
+        self.memory.set_response_bytes(unsent_bytes + self.queue.ready_memory_bytes());
         Ok(())
     }
 

@@ -36,6 +36,8 @@ impl<S: Service> Connection<S> {
             }
 
             self.large_slot = None;
+            self.small_slot.frame_completed();
+            self.is_small_frame_late = false;
 
             let now = self.service.clock().monotonic();
             // Before `begin`, which may end the exchange. A raw SASL token has no header, and its bytes must never

@@ -68,7 +68,7 @@ impl<S: Service> Connection<S> {
         Ok(())
     }
 
-    /// Fails if a large request holds scarce memory and has stopped arriving.
+    /// Fails if a request holds scarce memory and has stopped arriving.
     fn check_request_progress(&mut self) -> Result<(), String> {
         let received = std::mem::take(&mut self.bytes_since_check);
         let was_paused = std::mem::take(&mut self.was_paused);
@@ -78,8 +78,15 @@ impl<S: Service> Connection<S> {
             return Ok(());
         }
 
+        // A frame that began just before this check gets until the next one.
+        let is_limited = self.is_small_frame_limited();
+        if std::mem::replace(&mut self.is_small_frame_late, is_limited) && is_limited {
+            return Err("a request did not arrive in time while memory was scarce".into());
+        }
+
         let holds_scarce_memory = self.memory.partial_bytes() > 0 && self.service.memory().limits_partial_frames();
-        if holds_scarce_memory && received < LARGE_FRAME_PROGRESS_BYTES_MIN {
+        let holds_scarce_slot = self.large_slot.is_some() && self.service.memory().limits_small_frames();
+        if (holds_scarce_memory || holds_scarce_slot) && received < LARGE_FRAME_PROGRESS_BYTES_MIN {
             return Err("a large request did not arrive in time while memory was scarce".into());
         }
         Ok(())

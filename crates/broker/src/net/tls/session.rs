@@ -17,6 +17,8 @@ use crate::net::quick_ack::QuickAck;
 
 /// Encrypted bytes that wait for the socket before no more is encrypted (bytes).
 const OUTPUT_BYTES_MAX: usize = 128 * 1024;
+/// The same while memory is short: one record.
+const OUTPUT_BYTES_SHORT_MAX: usize = 16 * 1024;
 /// Bytes taken from a socket or a file at once. Each thread has one such buffer, whatever the number of connections.
 const SCRATCH_BYTES: usize = 64 * 1024;
 
@@ -38,12 +40,14 @@ pub(crate) struct TlsSession {
     connection: ServerConnection,
     /// From the client's certificate.
     pub(crate) principal: Principal,
+    /// What was encrypted since everything was last sent (bytes).
+    encrypted_bytes: usize,
 }
 
 impl TlsSession {
     pub(super) fn new(mut connection: ServerConnection, principal: Principal) -> TlsSession {
         connection.set_buffer_limit(Some(OUTPUT_BYTES_MAX));
-        TlsSession { connection, principal }
+        TlsSession { connection, principal, encrypted_bytes: 0 }
     }
 
     /// Reads into `buffer`, within its room; 0 at the end.
@@ -80,6 +84,12 @@ impl TlsSession {
             self.connection.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
             ended |= self.take_decrypted(buffer)? == Some(0);
         }
+
+        // rustls shrinks its input buffer only before a read, so a waiting connection would keep that of its last record.
+        if !ended {
+            let _would_block = self.connection.read_tls(&mut NoData);
+        }
+
         let taken = buffer.len() - before;
         Ok((taken > 0 || ended).then_some(taken))
     }
@@ -112,6 +122,16 @@ impl TlsSession {
         self.connection.wants_write()
     }
 
+    /// An upper bound of their size.
+    pub(crate) fn unsent_bytes(&self) -> usize {
+        self.encrypted_bytes
+    }
+
+    /// Sets how much is encrypted ahead of the socket.
+    pub(crate) fn limit_output(&mut self, is_memory_short: bool) {
+        self.connection.set_buffer_limit(Some(if is_memory_short { OUTPUT_BYTES_SHORT_MAX } else { OUTPUT_BYTES_MAX }));
+    }
+
     /// Sends encrypted bytes until there are none or the socket takes no more; returns how many went.
     pub(crate) fn send(&mut self, socket: &TcpStream) -> io::Result<usize> {
         let mut sent = 0;
@@ -123,18 +143,31 @@ impl TlsSession {
                 Err(error) => return Err(error),
             }
         }
+
+        self.encrypted_bytes = 0;
         Ok(sent)
     }
 
     /// Encrypts as much as there is room for; returns how many bytes were taken.
     pub(crate) fn encrypt(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.connection.writer().write_vectored(slices)
+        let taken = self.connection.writer().write_vectored(slices)?;
+        self.encrypted_bytes += taken;
+        Ok(taken)
     }
 
     /// Sends close_notify, without waiting for the socket.
     pub(crate) fn close(&mut self, socket: &TcpStream) {
         self.connection.send_close_notify();
         let _ = self.send(socket);
+    }
+}
+
+/// A source that has nothing yet.
+struct NoData;
+
+impl Read for NoData {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::ErrorKind::WouldBlock.into())
     }
 }
 

@@ -14,7 +14,8 @@ pub(crate) fn append_error(error: &AppendError) -> ErrorCode {
         | AppendError::Offline { .. }
         | AppendError::Damaged { .. }
         | AppendError::LostTail { .. }
-        | AppendError::SequencesUnknown { .. } => ErrorCode::KafkaStorageError,
+        | AppendError::SequencesUnknown { .. }
+        | AppendError::TooManyProducers => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
         // librdkafka then aborts and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal to it.
         AppendError::SequenceReused { .. } => ErrorCode::UnknownProducerId,

@@ -43,6 +43,8 @@ use super::classic::ProtocolCounts;
 use crate::JoinProtocol;
 use crate::assignor::{Partitions, TopicPartition};
 use crate::group::epoch::{INITIAL_EPOCH, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
+use crate::group::memory::{MEMBER_BYTES, protocol_bytes, text_bytes};
+use crate::memory::map_bytes;
 use metadata::ClusterMetadata;
 use transition::Transition;
 
@@ -182,6 +184,22 @@ impl ConsumerGroup {
 
     pub(super) fn client_of(&self, member_id: &str) -> Option<(&Str, &Str)> {
         self.durable.members.get(member_id).map(|member| (&member.client_id, &member.client_host))
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        // The nodes that its maps keep when they are emptied.
+        const EMPTIED_MAPS_BYTES: usize = 6 * 1024;
+
+        let Durable { members, regexes, index, .. } = &self.durable;
+        let mut bytes = size_of::<Self>() + EMPTIED_MAPS_BYTES + self.id.len();
+        for (id, member) in members {
+            let protocols = member.classic.as_ref().map_or(0, |classic| protocol_bytes(&classic.protocols));
+            let texts = 4 * id.len() + member.client_id.len() + text_bytes(member.topics.iter());
+            bytes += 2 * MEMBER_BYTES + texts + protocols;
+        }
+
+        // A partition is in a target, in an assignment and in the index.
+        bytes + 3 * map_bytes(&index.owners) + text_bytes(regexes.values().flat_map(|regex| &regex.topics))
     }
 
     pub(super) fn member_count(&self) -> usize {

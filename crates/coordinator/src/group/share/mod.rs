@@ -28,6 +28,7 @@ use stream_types::{ErrorCode, Now, Uuid, WallMillis};
 
 use super::{Group, Groups};
 use crate::group::epoch::INITIAL_EPOCH;
+use crate::group::memory::{MEMBER_BYTES, text_bytes};
 use crate::{GroupReply, Rejection, Step};
 use command::{DISABLED, ShareCommand, ShareReply, ShareSettings};
 use transition::Transition;
@@ -121,6 +122,22 @@ impl<Token> ShareGroup<Token> {
 
     pub(super) fn client_of(&self, member_id: &str) -> Option<(&Str, &Str)> {
         self.durable.members.get(member_id).map(|member| (&member.client_id, &member.client_host))
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        // The first nodes of its maps, which stay when they are emptied.
+        const MAPS_BYTES: usize = 6 * 1024;
+        const PARTITION_BYTES: usize = 32;
+
+        let mut bytes = size_of::<Self>() + MAPS_BYTES + self.id.len();
+        for (id, member) in &self.durable.members {
+            bytes += 2 * MEMBER_BYTES + 4 * id.len() + text_bytes(&member.subscribed_topic_names);
+        }
+        for topic in self.durable.topics.values() {
+            bytes +=
+                2 * size_of::<TopicState>() + PARTITION_BYTES * (topic.initializing.len() + topic.initialized.len());
+        }
+        bytes
     }
 
     pub(super) fn member_count(&self) -> usize {

@@ -238,6 +238,16 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Whether a token needs email_verified: true, where email is the user claim.")
         .note("Some providers omit that claim for an address that is not verified."),
+    unset("hanzo.producer.state.max.bytes", ConfigType::Long)
+        .from(16_384)
+        .honoured()
+        .doc("How much memory the sequence numbers of idempotent producers may take; half of `hanzo.memory.bytes` if not set.")
+        .note("Idle producers are forgotten from half of it on (docs/reference/memory.md)."),
+    long("hanzo.producer.state.min.idle.ms", "900000")
+        .from(1000)
+        .honoured()
+        .doc("How long a leader remembers an idle producer even if memory is short. It rejects new producers instead.")
+        .note("Keep it above the producers' `delivery.timeout.ms`: a forgotten producer's retry is stored twice."),
     list("hanzo.reassignment.throttles", "")
         .cluster_wide()
         .live()

@@ -86,7 +86,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .note(
             "Can be set for one listener: `listener.name.NAME.max.connections`. When there are more, the oldest \
              connection that has neither authenticated nor sent a request is closed, or else the newest. Kafka lets \
-             the newest wait. 0 is refused, because no client could connect.",
+             the newest wait. 0 is refused, because no client could connect. If it is not set, the limit is one \
+             connection for each 64 KiB of the container's or machine's memory.",
         ),
     int("max.connections.per.ip", "2147483647")
         .from(0)

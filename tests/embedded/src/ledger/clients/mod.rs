@@ -4,6 +4,7 @@ mod aggregator;
 mod commits;
 mod consumers;
 mod fetch_session;
+mod flood;
 mod limited_producer;
 mod link;
 mod member;
@@ -17,6 +18,7 @@ use futures_util::future::join_all;
 use self::aggregator::MEMBERS;
 pub(super) use self::aggregator::TOTALS;
 pub(super) use self::consumers::{read_log, read_log_with_responses};
+pub(super) use self::flood::{FLOOD_SETTINGS, FLOODED};
 pub use self::link::RetryLimit;
 pub(super) use self::link::Route;
 pub(super) use self::member::SESSION_TIMEOUT_MS;
@@ -31,6 +33,7 @@ impl Run {
             join_all(PARTITIONS.map(|partition| self.produce(partition))),
             join_all(PARTITIONS.map(|partition| self.produce_with_limit(partition))),
             Box::pin(self.produce_unconfirmed()),
+            Box::pin(self.flood()),
             join_all(self.instances(Feature::Transactions).map(|instance| self.produce_transactions(instance))),
         );
     }

@@ -28,7 +28,7 @@ use crate::{fetch_request, retry};
 const SAMPLED_TRANSACTIONS: usize = 3;
 const SAMPLE_BYTES: i32 = 4_000;
 /// With it, a follower serves a consumer even without `replica.selector.class`.
-const DEBUGGING_REPLICA_ID: i32 = -2;
+pub(super) const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The responses of one replica.
 #[derive(Debug)]
@@ -68,6 +68,7 @@ impl Run {
                 self.reach(if leader_epoch.is_some() { "compared leader" } else { "compared follower" });
             }
         }
+        self.compare_flooded(&client).await;
     }
 
     /// Compares the leader, which has just served its whole log up to `end` in these responses.
