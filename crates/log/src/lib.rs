@@ -10,6 +10,7 @@ pub mod hold;
 pub mod journal;
 pub mod linked;
 pub mod log_dir;
+pub mod parallel;
 pub mod set_aside;
 
 mod append;

@@ -20,6 +20,7 @@ use crate::held_dir::HeldDir;
 use crate::journal::{ENTRY_BYTES_MAX, Entry, FirstBatch, Journal, JournalWork, SegmentId};
 use crate::log::Log;
 use crate::name;
+use crate::parallel::{Threads, try_map};
 use crate::partition_metadata;
 use crate::reader::LogReader;
 use crate::segment::Segment;
@@ -183,13 +184,14 @@ impl SyncWork {
 
     /// Syncs many logs by syncing their file system. That is far faster for thousands of files, and slower for a few.
     /// Report the result to each log.
-    pub fn run_together<'a>(works: impl IntoIterator<Item = &'a SyncWork>, volume: &dyn DiskVolume) -> io::Result<()> {
-        let mut epochs = Vec::new();
-        for work in works {
-            if let Some(path) = work.write_epochs()? {
-                epochs.push((work, path));
-            }
-        }
+    pub fn run_together<'a>(
+        works: impl IntoIterator<Item = &'a SyncWork>,
+        volume: &dyn DiskVolume,
+        threads: Threads<'_>,
+    ) -> io::Result<()> {
+        let write = |work: &'a SyncWork| io::Result::Ok(work.write_epochs()?.map(|path| (work, path)));
+        let written = try_map(threads, works.into_iter().collect(), write)?;
+        let epochs: Vec<_> = written.into_iter().flatten().collect();
 
         volume.sync_all()?;
         if epochs.is_empty() {
@@ -197,17 +199,21 @@ impl SyncWork {
         }
 
         // The new epoch checkpoints are durable now, so a crash during the renames leaves an old or a new one intact.
-        for (work, path) in epochs {
-            work.disk.rename(&path, &work.dir.join(name::EPOCH_CHECKPOINT))?;
-        }
+        try_map(threads, epochs, |(work, path)| work.disk.rename(&path, &work.dir.join(name::EPOCH_CHECKPOINT)))?;
         volume.sync_all()
     }
 
     /// Writes the epoch checkpoint to a temporary file. Returns `None` if it is unchanged, or if the disk is full.
     fn write_epochs(&self) -> io::Result<Option<PathBuf>> {
         let Some(epochs) = &self.epochs else { return Ok(None) };
-        let path = self.dir.join(format!("{}.tmp", name::EPOCH_CHECKPOINT));
 
+        // After a recovery every log offers its epochs, and few have changed. The volume's sync covers a file that stays.
+        let stored = self.disk.read(&self.dir.join(name::EPOCH_CHECKPOINT), epochs.len() + 1);
+        if stored.is_ok_and(|stored| stored == epochs.as_bytes()) {
+            return Ok(None);
+        }
+
+        let path = self.dir.join(format!("{}.tmp", name::EPOCH_CHECKPOINT));
         match self.disk.create(&path).and_then(|file| file.write_at(epochs.as_bytes(), 0)) {
             Ok(()) => Ok(Some(path)),
             Err(error) if is_no_space(&error) => {

@@ -76,7 +76,7 @@ impl Publisher {
     /// # Errors
     /// On an I/O error. The next start then recovers the logs.
     pub(super) fn close_logs(self) -> Result<(), LogError> {
-        self.broker.log_dirs.close(&self.broker.partitions, self.broker.broker_epoch())
+        self.broker.log_dirs.close(&*self.broker.host, &self.broker.partitions, self.broker.broker_epoch())
     }
 
     async fn apply(&mut self, published: &Published) {

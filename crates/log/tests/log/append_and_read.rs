@@ -346,7 +346,7 @@ fn many_logs_are_synced_and_closed_together() {
     let sync = |logs: &mut Vec<Log>| {
         let works: Vec<_> = logs.iter_mut().filter_map(Log::take_sync).collect();
         assert!(logs[0].needs_sync() || !works.is_empty());
-        SyncWork::run_together(&works, &*volume).expect("syncs");
+        SyncWork::run_together(&works, &*volume, stream_log::parallel::ONE_THREAD).expect("syncs");
         logs.iter_mut().zip(&works).for_each(|(log, work)| log.synced(work.up_to));
     };
     logs.iter_mut().for_each(|log| _ = append(log, records("a", 3, 0)));
@@ -359,7 +359,7 @@ fn many_logs_are_synced_and_closed_together() {
     let closed: Vec<_> = logs.into_iter().map(|log| log.close_unsynced().expect("closes")).collect();
     let works: Vec<_> = closed.into_iter().filter_map(|(end, work)| work.filter(|_| end == Offset(6))).collect();
     assert_eq!(works.len(), 4);
-    SyncWork::run_together(&works, &*volume).expect("syncs");
+    SyncWork::run_together(&works, &*volume, stream_log::parallel::ONE_THREAD).expect("syncs");
     memory.crash(Loss::Everything);
     for number in 0..4 {
         let log = open(&disk, &dir(number), small_segments(), recovery(true, 6));

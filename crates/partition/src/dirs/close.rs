@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use stream_log::parallel::{Threads, try_map};
 use stream_log::{DiskError, Log, LogError, SyncWork, log_dir};
 
 use super::{LOGS_WORTH_A_VOLUME_SYNC, LogDirs, OneDir};
@@ -13,7 +14,12 @@ impl LogDirs {
     ///
     /// # Errors
     /// When the disk refuses; the next start then recovers.
-    pub fn close<T>(&self, partitions: &[&Replica<T>], broker_epoch: i64) -> Result<Vec<LogError>, LogError> {
+    pub fn close<T>(
+        &self,
+        partitions: &[&Replica<T>],
+        broker_epoch: i64,
+        threads: Threads<'_>,
+    ) -> Result<Vec<LogError>, LogError> {
         let (mut unclean, mut reasons) = (Vec::new(), Vec::new());
         let mut logs: Vec<Vec<Log>> = self.dirs.iter().map(|_| Vec::new()).collect();
         for partition in partitions {
@@ -26,7 +32,7 @@ impl LogDirs {
             }
         }
         for (index, logs) in logs.into_iter().enumerate() {
-            let closed = close_all(&self.dirs[index], logs);
+            let closed = close_all(&self.dirs[index], logs, threads);
             let is_usable = closed.as_ref().err().is_none_or(LogError::is_no_space);
             let are_logs_closed = closed.is_ok() && !unclean.contains(&index);
             let removed = if is_usable { self.dirs[index].journal.close(are_logs_closed) } else { Ok(()) };
@@ -62,23 +68,21 @@ impl LogDirs {
 }
 
 /// Closes the logs of one directory durably.
-pub(super) fn close_all(dir: &OneDir, logs: Vec<Log>) -> Result<(), LogError> {
+pub(super) fn close_all(dir: &OneDir, logs: Vec<Log>, threads: Threads<'_>) -> Result<(), LogError> {
     if logs.len() < LOGS_WORTH_A_VOLUME_SYNC || !dir.volume.is_reliable() {
-        for log in logs {
-            log.close()?;
-        }
-        return Ok(());
+        return try_map(threads, logs, Log::close).map(drop);
     }
-    let mut works = Vec::with_capacity(logs.len());
-    let mut ends = Vec::with_capacity(logs.len());
-    for log in logs {
+
+    let closed = try_map(threads, logs, |log| {
         let reader = log.reader();
-        let (end, work) = log.close_unsynced()?;
-        ends.push((reader, end));
-        works.extend(work);
-    }
-    let synced = SyncWork::run_together(&works, &*dir.volume);
+        log.close_unsynced().map(|(end, work)| (reader, end, work))
+    })?;
+
+    let works = closed.iter().filter_map(|(_, _, work)| work.as_ref());
+    let synced = SyncWork::run_together(works, &*dir.volume, threads);
     synced.map_err(|source| DiskError { operation: "sync", path: dir.held.path.clone(), source: Arc::new(source) })?;
-    ends.iter().for_each(|(reader, end)| reader.note_synced(*end));
+    for (reader, end, _) in &closed {
+        reader.note_synced(*end);
+    }
     Ok(())
 }

@@ -32,6 +32,7 @@ use parking_lot::Mutex;
 use stream_log::delete::{self, Cause, Mark};
 use stream_log::disk::{Disk, DiskVolume};
 use stream_log::journal::{Journal, Replayed};
+use stream_log::parallel::ONE_THREAD;
 use stream_log::{DirHealth, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, read_topic_id};
 use stream_types::{Monotonic, Offset, PartitionIndex, TopicPartition, Uuid};
 
@@ -321,7 +322,8 @@ impl LogDirs {
             }
         }
         for (dir, opened) in self.dirs.iter().zip(by_dir).filter(|(_, opened)| !opened.is_empty()) {
-            let synced = SyncWork::run_together(opened.iter().map(|(_, unsynced)| &unsynced.work), &*dir.volume);
+            let synced =
+                SyncWork::run_together(opened.iter().map(|(_, unsynced)| &unsynced.work), &*dir.volume, ONE_THREAD);
             if let Err(error) = synced {
                 dir.health.fail(&format!("sync {}: {error}", dir.held.path.display()));
             }

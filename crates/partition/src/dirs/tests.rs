@@ -329,7 +329,7 @@ fn many_logs_that_are_closed_together_are_durable_up_to_their_ends() {
         .collect();
     let readers: Vec<_> = logs.iter().map(Log::reader).collect();
     assert!(readers.iter().all(|reader| (reader.log_end(), reader.synced_offset()) == (Offset(3), Offset::ZERO)));
-    close_all(&dirs.dirs[1], logs).expect("closes");
+    close_all(&dirs.dirs[1], logs, ONE_THREAD).expect("closes");
     assert!(readers.iter().all(|reader| reader.synced_offset() == Offset(3)), "what the next start goes by");
 }
 

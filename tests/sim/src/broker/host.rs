@@ -370,7 +370,7 @@ impl Host {
         }
         let released = self.take_released();
         let replicas: Vec<_> = self.partitions.iter().map(Partition::replica).collect();
-        self.dirs.close(&replicas, -1)?;
+        self.dirs.close(&replicas, -1, stream_log::parallel::ONE_THREAD)?;
         Ok(released)
     }
 }

@@ -102,7 +102,7 @@ pub fn run(seed: u64, trace: &mut Trace) -> Checked {
     let expected = node.expected(if is_clean { Offset(i64::MAX) } else { checkpointed });
     trace.note(format_args!("{} batches, clean: {is_clean}, checkpointed: {checkpointed}", expected.batches.len()));
     if is_clean {
-        node.dirs.close(&[&node.replica], 1)?;
+        node.dirs.close(&[&node.replica], 1, stream_log::parallel::ONE_THREAD)?;
     }
     drop(node);
     disk.crash(Loss::Nothing);

@@ -23,6 +23,10 @@ use super::table::PartitionTable;
 use crate::clock;
 use crate::storage::data_dir::DataDir;
 
+/// A stop closes its logs on several threads, which mostly wait for the disk.
+const LOGS_PER_CLOSING_THREAD: usize = 256;
+const CLOSING_THREADS_MAX: usize = 16;
+
 /// The log directories of this broker.
 #[derive(Debug)]
 pub(crate) struct LogDirs {
@@ -221,10 +225,24 @@ impl LogDirs {
     ///
     /// # Errors
     /// When the disk refuses; the next start then recovers.
-    pub(crate) fn close(&self, table: &PartitionTable, broker_epoch: i64) -> Result<(), LogError> {
+    pub(crate) fn close(&self, host: &dyn Host, table: &PartitionTable, broker_epoch: i64) -> Result<(), LogError> {
         let partitions = table.all();
         let replicas: Vec<_> = partitions.iter().map(|partition| &***partition).collect();
-        for reason in self.dirs.close(&replicas, broker_epoch)? {
+        let extra_threads = (replicas.len() / LOGS_PER_CLOSING_THREAD).min(CLOSING_THREADS_MAX - 1);
+        let threads = |work: &(dyn Fn() + Sync)| {
+            std::thread::scope(|scope| {
+                for _ in 0..extra_threads {
+                    // If the system refuses a thread, the others do its part.
+                    let _ = std::thread::Builder::new().name("close".into()).spawn_scoped(scope, || {
+                        host.enter_thread();
+                        work();
+                    });
+                }
+                work();
+            });
+        };
+
+        for reason in self.dirs.close(&replicas, broker_epoch, &threads)? {
             tracing::info!("unclean shutdown, the next start recovers the logs: {reason}");
         }
         Ok(())
