@@ -34,7 +34,7 @@ pub(super) async fn run(broker: Arc<Broker>, mut to_review: mpsc::Receiver<Arc<P
         let wait = proposer.next_deadline().expect("no request is in flight").since(broker.clock.monotonic());
         tokio::select! {
             Some(partition) = to_review.recv() => proposer.review(key(&partition)),
-            () = broker.replication.has_joined.notified() => proposer.review_all(),
+            () = broker.replication.review_all.notified() => proposer.review_all(),
             () = tokio::time::sleep(wait) => {}
             () = broker.stopping.requested() => {}
         }

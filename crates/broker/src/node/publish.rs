@@ -233,7 +233,7 @@ impl Publisher {
 
         // A follower can catch up while it is still fenced, but may join the ISR only now.
         if has_newly_active_broker(before, image) {
-            broker.replication.has_joined.notify_one();
+            broker.replication.review_all.notify_one();
         }
 
         // The groups' metadata comes before the coordinators, because a shard that loads assigns partitions by it.

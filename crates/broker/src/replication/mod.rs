@@ -97,8 +97,8 @@ pub(crate) struct Replication {
     reviews: mpsc::Sender<Arc<Partition>>,
     /// Which brokers fetch from this one.
     pub(crate) fetch_watch: Mutex<FetchWatch>,
-    /// A broker serves again: what it holds counts in every partition from now on.
-    pub(crate) has_joined: Notify,
+    /// Every ISR is to be reviewed, as when a broker serves again.
+    pub(crate) review_all: Notify,
     /// `leader.replication.throttled.rate`
     pub(crate) leader_throttle: Throttle,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`
@@ -128,7 +128,7 @@ impl Replication {
             state: Mutex::default(),
             reviews,
             fetch_watch: Mutex::new(FetchWatch::new(session_timeout)),
-            has_joined: Notify::new(),
+            review_all: Notify::new(),
             leader_throttle: Throttle::default(),
             relocation_throttle: Throttle::default(),
         };
@@ -140,9 +140,12 @@ impl Replication {
         self.settings.remote_starts.as_deref()
     }
 
-    /// Requests a review of the ISR. If the queue is full, the periodic review of all partitions covers it.
+    /// Requests a review of the ISR. If the queue is full, all partitions are reviewed, so that a follower that returns
+    /// joins their ISRs with one change of the metadata. Each change costs every broker a pass over the changed topics.
     pub(crate) fn review(&self, partition: &Arc<Partition>) {
-        let _ = self.reviews.try_send(Arc::clone(partition));
+        if self.reviews.try_send(Arc::clone(partition)).is_err() {
+            self.review_all.notify_one();
+        }
     }
 
     /// Takes over what has changed with this image. Its partitions are in the table, and know their leaders. Called by the metadata
