@@ -33,7 +33,18 @@ fn of_topic(pages: &Pages, topic: &str, hours: u32) -> (Vec<Track>, Vec<Missing>
     let name = "records_in_per_second";
     let reports =
         gather(pages, &Query { history: Some((HistoryOf::Topic(topic.to_owned()), hours)), ..Query::default() });
-    let values = reports.reports.values().filter_map(|report| report.history.get(name).cloned()).reduce(add);
+    let mut values = reports.reports.values().filter_map(|report| report.history.get(name).cloned()).reduce(add);
+
+    // Any replica may have led before it restarted. Without its share, the sum would look like a lower rate.
+    let partitions = reports.image.topic(topic).into_iter().flat_map(|topic| topic.partitions.values());
+    let replicas = partitions.flat_map(|partition| &partition.replicas);
+    let last_start = replicas.filter_map(|node| reports.reports.get(node)?.history_since).max();
+    if let (Some(values), Some(last_start)) = (&mut values, last_start) {
+        let known_ms = u64::try_from(pages.broker.clock.wall().0 - last_start).unwrap_or(0);
+        let known_steps = known_ms.div_ceil(1000 * u64::from(Range::of(hours).step_seconds()));
+        values.iter_mut().rev().skip(known_steps as usize + 1).for_each(|value| *value = None);
+    }
+
     (values.map(|values| Track { name, values }).into_iter().collect(), reports.missing_brokers("The rates"))
 }
 
@@ -95,7 +106,10 @@ fn add(one: Vec<Option<f32>>, other: Vec<Option<f32>>) -> Vec<Option<f32>> {
 
 fn merge(one: Vec<Option<f32>>, other: Vec<Option<f32>>, combine: Combination) -> Vec<Option<f32>> {
     let (mut longer, shorter) = if one.len() >= other.len() { (one, other) } else { (other, one) };
-    for (sum, value) in longer.iter_mut().rev().zip(shorter.into_iter().rev()) {
+
+    // The shorter one lacks the time before its broker's start.
+    let padded = shorter.into_iter().rev().chain(std::iter::repeat(None));
+    for (sum, value) in longer.iter_mut().rev().zip(padded) {
         *sum = combine(*sum, value);
     }
     longer
@@ -109,5 +123,12 @@ mod tests {
     fn series_are_added_from_their_ends() {
         let sum = add(vec![None, Some(1.0)], vec![Some(5.0), None, Some(2.0)]);
         assert_eq!(sum, [Some(5.0), None, Some(3.0)]);
+    }
+
+    #[test]
+    fn a_sum_has_a_gap_where_a_restarted_broker_has_lost_its_share() {
+        let merged = |track| merge(vec![Some(1.0)], vec![Some(5.0), Some(2.0)], combination(track));
+        assert_eq!(merged("records_in_per_second"), [None, Some(3.0)]);
+        assert_eq!(merged("produce_p99_seconds"), [Some(5.0), Some(2.0)]);
     }
 }

@@ -169,7 +169,7 @@ fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
         @if past.since > begin {
             p.note {
                 "History is kept in memory, "
-                @if subject == PastOf::Cluster { "and is partial before the last broker" } @else { "since the broker" }
+                @if subject == PastOf::Cluster { "so sums have a gap before the last broker" } @else { "since the broker" }
                 " started at " (time(past.since)) "."
             }
         }

@@ -251,6 +251,7 @@ impl Reporter<'_> {
         let history = &self.broker.history;
         let tracks = match subject {
             HistoryOf::Topic(topic) if self.sees(ResourceType::Topic, topic) => {
+                report.history_since = Some(history.times().began);
                 history.of_topic(topic, range).map(|values| ("records_in_per_second", values)).into_iter().collect()
             }
             HistoryOf::Group(group) if self.sees(ResourceType::Group, group) => {
