@@ -67,6 +67,10 @@ def test_a_deleted_topic_returns_on_a_secured_cluster(own_production, bucket):
     assert "is never overwritten" in cluster.refusal("topics", "restore", "orders")
     assert "this cannot be undone" in preview(cluster, "topics", "delete", "cache")
     assert UNDO in preview(cluster, "topics", "delete", "orders")
+    catalog = cluster.directory / "other.yaml"
+    catalog.write_text("topics: {cache: {}}")
+    assert UNDO in cluster.command("plan", str(catalog), "--prune")
+    assert UNDO not in cluster.command("plan", str(catalog))
     check_that_losing_the_undo_is_previewed_again(cluster)
     cluster.command("topics", "delete", "orders", "--yes")
     assert "no kept backup has a topic typo" in cluster.refusal("topics", "restore", "typo")

@@ -56,3 +56,10 @@ def test_apply_counts_what_is_undeclared_and_plan_lists_it(own_broker, tmp_path)
     ]
     assert "- topic b" in hanzo(f"plan {file}")
     assert len(json.loads(hanzo(f"apply {file} -o json"))["undeclared"]) == 3
+
+    for empty in ("", "topics: {}"):
+        file.write_text(empty)
+        assert hanzo(f"apply {file}").splitlines()[-2:] == [
+            f"note: {file} declares nothing",
+            f"nothing to do, because {file} is empty: is it the right file?",
+        ]

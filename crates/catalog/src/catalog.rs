@@ -108,9 +108,12 @@ impl Catalog {
         self.parts.contains(&part)
     }
 
-    /// Whether the file says nothing at all.
+    /// Whether the file declares no resource. It may have empty parts, or only rules for names.
     pub fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        let Catalog { topics, schemas, groups, queues, credentials, acls, quotas, .. } = self;
+        let counts =
+            [topics.len(), schemas.len(), groups.len(), queues.len(), credentials.len(), acls.len(), quotas.len()];
+        counts == [0; 7] && self.dead_letter.is_none()
     }
 
     /// Every topic that must exist: those of `topics`, then those for dead letters that are not among them.

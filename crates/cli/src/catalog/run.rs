@@ -217,6 +217,7 @@ struct Plan {
     undeclared: Vec<Change>,
     notes: Vec<String>,
     has_extra_rights: bool,
+    declares_nothing: bool,
 }
 
 impl Plan {
@@ -274,7 +275,8 @@ impl Plan {
             found.changes.into_iter().partition(|change| change.is_undeclared && !wanted.prune);
         // What is new is there before anything is taken away.
         changes.sort_by_key(|change| change.action == Action::Delete);
-        Ok(Plan { changes, undeclared, notes: found.notes, has_extra_rights: found.has_extra_rights })
+        let Comparison { notes, has_extra_rights, .. } = found;
+        Ok(Plan { changes, undeclared, notes, has_extra_rights, declares_nothing: catalog.is_empty() })
     }
 
     /// Whether confirming this plan also confirms the one of `now`. If not, it says why.
@@ -325,6 +327,9 @@ impl Plan {
             return format!(
                 "nothing to do, but the users of {file} keep rights that it does not grant: see the notes\n"
             );
+        }
+        if self.declares_nothing {
+            return format!("nothing to do, because {file} is empty: is it the right file?\n");
         }
         format!("nothing to do: the cluster matches {file}\n")
     }

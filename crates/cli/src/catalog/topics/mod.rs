@@ -131,7 +131,10 @@ async fn add_consequences(
         change.loss = Some(estimate.loss).filter(|loss| loss.records > 0);
         if change.loss.is_some() {
             let (undo, window_ms) = stream_admin::undo::clause(client, &topic.name, after != Retention::NOTHING).await;
-            comparison.notes.extend(window_ms.map(|_| format!("topic {}: {undo}", topic.name)));
+            // What is undeclared stays without --prune, so there is nothing to undo.
+            if window_ms.is_some() && (context.wishes.prune || !change.is_undeclared) {
+                comparison.notes.push(format!("topic {}: {undo}", topic.name));
+            }
             change.impact.add_deletion(&topic.name, &estimate.deletion, window_ms);
         }
     }
