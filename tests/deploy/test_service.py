@@ -1,5 +1,7 @@
 """The unit's commands and the offline commands, as their users and on their paths, in a sandbox. The suite machines has real systemd."""
 
+import socket
+
 import pytest
 
 from lib.service import CONFIG, RECORD, STATE, WRITE, installed_service
@@ -41,7 +43,7 @@ def test_a_state_directory_in_use_wins_until_it_is_moved(service):
     # As 0.7.0 has left it.
     service.output(f"rm -f {RECORD}; chown -R 61234:61234 {STATE}")
 
-    service.configure("log.dirs=/media/disk")
+    service.configure("log.dirs=/media/data disk")
     assert f"\nlog.dirs={STATE}\n" in service.output(f"hanzo-stream server --check --config {CONFIG}")
     service.up()
     service.assert_kept()
@@ -50,7 +52,18 @@ def test_a_state_directory_in_use_wins_until_it_is_moved(service):
     service.follow(service.broker.output())
     service.up()
     service.assert_kept()
-    service.output("test -d /media/disk/orders-0")
+    service.output("test -d '/media/data disk/orders-0'")
+
+
+def test_a_start_is_reported_to_an_abstract_socket(own_broker):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        # The kernel chooses an abstract name, which begins with a null byte.
+        systemd.bind("")
+        systemd.settimeout(60)
+        broker = own_broker({})
+        broker.prefix = ("env", f"NOTIFY_SOCKET=@{systemd.getsockname()[1:].decode()}")
+        broker.start()
+        assert systemd.recv(4096).startswith(b"READY=1")
 
 
 @pytest.mark.parametrize("directory", ["/tmp/kafka-logs", "logs"])

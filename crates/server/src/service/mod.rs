@@ -77,7 +77,6 @@ impl Service {
     }
 
     fn steps_to_move(&self, dirs: &[PathBuf]) -> String {
-        let state = self.state.path().display();
         if let Some(other) = record::cluster_id(dirs) {
             return format!(
                 "log.dirs has data too, of cluster {other}: stop the service, and move the content of the one that \
@@ -85,7 +84,7 @@ impl Service {
             );
         }
 
-        let first = dirs[0].display();
+        let (state, first) = (shell_word(self.state.path()), shell_word(&dirs[0]));
         format!(
             "to move it, run: systemctl stop hanzo-stream && mkdir -p {first} && find {state}/ -mindepth 1 -maxdepth 1 \
              ! -name lost+found -exec mv -n -t {first} {{}} + && systemctl start hanzo-stream"
@@ -132,12 +131,12 @@ impl Service {
             return Ok(());
         }
 
-        let state = self.state.path().display();
+        let state = shell_word(self.state.path());
         Err(format!(
             "{state} holds cluster {found}, which the installation has founded, and which has no topics, users or \
              ACLs; to set it aside and use hanzo.cluster.id, run: systemctl stop hanzo-stream && mv {state}/* \
              $(mktemp -d {state}.unused-XXXX) && rm -f {} && systemctl start hanzo-stream",
-            Record::path(&self.own_dir).display()
+            shell_word(&Record::path(&self.own_dir))
         ))
     }
 
@@ -211,6 +210,10 @@ fn has_flag_for_dirs(config: &ServerConfig) -> bool {
 /// systemd deletes the service's temporary directories whenever it stops, and Kafka's sample has `/tmp/kafka-logs`.
 fn is_lasting(dir: &Path) -> bool {
     dir.is_absolute() && !dir.starts_with("/tmp") && !dir.starts_with("/var/tmp")
+}
+
+fn shell_word(path: &Path) -> String {
+    stream_admin::text::quoted(&path.to_string_lossy())
 }
 
 fn joined(dirs: &[PathBuf]) -> String {
