@@ -260,6 +260,19 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
+  - name: "KafkaCertificateNotReloaded: not while a renewal is being copied"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_problems{job="hanzo-stream",instance="kafka-0:8080",kind="certificate-not-reloaded"}', values: '1 stale _x3 1x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="KafkaCertificateNotReloaded"}', value: 1}
   - name: "KafkaReplicaDiverged: unless the leader yields"
     interval: 1m
     input_series:

@@ -359,6 +359,8 @@ kinds! {
         "Replace its file; the broker reloads it.";
     ExpiringCertificate = "expiring-certificate", Warning, Public, "security.md#tls",
         "Replace its file; the broker reloads it.";
+    CertificateNotReloaded = "certificate-not-reloaded", Problem, Public, "security.md#tls",
+        "Correct the file or its permissions. Do not restart the broker before that.";
     IdentityProviderKeys = "identity-provider-keys", Varies, Public, "security.md#oauth",
         "Check the provider's URL, CA and proxy.";
     OverriddenPassword = "overridden-password", Problem, Public, "problems.md#security",

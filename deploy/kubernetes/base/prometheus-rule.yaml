@@ -512,6 +512,15 @@ spec:
             runbook: docs/security.md#tls
             action: "Replace the certificate file; the broker reloads it without a restart."
 
+        - alert: KafkaCertificateNotReloaded
+          expr: hanzo_problems{kind="certificate-not-reloaded"} > 0
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has refused its new certificate files, and may not work after a restart"
+            runbook: docs/security.md#tls
+            action: "`hanzo-stream cluster status` has the reason. Correct the file or its owner; the broker retries. Do not restart it before that."
+
         - alert: KafkaMetricsLeftOut
           expr: hanzo_metrics_series_left_out > 0
           for: 15m

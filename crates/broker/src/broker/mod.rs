@@ -85,6 +85,7 @@ pub(crate) struct Broker {
 
     /// Of the listeners that speak TLS.
     pub(crate) certificates: Vec<Arc<ListenerTls>>,
+    pub(crate) refused_reloads: crate::net::RefusedReloads,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) tokens: Arc<DelegationTokens>,
     pub(crate) authorization: Arc<Authorization>,

@@ -47,7 +47,8 @@ async fn serve(
         None => None,
     };
     let stopping = Stopping::default();
-    net::watch_certificates(tls.as_slice(), &[], Clock::start(), &stopping);
+    let certificates = net::CertificateWatch::new(tls.as_slice(), &[], |_| Vec::new());
+    certificates.spawn(net::RefusedReloads::default(), Clock::start(), &stopping);
     (client.timeout, client.request_timeout) = (Capture::COMMIT_WAIT_MAX, Capture::COMMIT_WAIT_MAX);
     client.client_id = USER.to_owned();
     let descriptors = crate::http::capture::descriptors();

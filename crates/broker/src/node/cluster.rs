@@ -68,7 +68,13 @@ pub(super) fn replication(
 /// Lets the other voters in, without whom there is no controller; the listeners that are left are for clients.
 pub(super) fn join_quorum(broker: &Arc<Broker>, listeners: Vec<BoundListener>) -> Vec<BoundListener> {
     // Before the registration: a node may be waiting for its renewed certificate.
-    net::watch_certificates(&broker.certificates, &broker.config.cluster.outgoing_tls, broker.clock, &broker.stopping);
+    let config = &broker.config;
+    net::CertificateWatch::new(&broker.certificates, &config.cluster.outgoing_tls, |name| config.hosts_of(name)).spawn(
+        broker.refused_reloads.clone(),
+        broker.clock,
+        &broker.stopping,
+    );
+
     broker.spawn("quorum keep-alives", broker.controller.clone().send_keep_alives());
     if broker.controller.started_alone() {
         return listeners;

@@ -209,6 +209,7 @@ fn assemble(
         rest: Default::default(),
         authorization: load_acls::authorization(config, &certificates, &audit),
         certificates,
+        refused_reloads: Default::default(),
         credentials,
         tokens,
         audit,

@@ -5,6 +5,18 @@ use stream_security::CertificateFacts;
 use crate::{ServerConfig, TlsSettings, Warning};
 
 impl ServerConfig {
+    /// The hosts by which this node is reached on a listener. For one that is not advertised, such as an HTTP
+    /// listener, those of all the others.
+    pub fn hosts_of(&self, listener: &str) -> Vec<String> {
+        let advertised = self.advertised_listeners.iter().map(|it| (it.name == listener, &it.endpoint.host));
+        let is_controller = self.controller_listener_names.iter().any(|name| name == listener);
+        let own_voter = self.quorum_voters.iter().filter(|voter| voter.node_id == self.node_id);
+        let hosts: Vec<_> = advertised.chain(own_voter.map(|voter| (is_controller, &voter.endpoint.host))).collect();
+
+        let has_own = hosts.iter().any(|(is_own, _)| *is_own);
+        hosts.into_iter().filter(|(is_own, _)| *is_own || !has_own).map(|(_, host)| host.clone()).collect()
+    }
+
     /// What clients will say who are told to connect to a name that the listener's certificate does not have.
     pub(super) fn other_name(&self, tls: &TlsSettings, certificate: &CertificateFacts) -> Option<Warning> {
         let advertised = self.advertised_listeners.iter().find(|listener| listener.name == tls.listener)?;

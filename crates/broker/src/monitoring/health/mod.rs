@@ -3,6 +3,7 @@
 mod archive;
 mod backup;
 pub(crate) mod capture;
+mod certificates;
 mod clock;
 mod configuration;
 pub(crate) mod coordinators;
@@ -78,6 +79,7 @@ const SOURCES: &[Source] = &[
     archive::findings,
     mirror::findings,
     capture::findings,
+    certificates::findings,
     credentials::findings,
     configuration::findings,
     crate::cordon::findings,

@@ -24,7 +24,7 @@ use stream_security::mapping::PrincipalMapping;
 use stream_security::{CertificateFacts, Principal};
 
 pub(crate) use handshake::accept;
-pub(crate) use reload::watch;
+pub(crate) use reload::{CertificateWatch, RefusedReloads};
 pub(crate) use session::TlsSession;
 pub(in crate::net) use session::with_scratch;
 pub use warnings::client_warnings;
