@@ -2,6 +2,10 @@
 
 import json
 import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
 
 from lib.broker import release_binary, wait_for
 from lib.certificates import Certificates
@@ -40,6 +44,10 @@ def test_an_open_cluster_gets_a_remedy_for_each_warning(own_cluster):
     cluster.command(*items["min-isr"]["findings"][0]["remedy"].split()[1:])
     assert check(cluster)["min-isr"]["state"] == "ok"
 
+    for scope, flags in (("in topic billing", ("--topic", "billing")), ("by default", ("--all-brokers",))):
+        cluster.command("configs", "alter", *flags, "--set", "unclean.leader.election.enable=true")
+        assert f"unclean.leader.election.enable is true {scope}" in str(check(cluster)["min-isr"])
+
     skip = f"--skip={','.join(warned)},disk-forecast"
     assert "skipped  racks\n" in cluster.command("cluster", "check", skip)
     assert "possible values: logins" in cluster.run("cluster", "check", "--skip", "rack").stderr
@@ -63,8 +71,9 @@ def test_a_secured_cluster_passes_and_names_only_what_the_caller_may_describe(ow
     cluster.create_topic("strict", config={"min.insync.replicas": "3"})
     user = cluster.new_user()
     cluster.allow(user, "--cluster", "--operation", "Describe")
-    for item in check(cluster, user=user).values():
-        assert item["findings"] == [{"state": "unknown", "message": "this needs DescribeConfigs on the cluster", "remedy": None}]
+    denied = {"state": "unknown", "message": "this needs DescribeConfigs on the cluster", "remedy": None}
+    for name, item in check(cluster, user=user).items():
+        assert name in ("reachable", "health") or item["findings"] == [denied]
 
     cluster.allow(user, "--cluster", "--operation", "DescribeConfigs")
     cluster.allow(user, "--topic", "strict", "--operation", "Describe")
@@ -74,7 +83,24 @@ def test_a_secured_cluster_passes_and_names_only_what_the_caller_may_describe(ow
     assert "payroll" not in str(items)
 
 
-def test_a_secured_single_broker_with_a_backup_passes_until_its_certificate_nearly_expires(own_broker, tmp_path):
+def test_a_single_broker_must_fsync_and_keep_its_backup_on_another_disk(own_cluster, tmp_path):
+    settings = {**Directory(tmp_path / "store").settings(), "hanzo.backup.continuous": "true", "hanzo.flush.policy": "never"}
+    cluster = own_cluster(count=1, settings=settings)
+    cluster.start()
+
+    items = check(cluster)
+    assert {"replicas", "backup"} <= having("warning", items)
+    assert "hanzo.flush.policy=never" in str(items["replicas"])
+    assert "the backup is on the file system of" in str(items["backup"])
+
+
+@pytest.fixture
+def other_disk():
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+        yield Path(directory)
+
+
+def test_a_secured_single_broker_with_a_backup_passes_until_its_certificate_nearly_expires(other_disk, own_broker, tmp_path):
     certificates = Certificates(tmp_path / "certificates")
     key_store = tmp_path / "node.pem"
     key_store.write_bytes(certificates.authority.issue("long", hosts=["127.0.0.1"], days=(-1, 90)).pem_file.read_bytes())
@@ -82,7 +108,7 @@ def test_a_secured_single_broker_with_a_backup_passes_until_its_certificate_near
     tls["ssl.truststore.location"] = certificates.authority.pem_file
     settings = {
         **tls,
-        **Directory(tmp_path / "store").settings(),
+        **Directory(other_disk / "store").settings(),
         "hanzo.backup.continuous": "true",
         "listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT",
         "ssl.client.auth": "required",

@@ -36,7 +36,7 @@ OTHER_PAGES = """
     /schemas/llm_usage-value /register-schema /dead-letters /dead-letters/dead_letter /dead-letters/dead_letter/replay /clients /history
     /cluster /access /access/User:alice?operation=read&name=orders /find?q=l /login /topics/missing /cluster/brokers/2
     /topics/legacy_invoices /groups/workers:0 /groups/order-totals /topics/llm_usage/replication /cluster/brokers/2/drain
-    /cluster/backups /cluster/reassignments/throttle /cluster/reassignments/cancel /groups/shipping/copy-offsets
+    /cluster/backups /cluster/checklist /cluster/reassignments/throttle /cluster/reassignments/cancel /groups/shipping/copy-offsets
     /groups/shipping/delete-offsets /groups/shipping/delete /schemas/llm_usage-value/delete /schemas/llm_usage-value/compatibility
     /access/acls/add /access/acls/remove /access/quotas/remove /access/quotas/set /access/users/create /access/users/delete
     /access/users/password /cluster/brokers/4/drain#preview /topics/orders/delete#preview

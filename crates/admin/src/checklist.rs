@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use stream_types::ProblemKind;
 
 use crate::text::list;
 
@@ -24,6 +25,12 @@ pub enum Item {
     DiskForecast,
     Certificates,
     Metrics,
+    /// Only a client can test it.
+    Reachable,
+    /// The problems of `cluster status`, which its client collects.
+    Health,
+    Settings,
+    Restart,
 }
 
 /// From the best to the worst.
@@ -31,6 +38,9 @@ pub enum Item {
 #[serde(rename_all = "snake_case")]
 pub enum State {
     Ok,
+    /// What an older broker or the user's rights leave unchecked. It passes. Brokers never send it, because 0.8.0
+    /// could not parse their report.
+    Note,
     /// A forecast that has no history yet. It is shown as unknown, and passes.
     NoHistory,
     Unknown,
@@ -49,12 +59,33 @@ pub struct Verdict {
 /// One broker's verdicts, by the name of their item. An item can have several warnings.
 pub type Checklist = BTreeMap<String, Vec<Verdict>>;
 
+/// The checklist of each broker, or the reason why it is missing.
+pub type Checklists = BTreeMap<i32, Result<Checklist, String>>;
+
 impl Item {
     /// In the order in which they are shown.
-    pub const ALL: [Item; 11] = {
-        use Item::*;
-        [Logins, Tls, Acls, Replicas, MinIsr, Racks, Backup, Retention, DiskForecast, Certificates, Metrics]
-    };
+    pub const ALL: [Item; 15] = [
+        Item::Logins,
+        Item::Tls,
+        Item::Acls,
+        Item::Replicas,
+        Item::MinIsr,
+        Item::Racks,
+        Item::Backup,
+        Item::Retention,
+        Item::DiskForecast,
+        Item::Certificates,
+        Item::Metrics,
+        Item::Reachable,
+        Item::Health,
+        Item::Settings,
+        Item::Restart,
+    ];
+
+    /// Those on which brokers give verdicts.
+    pub fn of_brokers() -> impl Iterator<Item = Item> {
+        Item::ALL.into_iter().filter(|item| !matches!(item, Item::Reachable | Item::Health))
+    }
 
     /// As `--skip` takes it.
     pub fn name(self) -> &'static str {
@@ -70,17 +101,51 @@ impl Item {
             Item::DiskForecast => "disk-forecast",
             Item::Certificates => "certificates",
             Item::Metrics => "metrics",
+            Item::Reachable => "reachable",
+            Item::Health => "health",
+            Item::Settings => "settings",
+            Item::Restart => "restart",
         }
     }
 
-    /// The distinct verdicts, the worst first, and those that are ok only if all are. `brokers` has the checklist of
-    /// each, or the reason why it is missing.
-    pub fn combine(self, brokers: &BTreeMap<i32, Result<Checklist, String>>) -> Vec<Verdict> {
+    /// Whether skipping this item also skips a problem of this kind in `health`.
+    pub fn covers(self, kind: &ProblemKind) -> bool {
+        match self {
+            Item::Backup => ["backup-", "store-"].iter().any(|prefix| kind.name().starts_with(prefix)),
+            Item::Certificates => matches!(kind, ProblemKind::ExpiredCertificate | ProblemKind::CertificateNotReloaded),
+            Item::Reachable => *kind == ProblemKind::BrokerNotReached,
+            Item::Restart => *kind == ProblemKind::CertificateNotReloaded,
+            _ => false,
+        }
+    }
+
+    /// The distinct verdicts, the worst first, and those that are ok only if all are.
+    pub fn combine(self, brokers: &Checklists) -> Vec<Verdict> {
+        let mut verdicts = self.distinct(brokers);
+        if self == Item::Settings {
+            verdicts.retain(|verdict| verdict.state != State::Ok);
+            verdicts.extend(compare_settings(brokers));
+        }
+
+        verdicts.sort_by_key(|verdict| std::cmp::Reverse(verdict.state));
+        let Some(worst) = verdicts.first().map(|verdict| verdict.state) else {
+            return vec![Verdict::unknown("no broker is available")];
+        };
+        verdicts.retain(|verdict| verdict.state != State::Ok || worst == State::Ok);
+        verdicts
+    }
+
+    /// Each verdict once. One that not all brokers share names them.
+    fn distinct(self, brokers: &Checklists) -> Vec<Verdict> {
+        const OLDER: &str = "the broker's release does not check this";
+
         let mut distinct: Vec<(Verdict, Vec<i32>)> = Vec::new();
         for (broker, checklist) in brokers {
             let verdicts = match checklist.as_ref().map(|checklist| checklist.get(self.name())) {
                 Ok(Some(verdicts)) => verdicts.clone(),
-                Ok(None) => vec![Verdict::unknown("the broker's release does not check this")],
+                // A check that has passed must not fail because its command line was upgraded first.
+                Ok(None) if matches!(self, Item::Settings | Item::Restart) => vec![Verdict::note(OLDER)],
+                Ok(None) => vec![Verdict::unknown(OLDER)],
                 Err(reason) => vec![Verdict::unknown(reason)],
             };
             for verdict in verdicts {
@@ -91,16 +156,9 @@ impl Item {
             }
         }
 
-        distinct.sort_by_key(|(verdict, _)| std::cmp::Reverse(verdict.state));
-        let Some(worst) = distinct.first().map(|(verdict, _)| verdict.state) else {
-            return vec![Verdict::unknown("no broker is available")];
-        };
-        distinct.retain(|(verdict, _)| verdict.state != State::Ok || worst == State::Ok);
-
         let with_brokers = |(mut verdict, ids): (Verdict, Vec<i32>)| {
             if ids.len() < brokers.len() {
-                let noun = if ids.len() == 1 { "broker" } else { "brokers" };
-                verdict.message = format!("{noun} {}: {}", list(&ids), verdict.message);
+                verdict.message = format!("{}: {}", name_brokers(&ids), verdict.message);
             }
             verdict
         };
@@ -108,11 +166,42 @@ impl Item {
     }
 }
 
+/// One warning for each key on which the brokers differ. Nothing if none has reported its values.
+fn compare_settings(brokers: &Checklists) -> Vec<Verdict> {
+    let mut keys = BTreeMap::<&str, BTreeMap<&str, Vec<i32>>>::new();
+    for (broker, checklist) in brokers {
+        let verdicts = checklist.iter().filter_map(|checklist| checklist.get(Item::Settings.name())).flatten();
+        for (key, value) in verdicts.filter_map(Verdict::as_setting) {
+            keys.entry(key).or_default().entry(value).or_default().push(*broker);
+        }
+    }
+
+    let mut found = Vec::new();
+    for (key, values) in keys.iter().filter(|(_, values)| values.len() > 1) {
+        let on_brokers = |(value, ids): (&&str, &Vec<i32>)| {
+            format!("{} on {}", if value.is_empty() { "not set" } else { value }, name_brokers(ids))
+        };
+        let values: Vec<String> = values.iter().map(on_brokers).collect();
+        let remedy = "give every broker the same value, and restart those that you have changed, one at a time";
+        found.push(Verdict::warning(format!("{key} is {}", values.join(", but ")), remedy));
+    }
+
+    if found.is_empty() && !keys.is_empty() {
+        found.push(Verdict::ok(format!("the brokers agree on {} settings", keys.len())));
+    }
+    found
+}
+
+fn name_brokers(ids: &[i32]) -> String {
+    format!("{} {}", if ids.len() == 1 { "broker" } else { "brokers" }, list(ids))
+}
+
 impl State {
     /// As it is printed.
     pub fn name(self) -> &'static str {
         match self {
             State::Ok => "ok",
+            State::Note => "note",
             State::NoHistory | State::Unknown => "unknown",
             State::Warning => "warning",
         }
@@ -130,6 +219,20 @@ impl Verdict {
         Verdict { state: State::Ok, message: message.into(), remedy: None }
     }
 
+    /// One of a broker's values for [`Item::Settings`]. As a verdict, it also passes through a broker of 0.8.0.
+    pub fn setting(key: &str, value: &str) -> Verdict {
+        Verdict::ok(format!("{key}={value}"))
+    }
+
+    fn as_setting(&self) -> Option<(&str, &str)> {
+        self.message.split_once('=').filter(|_| self.state == State::Ok)
+    }
+
+    /// With what was left unchecked.
+    pub fn note(message: impl Into<String>) -> Verdict {
+        Verdict { state: State::Note, ..Verdict::ok(message) }
+    }
+
     /// With the reason.
     pub fn unknown(reason: impl Into<String>) -> Verdict {
         Verdict { state: State::Unknown, ..Verdict::ok(reason) }
@@ -138,5 +241,32 @@ impl Verdict {
     /// With what is wrong, and what to do.
     pub fn warning(message: impl Into<String>, remedy: impl Into<String>) -> Verdict {
         Verdict { state: State::Warning, message: message.into(), remedy: Some(remedy.into()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_flush_policy(value: &str) -> Result<Checklist, String> {
+        let values = vec![Verdict::setting("hanzo.flush.policy", value), Verdict::setting("num.partitions", "1")];
+        Ok([("settings".to_owned(), values)].into())
+    }
+
+    #[test]
+    fn an_older_broker_is_a_note_and_hides_no_difference() {
+        let mut brokers = Checklists::from([
+            (1, with_flush_policy("auto")),
+            (2, with_flush_policy("auto")),
+            (3, Ok(Checklist::new())),
+        ]);
+        let older = Verdict::note("broker 3: the broker's release does not check this");
+        assert_eq!(Item::Settings.combine(&brokers), std::slice::from_ref(&older));
+        assert!(Item::Restart.combine(&brokers).iter().all(|verdict| verdict.state.passes()));
+
+        brokers.insert(4, with_flush_policy("never"));
+        let [difference, note] = &Item::Settings.combine(&brokers)[..] else { panic!("two verdicts") };
+        assert_eq!(difference.message, "hanzo.flush.policy is auto on brokers 1,2, but never on broker 4");
+        assert_eq!(*note, older);
     }
 }

@@ -367,6 +367,8 @@ pub struct ServerConfig {
     pub status_notes: Vec<Warning>,
     /// Why empty data directories must not become a new cluster. They may still join one. The service sets it.
     pub founding_refusal: Option<String>,
+    /// With which [`ServerConfig::load`] has made it, so that `cluster check` can repeat that.
+    pub arguments: Option<Arguments>,
     settings: Settings,
 }
 

@@ -166,6 +166,10 @@ impl Console for Shown {
         console::Backups::default()
     }
 
+    fn checklist(&self) -> console::Checklist {
+        console::Checklist::default()
+    }
+
     fn reassignments(&self) -> console::Reassignments {
         console::Reassignments::default()
     }

@@ -7,6 +7,7 @@ mod auth;
 mod backups;
 mod broker;
 mod change;
+mod checklist;
 mod client_listener;
 mod clients;
 mod cluster;
@@ -29,8 +30,8 @@ mod transactions;
 
 use stream_admin::holds::GroupHold;
 use stream_http::console::{
-    Access, Backups, BrokerDetails, BrokerPartition, Change, ClientAddress, Cluster, Console, Effect, Group, GroupRow,
-    MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, Step,
+    Access, Backups, BrokerDetails, BrokerPartition, Change, Checklist, ClientAddress, Cluster, Console, Effect, Group,
+    GroupRow, MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, Step,
     StoredRecord, Subject, Topic, TopicRow, Transaction,
 };
 use stream_security::acl::{Operation, ResourceType};
@@ -169,6 +170,10 @@ impl Console for Pages {
 
     fn backups(&self) -> Backups {
         backups::describe(self)
+    }
+
+    fn checklist(&self) -> Checklist {
+        checklist::describe(self)
     }
 
     fn subjects(&self) -> Result<Vec<Subject>, String> {

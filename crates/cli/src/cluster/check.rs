@@ -5,11 +5,14 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
-use stream_admin::checklist::{Item, SECTION, Verdict};
+use stream_admin::checklist::{Checklists, Item, SECTION, Verdict};
 use stream_admin::problems::Symptoms;
-use stream_client::Client;
+use stream_client::{Broker, Client, ClientError, Connection, DescribedCluster, NodeIdentity};
+use stream_types::NodeId;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::status;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried, short_reason};
 use crate::output::{escaped, print, print_json};
@@ -24,6 +27,7 @@ Examples:
       after an installation: waits for the first backup and the first scrape";
 
 const WAIT_PAUSE: Duration = Duration::from_secs(1);
+const LOGIN_WAIT_MAX: Duration = Duration::from_secs(10);
 const NO_VERDICTS: &str = "this needs hanzo-stream 0.8.0 or later, and Describe and DescribeConfigs on the cluster";
 
 /// Arguments of `cluster check`.
@@ -43,6 +47,12 @@ pub struct CheckArguments {
 
 /// The verdicts on each item, the worst first. A skipped item has none.
 struct Results(Vec<(Item, Vec<Verdict>)>);
+
+/// One attempt to connect and log in.
+struct Login {
+    broker: Broker,
+    error: Option<ClientError>,
+}
 
 pub(crate) async fn run(arguments: CheckArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
@@ -72,8 +82,28 @@ pub(crate) async fn run(arguments: CheckArguments) -> Result<(), CliError> {
 
 async fn collect(client: &Client, skipped: &[String]) -> Result<Results, CliError> {
     let cluster = client.describe_cluster().await.tried(|| "checking the cluster".to_owned())?;
+    let skipped: Vec<Item> = Item::ALL.into_iter().filter(|item| skipped.iter().any(|it| it == item.name())).collect();
+    let is_wanted = |item| !skipped.contains(&item);
 
-    // One broker collects the verdicts of all, unless it has just died or runs an older release.
+    let (logins, checklists, health) = tokio::join!(
+        async { if is_wanted(Item::Reachable) { log_in_to_all(client, &cluster).await } else { Vec::new() } },
+        request_checklists(client, &cluster),
+        async { if is_wanted(Item::Health) { status::health(client, &skipped).await } else { Vec::new() } },
+    );
+    let checklists = checklists.map(|checklists| explain_missing(checklists, &logins));
+
+    let verdicts = |item: Item| match (item, &checklists) {
+        _ if !is_wanted(item) => Vec::new(),
+        (Item::Reachable, _) => reachable(&logins),
+        (Item::Health, _) => health.clone(),
+        (_, Ok(checklists)) => item.combine(checklists),
+        (_, Err(reason)) => vec![Verdict::unknown(reason)],
+    };
+    Ok(Results(Item::ALL.map(|item| (item, verdicts(item))).into()))
+}
+
+/// One broker collects the verdicts of all, unless it has just died or runs an older release.
+async fn request_checklists(client: &Client, cluster: &DescribedCluster) -> Result<Checklists, String> {
     let mut checklists = Err("no broker is available".to_owned());
     for broker in &cluster.brokers {
         checklists = match Symptoms::request(client, broker, SECTION).await {
@@ -85,13 +115,55 @@ async fn collect(client: &Client, skipped: &[String]) -> Result<Results, CliErro
             break;
         }
     }
+    checklists
+}
 
-    let verdicts = |item: Item| match &checklists {
-        _ if skipped.iter().any(|name| name == item.name()) => Vec::new(),
-        Ok(checklists) => item.combine(checklists),
-        Err(reason) => vec![Verdict::unknown(reason)],
+/// Logs in to every registered broker at its advertised address, sorted by id. The connections are new, because an
+/// open one would hide a changed certificate or password.
+async fn log_in_to_all(client: &Client, cluster: &DescribedCluster) -> Vec<Login> {
+    let mut attempts = JoinSet::new();
+    for broker in cluster.brokers.iter().chain(&cluster.fenced_brokers).cloned() {
+        let config = client.config().clone();
+        let node = NodeIdentity { cluster_id: cluster.cluster_id.as_str().into(), node_id: NodeId(broker.id) };
+        attempts.spawn(async move {
+            let (address, wait) = (broker.address(), config.timeout.min(LOGIN_WAIT_MAX));
+            let opened = Connection::open(&address, Some(&node), &config.client_id, &config.security, wait).await;
+            Login { broker, error: opened.err() }
+        });
+    }
+
+    let mut logins = attempts.join_all().await;
+    logins.sort_by_key(|login| login.broker.id);
+    logins
+}
+
+fn reachable(logins: &[Login]) -> Vec<Verdict> {
+    let failure = |Login { broker, error }: &Login| {
+        let remedy = match error.as_ref()? {
+            ClientError::Authentication { .. } => "give that broker the same users and passwords as the others",
+            ClientError::Tls { .. } => "give that broker a certificate of the cluster's CA for that address",
+            ClientError::WrongNode { .. } => "correct that broker's advertised.listeners, or the name's address",
+            _ => "start that broker, or check its firewall and its advertised.listeners",
+        };
+        Some(Verdict::warning(format!("broker {}: {}", broker.id, short_reason(error.as_ref()?)), remedy))
     };
-    Ok(Results(Item::ALL.map(|item| (item, verdicts(item))).into()))
+    let failures: Vec<Verdict> = logins.iter().filter_map(failure).collect();
+    if !failures.is_empty() {
+        return failures;
+    }
+
+    let addresses: Vec<String> = logins.iter().map(|login| login.broker.address()).collect();
+    vec![Verdict::ok(format!("this client can connect to {}", addresses.join(", ")))]
+}
+
+/// A broker that fails a TLS handshake is running, although the others may know only that it is fenced.
+fn explain_missing(mut checklists: Checklists, logins: &[Login]) -> Checklists {
+    for Login { broker, error } in logins {
+        if let (Some(Err(reason)), Some(error @ ClientError::Tls { .. })) = (checklists.get_mut(&broker.id), error) {
+            *reason = format!("no report: {}", short_reason(error));
+        }
+    }
+    checklists
 }
 
 impl Results {

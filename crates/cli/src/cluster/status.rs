@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
+use stream_admin::checklist::{Item, Verdict};
 use stream_admin::problems::{
     self, AtRisk, ClusterFacts, LogDirFacts, PartitionFacts, Problem, Sizes, Symptoms, describe_log_dirs, find_at_risk,
 };
@@ -96,6 +97,41 @@ pub(crate) async fn run(arguments: StatusArguments) -> Result<(), CliError> {
 /// What `cluster status --output json` prints.
 pub async fn report(client: &Client) -> Result<Value, CliError> {
     Ok(look(client).await?.as_json())
+}
+
+/// The item `health` of `cluster check`: what fails `--check`, without the problems of the skipped items.
+pub(super) async fn health(client: &Client, skipped: &[Item]) -> Vec<Verdict> {
+    let status = match look(client).await {
+        Ok(status) => status,
+        Err(error) => return vec![Verdict::unknown(error.to_string())],
+    };
+
+    let problems = status.problems.iter().filter(|problem| !skipped.iter().any(|item| item.covers(&problem.kind)));
+    let warning = |Problem { kind, message, effects, .. }: &Problem| {
+        let message = std::iter::once(message).chain(effects).cloned().collect::<Vec<_>>().join("; ");
+        Verdict::warning(message, format!("{} See {}", kind.next_step(), kind.manual()))
+    };
+    let mut verdicts: Vec<Verdict> = problems.map(warning).collect();
+    if verdicts.len() > SHOWN_MAX {
+        let more = verdicts.split_off(SHOWN_MAX).len();
+        verdicts.push(Verdict::warning(format!("and {more} more problems"), "'cluster status' has all"));
+    }
+
+    // The check needs no rights on topics and groups, and a skipped item excuses what it has hidden.
+    for unseen in &status.unseen {
+        let is_excused = unseen.ends_with("_AUTHORIZATION_FAILED")
+            || skipped.contains(&Item::Reachable)
+            || (skipped.contains(&Item::Backup) && unseen.ends_with("of the object store"));
+        let message = format!("could not check {unseen}");
+        verdicts.push(if is_excused { Verdict::note(message) } else { Verdict::unknown(message) });
+    }
+
+    verdicts.sort_by_key(|verdict| std::cmp::Reverse(verdict.state));
+    if verdicts.is_empty() {
+        let other = if status.problems.is_empty() { "" } else { " besides those of skipped items" };
+        verdicts.push(Verdict::ok(format!("'cluster status' finds no problem{other}")));
+    }
+    verdicts
 }
 
 /// The first status without a problem, or the last one.
@@ -285,7 +321,9 @@ async fn look_at_brokers(client: &Client, cluster: &DescribedCluster, patience: 
                     *largest = size.max(*largest);
                 }
             }
-            Ok(Err(error)) if error.is_unreachable() => drop(brokers.unreached.insert(id, short_reason(&error))),
+            Ok(Err(error)) if error.is_unreachable() || matches!(error, ClientError::Tls { .. }) => {
+                brokers.unreached.insert(id, short_reason(&error));
+            }
             Ok(Err(error)) => brokers.unseen.push(unseen(&format!("log directories of broker {id}"), &error)),
             Err(_) => drop(brokers.unreached.insert(id, "it does not respond".to_owned())),
         }
@@ -302,6 +340,11 @@ async fn problems_of_fenced(client: &Client, cluster: &DescribedCluster, wait: D
     }
     let mut problems = Vec::new();
     for (id, response) in requests.join_all().await {
+        if let Ok(Err(error @ ClientError::Tls { .. })) = &response {
+            let message = format!("broker {id} is running, but {}", short_reason(error));
+            problems.push((id, Finding::new(ProblemKind::BrokerNotReached, id.to_string(), message)));
+        }
+
         let findings = response.ok().and_then(Result::ok).unwrap_or_default().into_iter();
         // It leads nothing, whatever its metadata says.
         let current = findings.filter(|finding| finding.is_problem && finding.kind != ProblemKind::UnderMinIsr);

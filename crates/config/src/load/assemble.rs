@@ -94,6 +94,7 @@ pub(super) fn build(
         log_level: log_level(reader)?,
         status_notes: Vec::new(),
         founding_refusal: None,
+        arguments: None,
         settings,
     })
 }

@@ -95,6 +95,7 @@ impl ServerConfig {
         let outside = Outside { variable: &|name| env::var(name).ok(), read_file: &declared::read_file };
         let mut loaded =
             ServerConfig::from_sources(arguments, bytes.as_deref(), environment, &Machine::probe(), &outside)?;
+        loaded.config.arguments = Some(arguments.clone());
         loaded.config.refuse_missing()?;
         for tls in &loaded.config.tls {
             let certificate = check_certificates(tls)?;

@@ -240,6 +240,13 @@ const ROUTES: &[Route] = &[
     },
     Route {
         method: "get",
+        path: "/cluster/checklist",
+        does: "The brokers' verdicts on the items of `cluster check`.",
+        takes: &[],
+        gives: of::<super::Checklist>,
+    },
+    Route {
+        method: "get",
         path: "/schemas",
         does: "Subjects of the schema registry.",
         takes: TABLE,

@@ -128,6 +128,7 @@ pub(crate) fn page(cluster: &Cluster) -> Page {
         (plain("Brokers", BROKERS, &cluster.brokers))
         p { a href=(super::reassignments::PATH) { "Reassignments in progress" } }
         p { a href=(super::backups::PATH) { "Backups, and changes that can be undone" } }
+        p { a href=(super::checklist::PATH) { "Production checklist" } }
         h2 { "Metadata quorum" }
         p {
             @if let Some(leader) = quorum.leader { "Active controller " (leader) } @else { span.state.outage { "No active controller" } }

@@ -14,6 +14,7 @@ mod auth;
 mod backups;
 mod broker;
 mod change;
+mod checklist;
 mod client_metrics;
 mod clients;
 mod closed;
@@ -74,6 +75,7 @@ pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
 pub use backups::{BackupCheckpoint, Backups, BrokerBackup, UndoableChange};
 pub use broker::{BrokerDetails, BrokerPartition, ReplicaLog, ReplicaState};
 pub use change::{Change, Effect, Failure, Moved, Pinned, Refused, ResetTarget, Step};
+pub use checklist::{Checklist, ChecklistFinding};
 pub use client_metrics::{ClientInstance, ClientMetric};
 pub use clients::{ApiUse, Client, ClientList, Clients, TurnedAway};
 pub use dead_letters::{DeadLetters, LetterTopic, Letters, Reason};
@@ -180,6 +182,9 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
     /// The backups, and their lag.
     fn backups(&self) -> Backups;
 
+    /// The brokers' verdicts on the production checklist.
+    fn checklist(&self) -> Checklist;
+
     /// What the schema registry has, by name.
     ///
     /// # Errors
@@ -279,6 +284,7 @@ impl Asked {
             ["cluster", "brokers", id] => broker::answer(self, id),
             ["cluster", "reassignments"] => reassignments::answer(self),
             ["cluster", "backups"] => backups::answer(self),
+            ["cluster", "checklist"] => checklist::answer(self),
             ["find"] => find::answer(self),
             _ => preview::form_page(self, &parts),
         }

@@ -30,7 +30,7 @@ pub(crate) fn collect_checklists(viewer: &Viewer) -> Symptoms {
         let checklist = match (reports.reports.get(&broker.id), reports.failures.get(&broker.id)) {
             (Some(report), _) => Ok(report.checklist.clone()),
             (None, Some(error)) => Err(format!("no report: {error}")),
-            (None, None) => Err("down or unreachable; start it first".to_owned()),
+            (None, None) => Err("it is fenced: down, or cut off from the controller".to_owned()),
         };
         (broker.id.get(), checklist)
     });

@@ -2,7 +2,9 @@
 //! cluster. Every topic is checked, but only those that the user may describe are named.
 
 mod replication;
+mod restart;
 mod security;
+mod settings;
 mod storage;
 
 use std::time::Duration;
@@ -21,9 +23,10 @@ const SCRAPE_AGE_MAX: Duration = Duration::from_secs(300);
 impl Reporter<'_> {
     pub(super) fn checklist(self) -> Checklist {
         let broker = self.broker;
+        let items = Item::of_brokers();
         if !broker.would_let_on_cluster(self.session, Operation::DescribeConfigs) {
             let denied = Verdict::unknown("this needs DescribeConfigs on the cluster");
-            return Item::ALL.map(|item| (item.name().to_owned(), vec![denied.clone()])).into();
+            return items.map(|item| (item.name().to_owned(), vec![denied.clone()])).collect();
         }
 
         let image = &broker.image();
@@ -40,8 +43,11 @@ impl Reporter<'_> {
             Item::DiskForecast => self.check_forecast(&usages),
             Item::Certificates => vec![security::certificates(broker)],
             Item::Metrics => vec![metrics(broker)],
+            Item::Settings => settings::values(broker, image),
+            Item::Restart => restart::check(broker),
+            Item::Reachable | Item::Health => Vec::new(),
         };
-        Item::ALL.map(|item| (item.name().to_owned(), verdicts(item))).into()
+        items.map(|item| (item.name().to_owned(), verdicts(item))).collect()
     }
 
     /// Such as `topics a, b and 3 more`. `None` if there are none.

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use stream_admin::checklist::Verdict;
-use stream_metadata::config_def::min_insync_replicas;
+use stream_config::FlushPolicy;
+use stream_metadata::config_def::{effective_topic_config, min_insync_replicas};
 use stream_metadata::{MetadataImage, PartitionImage, TopicImage};
 
 use super::{Reporter, or_ok};
@@ -15,8 +16,14 @@ const SINGLE: &str = "a single broker has no other replica";
 impl Reporter<'_> {
     pub(super) fn check_replicas(self, image: &MetadataImage) -> Vec<Verdict> {
         const GROW: &str = "run three nodes (docs/cluster.md#grow-from-one-broker-to-three)";
+        const FLUSH: &str = "remove hanzo.flush.policy (docs/durability.md#the-fsync-policy)";
         let config = &self.broker.config;
         match image.brokers().count() {
+            1 if config.flush_policy == FlushPolicy::Never => {
+                let message =
+                    "with hanzo.flush.policy=never, a single broker loses acknowledged records in a power loss";
+                return vec![Verdict::warning(message, FLUSH)];
+            }
             1 if config.backup_tail_interval.is_some() => {
                 return vec![Verdict::ok("a single broker, whose second copy is its backup")];
             }
@@ -45,6 +52,12 @@ impl Reporter<'_> {
         if let Some(topics) = self.topics_where(image, |topic| fewest_replicas(topic) < ADVISED) {
             let remedy = format!("hanzo-stream cluster reassign --replication-factor {ADVISED} --topic TOPIC");
             found.push(Verdict::warning(format!("fewer than three replicas in {topics}"), remedy));
+        }
+        if config.flush_policy == FlushPolicy::Never
+            && let Some(topics) = self.topics_where(image, |topic| fewest_replicas(topic) == 1)
+        {
+            let message = format!("with hanzo.flush.policy=never, a power loss takes acknowledged records of {topics}");
+            found.push(Verdict::warning(message, FLUSH));
         }
         or_ok(found, "every topic has three replicas or more, and so will new ones")
     }
@@ -79,7 +92,27 @@ impl Reporter<'_> {
         if let Some(topics) = self.topics_where(image, |it| min_isr(it) >= Some(fewest_replicas(it).max(ADVISED))) {
             found.push(Verdict::warning(format!("every replica must be in sync in {topics}, {TOO_HIGH}"), OF_TOPIC));
         }
+
+        found.extend(self.unclean_elections(image));
         or_ok(found, "with three replicas, min.insync.replicas requires two copies, and lets one fail")
+    }
+
+    /// A wrong default is the one finding for all topics.
+    fn unclean_elections(self, image: &MetadataImage) -> Option<Verdict> {
+        const KEY: &str = "unclean.leader.election.enable";
+        let static_config = &self.broker.static_config;
+        let is_unclean =
+            |topic: &str| effective_topic_config(image, static_config, topic).unclean_leader_election_enable;
+
+        // A topic that does not exist has the defaults.
+        let (scope, flag) = match is_unclean("") {
+            true => ("by default".to_owned(), "--all-brokers"),
+            false => (format!("in {}", self.topics_where(image, |topic| is_unclean(&topic.name))?), "--topic TOPIC"),
+        };
+        Some(Verdict::warning(
+            format!("{KEY} is true {scope}, so a failover can lose acknowledged records"),
+            format!("hanzo-stream configs alter {flag} --set {KEY}=false"),
+        ))
     }
 
     pub(super) fn check_racks(self, image: &MetadataImage) -> Verdict {

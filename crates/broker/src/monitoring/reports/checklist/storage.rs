@@ -1,9 +1,15 @@
 //! The checklist's backup, and whether retention fits the disks: by the topics' size limits, and by their growth.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
 use stream_admin::checklist::{State, Verdict};
 use stream_admin::figure::{duration, size};
 use stream_admin::problems::FILLING_SECONDS;
+use stream_config::ServerConfig;
 use stream_metadata::MetadataImage;
+use stream_store::StoreUrl;
 
 use super::{Reporter, or_ok};
 use crate::broker::Broker;
@@ -26,6 +32,13 @@ pub(super) fn backup(broker: &Broker, image: &MetadataImage) -> Verdict {
         return Verdict::warning("a clone takes no backups", "restore without --clone (docs/backup.md#restore)");
     }
 
+    if image.brokers().count() == 1
+        && let Some(dir) = log_dir_beside_store(&broker.config)
+    {
+        let message = format!("the backup is on the file system of {}, and would be lost with it", dir.display());
+        return Verdict::warning(message, "use a bucket, or another machine's disk (docs/object-storage.md)");
+    }
+
     // Only the kind is shown, because a problem's message may name any topic.
     let findings: Vec<_> = health::findings(broker).into_iter().filter(|it| it.is_about_backup()).collect();
     let of_store = broker.store.client.iter().flat_map(|store| store.problems()).map(|problem| problem.kind);
@@ -40,6 +53,13 @@ pub(super) fn backup(broker: &Broker, image: &MetadataImage) -> Verdict {
     } else {
         Verdict::unknown("the backup is not known to have every partition yet")
     }
+}
+
+fn log_dir_beside_store(config: &ServerConfig) -> Option<&PathBuf> {
+    let StoreUrl::Directory(store) = &config.store.as_ref()?.url else { return None };
+    let device = |path: &PathBuf| fs::metadata(path).ok().map(|file| file.dev());
+    let of_store = device(store)?;
+    config.log_dirs.iter().find(|dir| device(dir) == Some(of_store))
 }
 
 impl Reporter<'_> {

@@ -1,0 +1,54 @@
+//! Whether this broker could restart: it loads its configuration again as a start would, with the certificates,
+//! the catalog and the password files that it names.
+//!
+//! Under systemd the configuration is the service's private copy from its start, so edits of that file are not seen.
+
+use std::fs;
+
+use stream_admin::checklist::Verdict;
+use stream_config::{Loaded, ServerConfig, Warning};
+
+use super::or_ok;
+use crate::broker::Broker;
+use crate::load_config;
+
+const REMEDY: &str = "correct that before the broker restarts; 'server --check' as its user repeats this check";
+
+pub(super) fn check(broker: &Broker) -> Vec<Verdict> {
+    let running = &broker.config;
+    let Some(arguments) = running.arguments.as_ref().filter(|_| !running.is_ephemeral) else {
+        return vec![Verdict::ok("this broker does not restart")];
+    };
+
+    // A pipe has been read to its end, or would block.
+    if arguments.config_file.iter().any(|path| fs::metadata(path).is_ok_and(|file| !file.is_file())) {
+        return vec![Verdict::ok("the configuration is not a file, so it was not read again")];
+    }
+
+    let Loaded { config, warnings } = match load_config(arguments) {
+        Ok(loaded) => loaded,
+        Err(error) => return vec![Verdict::warning(format!("a start would fail: {error}"), REMEDY)],
+    };
+
+    let other_names = warnings.iter().filter(|warning| matches!(warning, Warning::OtherName { .. }));
+    let reasons = other_names.map(ToString::to_string).take(1).chain(identity_changes(running, &config));
+    let found = reasons.map(|reason| Verdict::warning(format!("after a restart, {reason}"), REMEDY));
+    or_ok(found.collect(), "the files that a start reads are valid")
+}
+
+/// Edits with which the broker would be refused its data, or start without it.
+fn identity_changes(running: &ServerConfig, edited: &ServerConfig) -> Vec<String> {
+    let mut changes = Vec::new();
+    if edited.node_id != running.node_id {
+        changes.push(format!("node.id would be {} instead of {}", edited.node_id, running.node_id));
+    }
+    if let (Some(old), Some(new)) = (&running.cluster_id, &edited.cluster_id)
+        && old != new
+    {
+        changes.push(format!("hanzo.cluster.id would be {new} instead of {old}"));
+    }
+
+    let dropped = running.log_dirs.iter().filter(|dir| !edited.log_dirs.contains(dir));
+    changes.extend(dropped.map(|dir| format!("log.dirs would lack {}", dir.display())));
+    changes
+}

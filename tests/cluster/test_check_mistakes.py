@@ -1,0 +1,144 @@
+"""`cluster check` fails on clusters whose clients cannot work, or whose nodes would not come back from a restart."""
+
+import json
+import os
+import shutil
+
+import pytest
+
+from lib.broker import wait_for
+from lib.certificates import replace_file
+from lib.console_cluster import api
+from lib.production import ADMIN, ProductionCluster, password
+
+pytestmark = pytest.mark.timeout(400)
+# Those that a cluster of the tests fails, or that could. Skipping `certificates` would skip its problems too.
+UNMET = "racks,backup,retention,disk-forecast,metrics"
+# Root reads any file.
+AS_OWNER = ("setpriv", "--bounding-set=-dac_override,-dac_read_search") if os.geteuid() == 0 else ()
+
+
+def failures(cluster: ProductionCluster, skip: str = UNMET, user: str = ADMIN) -> dict[str, str]:
+    """The messages of each item that does not pass, as broker 1 is asked."""
+    done = cluster.run("cluster", "check", "--output", "json", "--skip", skip, broker=1, user=user)
+    found = {
+        item["name"]: "\n".join(finding["message"] for finding in item["findings"])
+        for item in json.loads(done.stdout)["items"]
+        if item["state"] in ("warning", "unknown")
+    }
+    assert done.returncode == (1 if found else 0), done
+    return found
+
+
+def wait_for_failures(cluster: ProductionCluster, expected: dict[str, str], **options) -> None:
+    """Until exactly these items fail, each with this text."""
+    found: dict[str, str] = {}
+
+    def matches() -> bool:
+        nonlocal found
+        found = failures(cluster, **options)
+        return found.keys() == expected.keys() and all(text in found[name] for name, text in expected.items())
+
+    wait_for(matches, 90, lambda: f"{expected}, but found {found}", every=0.5)
+
+
+@pytest.fixture
+def cluster(own_production, tmp_path):
+    """Broker 4 has its own key store, `node.pem`, and its own configuration file."""
+    cluster = own_production({"ssl.keystore.location": str(tmp_path / "shared.pem")})
+    # The usual one expires too soon for the checklist.
+    lasting = cluster.certificates.authority.issue("lasting", days=(-1, 90)).pem_file
+    shutil.copy(lasting, tmp_path / "shared.pem")
+    last = cluster.brokers[4]
+    shutil.copy(lasting, tmp_path / "node.pem")
+    last.settings["ssl.keystore.location"] = str(tmp_path / "node.pem")
+    (tmp_path / "server.properties").touch()
+    command = last.command
+    last.command = lambda: [*AS_OWNER, *command(), "--config", str(tmp_path / "server.properties")]
+
+    cluster.start()
+    cluster.create_topic("orders", 4)
+    wait_for_failures(cluster, {})
+    return cluster
+
+
+def relaunch(cluster: ProductionCluster, settings: dict[str, str]) -> None:
+    """Broker 4, without waiting for a login to work."""
+    last = cluster.brokers[4]
+    last.stop()
+    last.settings |= settings
+    last.launch()
+
+
+def test_a_broker_that_clients_cannot_use_is_named_with_its_address(cluster):
+    last = cluster.brokers[4]
+    address, advertised = last.bootstrap, last.listener_settings()["advertised.listeners"]
+
+    # Nothing listens on the controller port of this broker.
+    closed = f"{last.host}:{last.controller_port}"
+    relaunch(cluster, {"advertised.listeners": advertised.replace(address, closed)})
+    wait_for_failures(cluster, {"reachable": f"broker 4: cannot connect to {closed}", "health": "is unreachable"})
+    wait_for_failures(cluster, {}, skip=f"{UNMET},reachable")
+
+    key = "listener.name.clients.plain.sasl.jaas.config"
+    relaunch(cluster, {"advertised.listeners": advertised, key: last.settings[key].replace(password(ADMIN), "another-one")})
+    wait_for_failures(cluster, {"reachable": f"broker 4: {address}: PLAIN authentication failed", "health": "of broker 4"})
+
+
+def test_settings_that_differ_are_named_with_their_brokers(cluster):
+    same = {"sasl.enabled.mechanisms": "SCRAM-SHA-512, SCRAM-SHA-256,PLAIN", "log.retention.minutes": "10080"}
+    relaunch(cluster, same | {"hanzo.audit.topic": "audit"})
+    wait_for_failures(cluster, {"settings": "hanzo.audit.topic is not set on brokers 1,2,3, but audit on broker 4"})
+
+    rows = [row for row in api(cluster, 2).get("/cluster/checklist")["findings"] if row["item"] == "settings"]
+    assert [(row["state"], row["passes"], row["message"].split()[0]) for row in rows] == [("warning", False, "hanzo.audit.topic")]
+    user = cluster.new_user()
+    cluster.allow(user, "--cluster", "--operation", "Describe")
+    denied = api(cluster, 2, user).get("/cluster/checklist")["findings"]
+    assert {row["message"] for row in denied} == {"this needs DescribeConfigs on the cluster"}
+
+
+def test_files_with_which_a_broker_would_not_restart_fail_until_they_are_corrected(cluster, tmp_path):
+    store, config = tmp_path / "node.pem", tmp_path / "server.properties"
+    good = store.read_bytes()
+
+    store.chmod(0)
+    wait_for_failures(cluster, {"restart": "broker 4: a start would fail", "health": "node.pem: it cannot be read"})
+    assert 'hanzo_problems{kind="certificate-not-reloaded"} 1' in cluster.scrape(4)
+    wait_for_failures(cluster, {}, skip=f"{UNMET},restart")
+    store.chmod(0o600)
+    wait_for_failures(cluster, {})
+
+    replace_file(store, cluster.certificates.server_elsewhere().pem_file.read_bytes())
+    wait_for_failures(cluster, {"restart": "but its certificate is for", "health": "broker 4 keeps its old certificate"})
+    replace_file(store, good)
+    wait_for_failures(cluster, {})
+
+    config.write_text("num.partitions=many\n")
+    wait_for_failures(cluster, {"restart": "num.partitions"})
+
+
+def test_a_broker_that_started_with_another_certificate_takes_its_own_without_a_restart(cluster, tmp_path):
+    store = tmp_path / "node.pem"
+    good = store.read_bytes()
+
+    cluster.brokers[4].stop()
+    replace_file(store, cluster.certificates.server_elsewhere().pem_file.read_bytes())
+    cluster.brokers[4].launch()
+    skip = f"{UNMET},logins,tls,acls,replicas,min-isr,certificates"
+    wait_for_failures(cluster, dict.fromkeys(("reachable", "health", "settings", "restart"), "its certificate is for"), skip=skip)
+
+    replace_file(store, good)
+    wait_for_failures(cluster, {})
+
+
+def test_missing_rights_on_topics_are_a_note(cluster):
+    user = cluster.new_user()
+    cluster.allow(user, "--cluster", "--operation", "Describe", "--operation", "DescribeConfigs")
+    cluster.allow(user, "--topic", "orders", "--group", "readers", "--operation", "Describe")
+    assert cluster.run("produce", "orders", "--partition", "0", stdin="unread\n").returncode == 0
+    cluster.command("groups", "reset-offsets", "readers", "--topic", "orders", "--to-earliest", "--execute")
+
+    done = cluster.run("cluster", "check", "--skip", UNMET, user=user)
+    assert done.returncode == 0, done
+    assert "note     health         could not check consumer lag: TOPIC_AUTHORIZATION_FAILED" in done.stdout
