@@ -208,3 +208,11 @@ def test_the_job_that_looks_into_a_volume(tmp_path):
     arguments = [word.replace("/bitnami/kafka/data", str(tmp_path)) for word in broker["args"]]
     looked = subprocess.run([release_binary(), *arguments], capture_output=True, text=True, timeout=30)
     assert looked.returncode == 2 and str(tmp_path) in looked.stderr, looked
+
+
+def test_rack_names_replace_the_label_that_older_kubernetes_lacks():
+    made = objects("replicaCount=3,clusterId=a,rack.topologyKey=zone,rack.names={a,b,c}")
+    [rack] = [entry for entry in container(made)["env"] if entry["name"] == "KAFKA_CFG_BROKER_RACK"]
+    assert rack["value"] == "${env:RACK_$(KAFKA_CFG_NODE_ID)}"
+    [spread] = only(made, "StatefulSet")["spec"]["template"]["spec"]["topologySpreadConstraints"]
+    assert spread["topologyKey"] == "zone"

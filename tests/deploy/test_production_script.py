@@ -1,11 +1,16 @@
 """deploy/production writes what the broker and the chart accept. The suites rollouts and machines run its pages."""
 
+import base64
 import os
+import re
 import subprocess
+from pathlib import Path
 
 import pytest
+import yaml
+from cryptography import x509
 
-from lib.broker import release_binary
+from lib.broker import REPOSITORY, release_binary
 from lib.chart import install
 from lib.manifests import DEPLOY
 
@@ -17,15 +22,29 @@ def run(*command) -> subprocess.CompletedProcess[str]:
     return subprocess.run(["unshare", "--net", *command], env=ENVIRONMENT, capture_output=True, text=True, timeout=60)
 
 
+def names(pem: Path) -> set[str]:
+    certificate = x509.load_pem_x509_certificate(pem.read_bytes())
+    return {str(name.value) for name in certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value}
+
+
 def test_the_files_of_machines_pass_the_brokers_check_also_after_a_renewal(tmp_path):
     out = tmp_path / "out"
-    assert run(DEPLOY / "production", "machines", out, "s3://backups/a", *HOSTS).returncode == 0
+    assert run(DEPLOY / "production", "machines", out, "s3://backups/a", *HOSTS, "--name", "kafka.example").returncode == 0
     authority, certificate = (out / "ca.key").read_text(), (out / "kafka-1/node.pem").read_text()
 
     assert "exists" in run(DEPLOY / "production", "machines", out, "s3://backups/a", *HOSTS).stderr
-    assert run(DEPLOY / "production", "renew", out).returncode == 0
+    renewed = run(DEPLOY / "production", "renew", out, "--name=10.0.0.9")
+    assert renewed.returncode == 0
+    [copy] = re.findall(r"^ +ssh root@kafka-2 (.*) <", renewed.stdout, re.MULTILINE)
+    assert f"ssh root@$host {copy} <" in (REPOSITORY / "docs/production-machines.md").read_text()
     assert (out / "ca.key").read_text() == authority
     assert (out / "kafka-1/node.pem").read_text() != certificate
+
+    assert run(DEPLOY / "production", "broker", out, "kafka-4:a").returncode == 0
+    assert "exists" in run(DEPLOY / "production", "broker", out, "kafka-4:a").stderr
+    assert "node.id=4\nbroker.rack=a\n" in (out / "kafka-4/server.properties").read_text()
+    for host in ("kafka-1", "10.0.0.3", "kafka-4"):
+        assert names(out / host / "node.pem") == {host, "kafka.example", "10.0.0.9"}
 
     for file in out.glob("*/*"):
         file.write_text(file.read_text().replace("/etc/hanzo-stream", str(file.parent)))
@@ -38,6 +57,23 @@ def test_the_files_of_machines_pass_the_brokers_check_also_after_a_renewal(tmp_p
 def test_the_values_of_helm_render_without_a_warning(tmp_path):
     assert run(DEPLOY / "production", "helm", tmp_path / "out", "s3://backups/a", "orders", "hanzo").returncode == 0
     assert "WARNING" not in install(f"-f {DEPLOY}/helm/hanzo-stream/values-production.yaml -f {tmp_path}/out/values.yaml")[1]
+
+
+def test_helms_certificate_is_renewed_with_its_names_and_without_the_passwords(tmp_path):
+    out = tmp_path / "out"
+    assert run(DEPLOY / "production", "helm", out, "s3://backups/a", "orders", "shop", "--name", "*.example").returncode == 0
+    old, old_names = (out / "tls-combined.pem").read_bytes(), names(out / "tls-combined.pem")
+    assert {"*.example", "orders.shop.svc"} < old_names
+
+    assert f"kubectl replace -f {out}/tls.yaml" in run(DEPLOY / "production", "renew", out).stdout
+    [secret] = yaml.safe_load_all((out / "tls.yaml").read_text())
+    assert base64.b64decode(secret["data"]["tls-combined.pem"]) == (out / "tls-combined.pem").read_bytes() != old
+    assert names(out / "tls-combined.pem") == old_names
+
+    assert run(DEPLOY / "production", "user", out, "billing").returncode == 0
+    assert "bootstrap.servers=orders.shop.svc:9092\n" in (out / "billing.properties").read_text()
+    for user in ("billing", "admin", "../billing"):
+        assert run(DEPLOY / "production", "user", out, user).returncode == 2
 
 
 @pytest.mark.parametrize("last", ["kafka-3", "kafka-3:9092", "kafka-1:c", "10.0.0.300:c"])

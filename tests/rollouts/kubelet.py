@@ -1,8 +1,8 @@
 """Takes the place of the kubelets of all nodes, inside a sandbox: runs each scheduled pod with runc, probes it, and reports its status.
 
-    python -m rollouts.kubelet DIRECTORY
+    python -m rollouts.kubelet DIRECTORY ADDRESSES
 
-DIRECTORY has the image as `root` and `image.json`. A pod gets the free address that has been unused longest, out of four.
+DIRECTORY has the image as `root` and `image.json`. A pod gets the free address that has been unused longest, out of ADDRESSES.
 Not done: liveness probes, resource limits, seccomp, and volumes other than claims, Secrets and ConfigMaps.
 """
 
@@ -26,7 +26,7 @@ from lib.sandbox import ADDRESS
 RUNC = ["runc", "--root=/run/runc", "--rootless=true"]
 RESTART_BACKOFF_SECONDS = 3
 _tls = ssl._create_unverified_context()
-_free_addresses = deque(f"{ADDRESS}{digit}" for digit in range(4))
+_free_addresses = deque()
 
 
 def api(path: str, method: str = "GET", body: dict | None = None) -> dict:
@@ -90,16 +90,18 @@ class Pod(threading.Thread):
         return variables
 
     def project(self, volume: dict) -> Path:
-        """The keys of a Secret or a ConfigMap as files."""
+        """The keys of a Secret or a ConfigMap as files. Later calls update those that have changed."""
         if "secret" in volume:
             encoded = api(f"namespaces/{self.namespace}/secrets/{volume['secret']['secretName']}")["data"]
             files = {name: base64.b64decode(content).decode() for name, content in encoded.items()}
         else:
             files = api(f"namespaces/{self.namespace}/configmaps/{volume['configMap']['name']}")["data"]
         directory = self.bundle / volume["name"]
-        directory.mkdir()
+        directory.mkdir(exist_ok=True)
         for name, content in files.items():
-            (directory / name).write_text(content)
+            if not (directory / name).exists() or (directory / name).read_text() != content:
+                (directory / ".new").write_text(content)
+                (directory / ".new").replace(directory / name)
         return directory
 
     def mounts(self) -> list[dict]:
@@ -151,6 +153,10 @@ class Pod(threading.Thread):
         probe, is_ready, failures = self.container.get("readinessProbe", {"periodSeconds": 1, "failureThreshold": 1}), False, 0
         self.report(is_ready)
         while not self.deleted.wait(probe["periodSeconds"] if is_ready else 1) and process.poll() is None:
+            for volume in self.spec.get("volumes", []):
+                if "secret" in volume:
+                    with suppress(OSError):
+                        self.project(volume)
             failures = 0 if self.passes(probe) else failures + 1
             if failures == (probe["failureThreshold"] if is_ready else 0):
                 is_ready = not is_ready
@@ -199,4 +205,5 @@ def main(directory: Path) -> None:
 
 
 if __name__ == "__main__":
+    _free_addresses.extend(f"{ADDRESS}{digit}" for digit in range(int(sys.argv[2])))
     main(Path(sys.argv[1]))

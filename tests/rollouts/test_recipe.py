@@ -18,6 +18,24 @@ kubectl() {
   runc --root=/run/runc --rootless=true exec "$1" "${@:3}"
 }
 """
+PRODUCE_AS_SERVICE = """
+    kubectl exec -i orders-0 -- sh -c 'cat >/tmp/billing' <~/orders/billing.properties
+    echo invoice | kubectl exec -i orders-0 -- hanzo-stream produce orders --command-config /tmp/billing
+"""
+WAIT_FOR_RENEWAL = """
+    for pod in 0 1 2; do
+      address=orders-$pod.orders.streaming.svc.cluster.local:9092
+      until [ "$(openssl s_client -connect $address </dev/null 2>&1 | openssl x509)" = "$(openssl x509 -in ~/orders/tls-combined.pem)" ]; do
+        sleep 1
+      done
+    done
+"""
+CHECK_GROWTH = """
+    [ "$(admin cluster quorum | tee /dev/stderr | grep -c ' \\(leader\\|follower\\) ')" = 5 ]
+    admin consume orders --from-beginning --exit-at-end | grep -x invoice
+"""
+# The page grows to five brokers: a node for each, with its zone.
+NODES = {"a": "a", "b": "b", "c": "c", "d": "a", "e": "b"}
 
 
 def start_prometheus(kube: ControlPlane, monitor: dict, rules: dict) -> None:
@@ -57,14 +75,16 @@ def discover(kube: ControlPlane, monitor: dict) -> None:
     (kube.directory / "targets.new").replace(kube.directory / "targets.json")
 
 
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(2400)
 def test_the_page_runs_as_written(cluster):
     cluster.use_namespace("streaming")
     start_bucket(cluster)
     after = {
         "topics create": "while [[ $(firing) == *critical* || $(firing) == *KafkaFencedBrokers* ]]; do sleep 1; done",
         "--replicas 2": "wait_for_alert KafkaFencedBrokers; echo hello | admin produce orders --timeout 60s",
-        "helm uninstall": "kubectl scale statefulset orders --replicas 0; wait_for_alert KafkaNoBroker",
+        "production user": PRODUCE_AS_SERVICE,
+        "production renew": WAIT_FOR_RENEWAL,
+        "helm upgrade": f"{CHECK_GROWTH} kubectl scale statefulset orders --replicas 0; wait_for_alert KafkaNoBroker",
     }
     recipe = start_page(cluster, "production-helm.md", EXEC, after)
 
@@ -82,5 +102,5 @@ def test_the_page_runs_as_written(cluster):
         discover(cluster, monitor)
         return recipe.child.poll() is not None
 
-    wait_for(has_ended, 900, recipe.tail, every=2)
+    wait_for(has_ended, 1500, recipe.tail, every=2)
     assert_succeeded(recipe)

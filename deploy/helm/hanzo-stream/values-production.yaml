@@ -3,6 +3,8 @@
 replicaCount: 3
 rack:
   topologyKey: topology.kubernetes.io/zone
+resources:
+  requests: {cpu: 500m}
 
 listeners:
   client:
@@ -18,6 +20,7 @@ config:
   authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
   super.users: User:admin;User:inter_broker_user;User:controller_user
   auto.create.topics.enable: "false"
+  hanzo.audit.topic: broker_audit
 
 objectStore:
   existingSecret: stream-secrets

@@ -55,9 +55,10 @@ containerSecurityContext:
 
 podAntiAffinityPreset: hard # one broker per node: hard, soft or ""
 
-# broker.rack; set one of the two.
+# broker.rack. With both, topologyKey only spreads the pods, and names gives their racks.
 rack:
   topologyKey: ""           # topology.kubernetes.io/zone: spreads the pods, and reads the pod's label of that name, which Kubernetes sets since 1.35
+                            # Pods stay Pending unless nodes have this label.
   names: []                 # racks of pods 0, 1, ..., repeated if too few; for pods that their volumes pin to a zone
 
 pdb:
@@ -131,7 +132,8 @@ sasl:
 
 tls:
   # Its key tls-combined.pem has the private key and the certificates, as cert-manager's CombinedPEM, and ca.crt the CA's certificate.
-  # Names: *.RELEASE.NAMESPACE.svc.cluster.local, and SERVICE.NAMESPACE.svc for the registry and for REST produce.
+  # Names: *.RELEASE.NAMESPACE.svc.cluster.local for the brokers, RELEASE.NAMESPACE.svc as the clients' bootstrap address,
+  # and SERVICE.NAMESPACE.svc for the registry and for REST produce. Add each with .cluster.local if clients write it so.
   # With externalAccess, also the advertised names.
   existingSecret: ""
 

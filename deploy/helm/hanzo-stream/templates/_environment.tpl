@@ -44,7 +44,7 @@
 {{- with .Values.clusterId }}
 - {name: KAFKA_KRAFT_CLUSTER_ID, value: {{ quote . }}}
 {{- end }}
-{{- with .Values.rack.topologyKey }}
+{{- with and (not .Values.rack.names) .Values.rack.topologyKey }}
 - name: KAFKA_CFG_BROKER_RACK
   valueFrom:
     fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}

@@ -152,9 +152,6 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- fail "an az:// objectStore.url and objectStore.azureAccount, the storage account's name, need each other" }}
 {{- end }}
 {{- end }}
-{{- if and .Values.rack.topologyKey .Values.rack.names }}
-{{- fail "set rack.topologyKey or rack.names, not both" }}
-{{- end }}
 {{- /* Kubernetes drops an unknown field, and the empty selector that is left admits every namespace. */}}
 {{- range $key, $_ := omit (.Values.networkPolicy.namespaceSelector | default dict) "matchLabels" "matchExpressions" }}
 {{- fail (printf "networkPolicy.namespaceSelector.%s is not part of a selector: put labels under matchLabels" $key) }}
