@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from lib import archive, small_disk
-from lib.backups import CONTINUOUS, manifests, wait_for_tail
+from lib.backups import CONTINUOUS, lose_volume, manifests, run, wait_for_tail
 from lib.broker import release_binary, wait_for
 from lib.committed import read_committed
 from lib.console_cluster import api
@@ -118,6 +118,19 @@ def test_purges_cost_no_backup_and_are_undone_with_a_queue_s_position(node_on, d
         assert "also kept" in node.command("topics", "restore", "orders", "--as", "before")
         assert read(node, "before") == values[6:]
         assert ShareGroup(router, "workers", "before").offsets()[0][0] == 7
+
+
+def test_restores_exceed_the_replica_limit_with_a_warning(node_on, directory):
+    node = node_on(directory, **CONTINUOUS | RARELY | {"hanzo.replicas.max": "5"})
+    archive.send(node, node.create_topic("orders", 4), [b"kept"], partition=0)
+    wait_for_tail(node)
+
+    assert "above their limit of replicas" in node.command("topics", "restore", "orders", "--as", "copy")
+    assert read_committed(node.client(), Partition("copy", 0)) == [b"kept"]
+
+    lose_volume(node.brokers[1])
+    node.brokers[1].settings["hanzo.replicas.max"] = "3"
+    assert "more than this node's limit of 3" in run(node.brokers[1], "restore", "--dry-run")
 
 
 def test_a_deletion_frees_a_full_disk_while_the_store_is_down(directory, tmp_path):

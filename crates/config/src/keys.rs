@@ -91,6 +91,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.producer.state.min.idle.ms",
     "hanzo.reassignment.throttles",
     "hanzo.registry.listener",
+    "hanzo.replicas.max",
     "hanzo.rest.fail.uncommitted",
     "hanzo.rest.listener",
     "hanzo.rest.queues",

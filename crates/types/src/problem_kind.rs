@@ -166,6 +166,10 @@ kinds! {
         "Check the broker's log directories.";
     SingleReplica = "single-replica", Note, Public, "cluster.md#reassign-partitions",
         "Raise the replication factor.";
+    UnderusedBroker = "underused-broker", Note, Public, "cluster.md#add-a-broker",
+        "Balance the replicas across the brokers.";
+    ReplicaLimit = "replica-limit", Warning, Public, "reference/cluster.md#the-replica-limit",
+        "Delete topics, add brokers, or give the broker more memory.";
     AwaitedReplica = "awaited-replica", Problem, Public, "recovery.md#a-partition-waits-for-a-replica",
         "Start that broker, or give up its records.";
     AwaitedBackup = "awaited-backup", Problem, Public, "storage.md#accept-a-loss",

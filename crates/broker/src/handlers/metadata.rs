@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use stream_codec::Str;
 use stream_metadata::controller::{CreateTopics, NewTopic, check_topic_name};
-use stream_metadata::{Command, MetadataImage, PartitionImage, TopicImage};
+use stream_metadata::{Command, MetadataImage, PartitionImage, Reply, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::TOPICS_MADE_BY_ASKING_MAX;
 use stream_types::{ErrorCode, NodeId};
@@ -175,11 +175,17 @@ async fn create(broker: &Broker, session: &Session, topics: Vec<NewTopic>) {
 
     // Whatever it says, the description that follows tells what exists. A stopping broker refuses the change or gets no
     // reply, and a refusal for too many changes has its own warning.
-    if let Err(error) = broker.change(session, command).await
-        && !matches!(error, ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded)
-        && !broker.stopping.is_requested()
-    {
-        tracing::warn!("automatic creation of {names:?} failed: {error}");
+    match broker.change(session, command).await {
+        Ok(Reply::CreateTopics(reply)) => {
+            // The client hears only that its topic is unknown. One line is enough for a request.
+            let mut errors = reply.topics.iter().filter_map(|(name, result)| Some((name, result.as_ref().err()?)));
+            if let Some((name, error)) = errors.find(|(_, error)| error.code == ErrorCode::PolicyViolation) {
+                tracing::warn!("automatic creation of topic {name} was rejected: {}", error.message);
+            }
+        }
+        Ok(_) | Err(ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded) => {}
+        Err(_) if broker.stopping.is_requested() => {}
+        Err(error) => tracing::warn!("automatic creation of {names:?} failed: {error}"),
     }
 }
 

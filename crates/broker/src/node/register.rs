@@ -13,6 +13,7 @@ use stream_types::ErrorCode;
 use super::error::NodeError;
 use crate::broker::Broker;
 use crate::monitoring::health::duplicate_broker;
+use crate::monitoring::health::placement;
 use crate::storage::data_dir::{DataDir, LOCK, boot_id};
 
 /// The wait for a controller is logged after this time.
@@ -49,6 +50,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         is_whole: claim.is_whole,
         disks: Some(claim),
         authenticates_clients: config.authenticates_clients(),
+        replicas_max: Some(config.replicas_max),
     };
     if command.fenced {
         let (log_dirs, incarnation_id) = (Arc::clone(&broker.log_dirs), broker.incarnation_id);
@@ -69,6 +71,8 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
                     .map_err(NodeError::storage)?;
             }
             boot_id::note(&*broker.host, &data_dir.metadata_dir());
+            // Before the logs are opened, which a broker far above its limit may not survive.
+            placement::warn_above_limit(broker);
             // Before any replica fetches, or is reported for an election.
             reject_unissued_epochs(broker).await?;
             broker.replication.set_registered(epoch);

@@ -7,7 +7,7 @@ use crate::stored::metadata_frame::metadata_records;
 use crate::{Str, messages};
 
 messages! {
-    /// A broker has registered and got its epoch.
+    /// A broker has registered and got its epoch. `replicas_max` is ours; 0 is no limit.
     RegisterBrokerRecord, versions 0..=4, flexible 0 {
         broker_id: i32;
         is_migrating_zk_broker: bool, since 2;
@@ -20,6 +20,7 @@ messages! {
         in_controlled_shutdown: bool, since 1;
         @0 log_dirs: Vec<Uuid>, since 3;
         @1 cordoned_log_dirs: Option<Vec<Uuid>>, since 4;
+        @10000 replicas_max: i32 = 0, since 4;
     }
     BrokerEndpoint {
         name: Str;

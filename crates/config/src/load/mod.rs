@@ -173,6 +173,7 @@ impl ServerConfig {
             }
         }
         infer_memory(&mut settings, machine);
+        infer_replicas_max(&mut settings, machine);
         let mut config = build(settings, machine, declared)?;
         config.is_ephemeral = arguments.ephemeral;
         ports::check(&config)?;
@@ -207,6 +208,15 @@ impl ServerConfig {
 pub(super) fn infer_memory(settings: &mut Settings, machine: &Machine) {
     let memory = (machine.memory_bytes / 4).max(MEMORY_BYTES_MIN).to_string();
     settings.infer("hanzo.memory.bytes", &memory, "a quarter of this machine's or container's memory");
+}
+
+/// Replicas are not part of `hanzo.memory.bytes`, so their limit follows the machine and not that key.
+fn infer_replicas_max(settings: &mut Settings, machine: &Machine) {
+    /// A replica takes up to 20 KiB of this (`benches/replicas`). The rest is for the budget and for clients.
+    const MEMORY_PER_REPLICA_BYTES: u64 = 48 << 10;
+
+    let replicas = (machine.memory_bytes / MEMORY_PER_REPLICA_BYTES).clamp(1, i32::MAX as u64);
+    settings.infer("hanzo.replicas.max", &replicas.to_string(), "this machine's or container's memory");
 }
 
 /// Whether a file has certificates and no key: the Bitnami image's directory holds both, and certificates are for

@@ -213,6 +213,7 @@ fn stopped(mut broker: RegisterBrokerRecord) -> RegisterBrokerRecord {
     broker.fenced = true;
     broker.in_controlled_shutdown = false;
     broker.cordoned_log_dirs = None;
+    broker.replicas_max = 0;
     broker
 }
 

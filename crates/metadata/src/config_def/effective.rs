@@ -144,6 +144,15 @@ pub fn effective_topic_config(image: &MetadataImage, config: &StaticConfig, topi
 pub fn min_insync_replicas(image: &MetadataImage, config: &StaticConfig, topic: &str) -> usize {
     let none = BTreeMap::new();
     let own = image.configs().get(&ConfigResource::topic(topic)).map_or(&none, |own| own);
+    min_insync_replicas_of(image, config, own)
+}
+
+/// `min.insync.replicas` of a topic that has these values of its own.
+pub(crate) fn min_insync_replicas_of(
+    image: &MetadataImage,
+    config: &StaticConfig,
+    own: &BTreeMap<String, String>,
+) -> usize {
     usize::try_from(Values { image, config, own }.int("min.insync.replicas")).unwrap_or(1)
 }
 

@@ -39,6 +39,7 @@ pub use describe::{
     ConfigEntry, ConfigSynonym, describe_broker, describe_client_metrics, describe_default_broker, describe_group,
     describe_topic, describe_topic_values,
 };
+pub(crate) use effective::min_insync_replicas_of;
 pub use effective::{
     CleanupPolicy, CompressionType, TimestampType, TopicConfig, effective_topic_config, min_insync_replicas,
 };

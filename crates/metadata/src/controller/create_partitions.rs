@@ -4,11 +4,11 @@ use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use stream_types::ErrorCode;
-use stream_types::limits::PARTITIONS_PER_REQUEST_MAX;
 
-use super::create_topics::{check_partitions_left, no_available_broker, schemas_have_one_partition};
-use super::placement::place;
+use super::create_topics::{Allowance, no_available_broker, schemas_have_one_partition};
+use super::placement::{Wanted, place};
 use super::{ApiError, Controller, Decision, RandomSource};
+use crate::config_def::min_insync_replicas;
 use crate::image::{SCHEMAS_TOPIC, TopicImage, partition_record};
 use crate::record::MetadataRecord;
 
@@ -53,11 +53,13 @@ impl Controller {
         let mut records = Vec::new();
         let mut topics = Vec::new();
         let mut answered = HashSet::new();
-        let mut partitions_left = PARTITIONS_PER_REQUEST_MAX;
+        let mut allowance = Allowance::of(&self.image);
         for topic in &command.topics {
             if !answered.insert(topic.name.as_str()) {
                 continue;
             }
+            // A topic that is refused uses up nothing.
+            let mut left = allowance.clone();
             let outcome = if counts[topic.name.as_str()] > 1 {
                 Err(ApiError::duplicate_topic(&topic.name))
             } else if self.image.is_read_only(&topic.name) {
@@ -65,10 +67,10 @@ impl Controller {
                     format!("topic {} is a mirror or is demoted: add partitions in the primary cluster", topic.name);
                 Err(ApiError::new(ErrorCode::PolicyViolation, message))
             } else {
-                self.grow_topic(random, topic, partitions_left)
+                self.grow_topic(random, topic, &mut left)
             };
             let outcome = outcome.map(|added| {
-                partitions_left -= added.len();
+                allowance = left;
                 if !command.validate_only {
                     records.extend(added);
                 }
@@ -82,7 +84,7 @@ impl Controller {
         &self,
         random: &mut dyn RandomSource,
         wanted: &NewPartitions,
-        partitions_left: usize,
+        allowance: &mut Allowance,
     ) -> Result<Vec<MetadataRecord>, ApiError> {
         let name = &wanted.name;
         let Some(topic) = self.image.topic(name) else {
@@ -107,17 +109,27 @@ impl Controller {
             );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
-        check_partitions_left(added, partitions_left)?;
+        allowance.take_partitions(added)?;
+
+        let new = Wanted {
+            partition_count: added,
+            replication_factor: topic.replication_factor(),
+            min_insync_replicas: min_insync_replicas(&self.image, &self.config, name),
+            may_exceed_limits: false,
+        };
         let replicas = match &wanted.assignments {
-            None => place(&self.image, random, added, topic.replication_factor())?,
+            None => place(&self.image, random, new, &mut allowance.room)?,
             Some(assignments) => {
                 if assignments.len() != added {
                     let message = format!("{added} partitions are to be added, but {} are assigned", assignments.len());
                     return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
                 }
-                self.assigned_more(topic, assignments)?
+                let assigned = self.assigned_more(topic, assignments)?;
+                allowance.room.take_assigned(&assigned, new)?;
+                assigned
             }
         };
+
         let mut records = Vec::new();
         for (position, replicas) in replicas.into_iter().enumerate() {
             let index = have + position;

@@ -3,6 +3,7 @@
 //! - Each topic succeeds or fails on its own. The records of all that succeed are committed atomically.
 //! - -1 partitions or replicas mean `num.partitions` and `default.replication.factor`; a manual
 //!   assignment demands -1 for both.
+//! - A topic for whose replicas the brokers have no room is POLICY_VIOLATION.
 //! - A name twice in one request is INVALID_REQUEST, and none of them is created.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -13,12 +14,13 @@ use stream_codec::stored::metadata::{ConfigRecord, TopicRecord};
 use stream_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use stream_types::{ErrorCode, NodeId, Uuid};
 
-use super::placement::place;
+use super::placement::{Wanted, place};
+use super::replica_limit::Room;
 use super::topic_name::{can_collide, check_topic_name, metric_name};
 use super::{ApiError, Controller, Decision, RandomSource, dead_letters};
-use crate::config_def::{check_topic_change, check_topic_relations, normalize, topic_key};
+use crate::config_def::{check_topic_change, check_topic_relations, min_insync_replicas_of, normalize, topic_key};
 use crate::deletion_protection;
-use crate::image::{ConfigResourceType, PartitionImage, SCHEMAS_TOPIC, partition_record};
+use crate::image::{ConfigResourceType, MetadataImage, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
 
 /// Topics to create.
@@ -44,13 +46,23 @@ pub struct NewTopic {
     pub assignments: Vec<(i32, Vec<i32>)>,
     /// Configuration keys and values.
     pub configs: Vec<(String, Option<String>)>,
+    /// Whether it may take brokers above `hanzo.replicas.max`: it is internal, or restored. Clients cannot set this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_exceed_limits: bool,
 }
 
 impl NewTopic {
     /// A topic with this many partitions and replicas (-1: the default), placed by the controller.
     pub fn new(name: impl Into<String>, partition_count: i32, replication_factor: i16) -> Self {
         let name = name.into();
-        NewTopic { name, partition_count, replication_factor, assignments: Vec::new(), configs: Vec::new() }
+        NewTopic {
+            name,
+            partition_count,
+            replication_factor,
+            assignments: Vec::new(),
+            configs: Vec::new(),
+            may_exceed_limits: false,
+        }
     }
 }
 
@@ -74,6 +86,28 @@ pub struct CreatedTopic {
     pub configs: BTreeMap<String, String>,
 }
 
+/// What one command may still create.
+#[derive(Clone)]
+pub(super) struct Allowance {
+    partitions: usize,
+    pub(super) room: Room,
+}
+
+impl Allowance {
+    pub(super) fn of(image: &MetadataImage) -> Allowance {
+        Allowance { partitions: PARTITIONS_PER_REQUEST_MAX, room: Room::of(image) }
+    }
+
+    pub(super) fn take_partitions(&mut self, count: usize) -> Result<(), ApiError> {
+        if count > self.partitions {
+            let message = format!("one request may create at most {PARTITIONS_PER_REQUEST_MAX} partitions");
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+        self.partitions -= count;
+        Ok(())
+    }
+}
+
 impl Controller {
     /// Validates the topics, and returns the records that create the valid ones. The image changes only when those are replayed.
     pub fn create_topics(&self, random: &mut dyn RandomSource, command: &CreateTopics) -> Decision<CreateTopicsReply> {
@@ -82,9 +116,9 @@ impl Controller {
             *occurrences.entry(&topic.name).or_default() += 1;
         }
 
-        // The image does not change during a command, so these two account for the command's earlier topics.
+        // The image does not change during a command, so these account for the command's earlier topics.
         let mut metric_names = self.metric_names(command);
-        let mut partitions_left = PARTITIONS_PER_REQUEST_MAX;
+        let mut allowance = Allowance::of(&self.image);
 
         let mut records = Vec::new();
         let mut results = Vec::new();
@@ -96,7 +130,7 @@ impl Controller {
                 continue;
             }
 
-            let result = match self.create_topic(random, topic, &mut metric_names, &mut partitions_left) {
+            let result = match self.create_topic(random, topic, &mut metric_names, &mut allowance) {
                 Ok((_, created)) if command.validate_only => Ok(CreatedTopic { topic_id: Uuid::ZERO, ..created }),
                 Ok((topic_records, created)) => {
                     records.extend(topic_records);
@@ -115,7 +149,7 @@ impl Controller {
         random: &mut dyn RandomSource,
         topic: &NewTopic,
         metric_names: &mut HashMap<String, String>,
-        partitions_left: &mut usize,
+        allowance: &mut Allowance,
     ) -> Result<(Vec<MetadataRecord>, CreatedTopic), ApiError> {
         self.check_new_name(&topic.name, metric_names)?;
 
@@ -125,10 +159,11 @@ impl Controller {
         self.check_archive(&topic.name, &configs)?;
         deletion_protection::check(&self.image, &configs)?;
 
-        let partitions = self.new_partitions_of(random, topic, *partitions_left)?;
+        let mut left = allowance.clone();
+        let partitions = self.new_partitions_of(random, topic, &configs, &mut left)?;
 
         // Nothing fails from here on, so a rejected topic uses up neither partitions nor a name.
-        *partitions_left -= partitions.len();
+        *allowance = left;
         if can_collide(&topic.name) {
             metric_names.insert(metric_name(&topic.name), topic.name.clone());
         }
@@ -175,20 +210,30 @@ impl Controller {
         &self,
         random: &mut dyn RandomSource,
         topic: &NewTopic,
-        partitions_left: usize,
+        configs: &BTreeMap<String, String>,
+        allowance: &mut Allowance,
     ) -> Result<Vec<PartitionImage>, ApiError> {
         if topic.name == SCHEMAS_TOPIC && (topic.partition_count > 1 || topic.assignments.len() > 1) {
             return Err(schemas_have_one_partition());
         }
 
+        let wanted = |partition_count, replication_factor| Wanted {
+            partition_count,
+            replication_factor,
+            min_insync_replicas: min_insync_replicas_of(&self.image, &self.config, configs),
+            may_exceed_limits: topic.may_exceed_limits,
+        };
+
         // The limit is checked before the placement, which allocates by the client's partition count.
         let replicas = if topic.assignments.is_empty() {
             let partition_count = self.partition_count(topic)?;
-            check_partitions_left(partition_count, partitions_left)?;
-            place(&self.image, random, partition_count, self.replication_factor(topic)?)?
+            allowance.take_partitions(partition_count)?;
+            place(&self.image, random, wanted(partition_count, self.replication_factor(topic)?), &mut allowance.room)?
         } else {
-            check_partitions_left(topic.assignments.len(), partitions_left)?;
-            self.manual_assignment(topic)?
+            allowance.take_partitions(topic.assignments.len())?;
+            let assigned = self.manual_assignment(topic)?;
+            allowance.room.take_assigned(&assigned, wanted(assigned.len(), assigned[0].len()))?;
+            assigned
         };
 
         let mut partitions = Vec::new();
@@ -336,14 +381,6 @@ pub(super) fn schemas_have_one_partition() -> ApiError {
 pub(super) fn no_available_broker(index: usize) -> ApiError {
     let message = format!("no broker of the manual assignment of partition {index} is available");
     ApiError::new(ErrorCode::InvalidReplicaAssignment, message)
-}
-
-pub(super) fn check_partitions_left(count: usize, left: usize) -> Result<(), ApiError> {
-    if count > left {
-        let message = format!("one request may create at most {PARTITIONS_PER_REQUEST_MAX} partitions");
-        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-    }
-    Ok(())
 }
 
 fn checked_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ApiError> {

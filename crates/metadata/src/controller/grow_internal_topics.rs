@@ -10,7 +10,10 @@ use stream_types::{NodeId, TopicPartition, Uuid};
 
 use super::alter_partition_reassignments::PartitionReassignment;
 use super::drained_brokers::undrained_brokers;
+use super::placement::Cost;
+use super::replica_limit::Room;
 use super::{Controller, Decision};
+use crate::config_def::min_insync_replicas;
 use crate::features::is_recovery_enabled;
 use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage, grows_with_cluster};
 
@@ -147,17 +150,20 @@ fn own_topics(image: &MetadataImage) -> impl Iterator<Item = &TopicImage> {
 impl Controller {
     /// Adds replicas to partitions of internal topics that have too few; returns to how many.
     pub fn grow_internal_topics(&self, command: &GrowInternalTopics) -> Decision<usize> {
-        let brokers: Vec<&BrokerRegistration> =
-            undrained_brokers(&self.image).filter(|broker| broker.is_active()).collect();
+        let brokers: Vec<&BrokerRegistration> = undrained_brokers(&self.image).collect();
+        let live_count = brokers.iter().filter(|broker| broker.is_active()).count();
+        let mut room = Room::of(&self.image);
         let mut records = Vec::new();
         for topic in own_topics(&self.image) {
-            let count = command.target(topic, brokers.len());
+            let count = command.target(topic, live_count);
+            let min_isr = min_insync_replicas(&self.image, &self.config, &topic.name);
+            let growth = Growth { image: &self.image, brokers: &brokers, count, min_isr };
             let mut load = Load::default();
             let (short, others): (Vec<_>, Vec<_>) =
                 topic.partitions.iter().partition(|(_, one)| command.applies_to(one, count));
             others.iter().for_each(|(_, partition)| load.add(&partition.replicas));
             for (index, partition) in short {
-                let replicas = more_replicas(partition, &brokers, count, &load);
+                let replicas = growth.more_replicas(partition, &load, &mut room);
                 load.add(&replicas);
                 let wanted = PartitionReassignment {
                     partition: TopicPartition::new(&*topic.name, *index),
@@ -172,28 +178,47 @@ impl Controller {
     }
 }
 
-/// The partition's replica and those brokers that have least of the topic, first on other racks. Who is preferred least often leads.
-fn more_replicas(
-    partition: &PartitionImage,
-    brokers: &[&BrokerRegistration],
+/// How one topic grows.
+struct Growth<'a> {
+    image: &'a MetadataImage,
+    /// Those that may get a replica.
+    brokers: &'a [&'a BrokerRegistration],
+    /// The replicas that each partition is to have.
     count: usize,
-    load: &Load,
-) -> Vec<NodeId> {
-    let mut replicas = partition.replicas.clone();
-    while replicas.len() < count {
-        let rack_of =
-            |id: &NodeId| brokers.iter().find(|broker| broker.id == *id).and_then(|broker| broker.rack.as_ref());
-        let cost = |broker: &&&BrokerRegistration| {
-            let in_rack = replicas.iter().filter(|replica| rack_of(replica) == broker.rack.as_ref()).count();
-            (in_rack, load.replicas.get(&broker.id).copied().unwrap_or(0), broker.id)
-        };
-        let free = brokers.iter().filter(|broker| !replicas.contains(&broker.id));
-        let Some(next) = free.min_by_key(cost) else { break };
-        replicas.push(next.id);
+    min_isr: usize,
+}
+
+impl Growth<'_> {
+    /// The partition's replicas, and further brokers by the rules for new partitions; among equals, those that have
+    /// least of the topic. The live replica that is preferred least often leads.
+    fn more_replicas(&self, partition: &PartitionImage, load: &Load, room: &mut Room) -> Vec<NodeId> {
+        let rack_of = |id: NodeId| self.image.broker(id).and_then(|broker| broker.rack.as_ref());
+        let is_fenced = |id: NodeId| self.image.broker(id).is_none_or(|broker| !broker.is_active());
+
+        let mut replicas = partition.replicas.clone();
+        while replicas.len() < self.count {
+            let fenced_count = replicas.iter().filter(|id| is_fenced(**id)).count();
+            let cost = |id: &NodeId| {
+                let cost = Cost {
+                    is_retired: false,
+                    is_ruled_out: is_fenced(*id) && self.count - fenced_count <= self.min_isr,
+                    lacks_room: !room.has(*id),
+                    wastes_room: false,
+                    replicas_in_rack: replicas.iter().filter(|replica| rack_of(**replica) == rack_of(*id)).count(),
+                    is_fenced: is_fenced(*id),
+                };
+                (cost, load.replicas.get(id).copied().unwrap_or(0), *id)
+            };
+            let free = self.brokers.iter().map(|broker| broker.id).filter(|id| !replicas.contains(id));
+            let Some(next) = free.min_by_key(cost) else { break };
+            replicas.push(next);
+            room.take(&[next]);
+        }
+
+        replicas.sort_by_key(|id| (is_fenced(*id), load.preferred.get(id).copied().unwrap_or(0), *id));
+        if let [first, followers @ ..] = &mut replicas[..] {
+            followers.sort_by_key(|follower| load.successors.get(&(*first, *follower)).copied().unwrap_or(0));
+        }
+        replicas
     }
-    replicas.sort_by_key(|replica| (load.preferred.get(replica).copied().unwrap_or(0), *replica));
-    if let [first, followers @ ..] = &mut replicas[..] {
-        followers.sort_by_key(|follower| load.successors.get(&(*first, *follower)).copied().unwrap_or(0));
-    }
-    replicas
 }

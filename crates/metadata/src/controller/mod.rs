@@ -34,6 +34,7 @@ mod offline_log_dirs;
 mod placement;
 mod register_broker;
 mod register_controllers;
+mod replica_limit;
 mod report_logs;
 mod report_replica;
 mod restarted_replicas;
@@ -80,7 +81,9 @@ pub use drained_brokers::undrained_brokers;
 pub use elect_leaders::{ElectLeaders, ElectLeadersReply, ElectionType, PartitionElection};
 pub use grow_internal_topics::{GrowInternalTopics, InternalTopicGrowth, SCHEMAS_REPLICATION_FACTOR};
 pub use offline_log_dirs::OfflineLogDirs;
+pub use placement::open_brokers;
 pub use register_broker::{BrokerReply, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker, UnregisterBroker};
+pub use replica_limit::{REPLICAS_MAX_KEY, ReportReplicaLimit, has_room, replica_counts};
 pub use report_logs::{LogReport, ReportLogs};
 pub use report_replica::{ReplicaReport, ReportReplica};
 pub use restore_topic::RestoreTopic;
@@ -178,6 +181,7 @@ pub enum Command {
     AlterConsoleSession(AlterConsoleSession),
     RestoreTopic(RestoreTopic),
     ReportReplica(ReportReplica),
+    ReportReplicaLimit(ReportReplicaLimit),
 }
 
 /// The controller's answer to the command of the same name.
@@ -224,6 +228,7 @@ pub enum Reply {
     AlterConsoleSession(Result<(), ApiError>),
     RestoreTopic(Result<(), ApiError>),
     ReportReplica(BrokerReply),
+    ReportReplicaLimit(BrokerReply),
 }
 
 /// Records to append together, and the reply to give once they are committed.
@@ -276,6 +281,7 @@ impl Controller {
             Command::StepAside(c) => self.step_aside(c).map(Reply::StepAside),
             Command::ReportLogs(c) => self.report_logs(now, c).map(Reply::ReportLogs),
             Command::ReportReplica(c) => self.report_replica(c).map(Reply::ReportReplica),
+            Command::ReportReplicaLimit(c) => self.report_replica_limit(c).map(Reply::ReportReplicaLimit),
             Command::ShutDownBroker(c) => self.shut_down_broker(c).map(Reply::ShutDownBroker),
             Command::CommitManifest(c) => self.commit_manifest(c).map(Reply::CommitManifest),
             Command::CompleteTieredRemoval(c) => self.complete_tiered_removal(c).map(Reply::CompleteTieredRemoval),

@@ -40,6 +40,9 @@ pub struct RegisterBroker {
     /// Whether one of its client listeners requires SASL or a certificate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub authenticates_clients: bool,
+    /// `hanzo.replicas.max`. Release 0.8.0 neither sends nor reads this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas_max: Option<u32>,
 }
 
 /// A broker stopped answering, or has to catch up.
@@ -119,6 +122,7 @@ impl Controller {
             in_controlled_shutdown: false,
             log_dirs: command.log_dirs.clone(),
             cordoned_log_dirs: before.map(|before| before.cordoned_log_dirs.clone()).unwrap_or_default(),
+            replicas_max: self.recorded_limit(command.replicas_max),
         };
         if before.is_some_and(|before| **before == registration) {
             return Decision::nothing(Ok(epoch));

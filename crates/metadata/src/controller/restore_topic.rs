@@ -47,7 +47,8 @@ impl Controller {
         }
         match command {
             RestoreTopic::Begin { topic, plan, archived, validate_only } => {
-                let create = CreateTopics { topics: vec![topic.clone()], validate_only: *validate_only };
+                let topic = NewTopic { may_exceed_limits: true, ..topic.clone() };
+                let create = CreateTopics { topics: vec![topic], validate_only: *validate_only };
                 let Decision { mut records, mut reply } = self.create_topics(random, &create);
                 let created = reply.topics.pop().expect("one result for each topic").1;
                 if let Some(created) = created.as_ref().ok().filter(|_| !validate_only) {

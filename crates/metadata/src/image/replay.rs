@@ -134,6 +134,7 @@ impl MetadataImage {
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
             cordoned_log_dirs: record.cordoned_log_dirs.clone().unwrap_or_default(),
+            replicas_max: u32::try_from(record.replicas_max).ok().filter(|limit| *limit > 0),
         };
 
         self.broker_epoch_highest = self.broker_epoch_highest.max(registration.epoch);

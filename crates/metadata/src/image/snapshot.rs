@@ -124,6 +124,7 @@ pub(crate) fn register_broker(broker: &BrokerRegistration) -> RegisterBrokerReco
         in_controlled_shutdown: broker.in_controlled_shutdown,
         log_dirs: broker.log_dirs.clone(),
         cordoned_log_dirs: (!broker.cordoned_log_dirs.is_empty()).then(|| broker.cordoned_log_dirs.clone()),
+        replicas_max: broker.replicas_max.map_or(0, |limit| i32::try_from(limit).unwrap_or(i32::MAX)),
     }
 }
 

@@ -67,5 +67,6 @@ fn registration() -> Command {
         is_whole: true,
         disks: None,
         authenticates_clients: false,
+        replicas_max: None,
     })
 }

@@ -89,6 +89,7 @@ impl Broker {
             | Command::RemoveExpiredTokens
             | Command::ReportLogs(_)
             | Command::ReportReplica(_)
+            | Command::ReportReplicaLimit(_)
             | Command::RestoreTopic(RestoreTopic::Complete { .. })
             | Command::ShutDownBroker(_)
             | Command::StepAside(_)

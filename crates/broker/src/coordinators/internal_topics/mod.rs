@@ -85,7 +85,7 @@ impl<'a> InternalTopic<'a> {
     }
 
     pub(crate) fn settings(self, context: &Context) -> NewTopic {
-        match self {
+        let topic = match self {
             InternalTopic::Offsets => settings::offsets(context),
             InternalTopic::Transactions => settings::transactions(context),
             InternalTopic::ShareState => settings::share_state(context),
@@ -93,7 +93,9 @@ impl<'a> InternalTopic<'a> {
             InternalTopic::Audit(name) => settings::audit(context, name),
             InternalTopic::DeadLetters { name, source } => settings::dead_letters(context, name, source),
             InternalTopic::ShareDeadLetters { name, source } => settings::share_dead_letters(context, name, source),
-        }
+        };
+        // Existing topics and their clients cannot work without these.
+        NewTopic { may_exceed_limits: true, ..topic }
     }
 
     /// Creates the topic unless it exists. Its partitions on this broker are then open.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_client::{RestoreRefusal, RestoreReport, RestoreTopic, RestoredPartition};
 use stream_metadata::config_def::effective_topic_config;
-use stream_metadata::controller::{self, NewTopic, check_topic_name};
+use stream_metadata::controller::{self, NewTopic, REPLICAS_MAX_KEY, check_topic_name, has_room};
 use stream_metadata::features::require_version_3;
 use stream_metadata::{Command, MetadataImage};
 use stream_remote::backup::{self, BackupId, Key, Writer};
@@ -97,6 +97,12 @@ impl TopicRestores {
                 topic.replication_factor
             ));
         }
+        let replication_factor = topic.replication_factor.min(brokers);
+        if !has_room(&image, topic.partition_count, replication_factor) {
+            warnings.push(format!(
+                "it takes brokers above their limit of replicas ({REPLICAS_MAX_KEY}), so they may run out of memory"
+            ));
+        }
         let offsets = (0..).zip(&partitions).map(|(partition, one)| RestoredPartition {
             partition,
             start_offset: one.log_start.get(),
@@ -115,8 +121,7 @@ impl TopicRestores {
             warnings,
         };
         let count = i32::try_from(topic.partition_count).unwrap_or(i32::MAX);
-        let mut new =
-            NewTopic::new(&request.name, count, i16::try_from(topic.replication_factor.min(brokers)).unwrap_or(1));
+        let mut new = NewTopic::new(&request.name, count, i16::try_from(replication_factor).unwrap_or(1));
         new.configs = self
             .new_config(&image, topic.config, request.name != request.topic)
             .into_iter()

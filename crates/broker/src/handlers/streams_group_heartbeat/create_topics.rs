@@ -51,6 +51,7 @@ fn new_topic(topic: &TopicInfo) -> NewTopic {
         replication_factor: if topic.replication_factor == 0 { BROKER_DEFAULT } else { topic.replication_factor },
         assignments: Default::default(),
         configs: topic.topic_configs.iter().map(|it| (it.key.to_string(), Some(it.value.to_string()))).collect(),
+        may_exceed_limits: false,
     }
 }
 

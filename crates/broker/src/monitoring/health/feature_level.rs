@@ -23,7 +23,9 @@ pub(super) fn findings(_: &Broker, image: &MetadataImage) -> Vec<Finding> {
 
 fn title<'a>(image: &MetadataImage, feature: &'a str) -> &'a str {
     match feature {
-        HANZO_VERSION if features::has_version_5(image) => "producers that continue on new replicas after a restore",
+        HANZO_VERSION if features::has_version_5(image) => {
+            "a limit of replicas, and producers that continue on new replicas after a restore"
+        }
         HANZO_VERSION if features::has_version_4(image) => {
             "ACLs that allow a subnet, a faster backup, and acks=all while replicas are added"
         }

@@ -24,6 +24,7 @@ mod memory;
 pub(crate) mod min_isr;
 mod mirror;
 pub(crate) mod open_transactions;
+pub(crate) mod placement;
 pub(crate) mod problems;
 pub(crate) mod readiness;
 mod reassigned;
@@ -83,6 +84,7 @@ const SOURCES: &[Source] = &[
     credentials::findings,
     configuration::findings,
     crate::cordon::findings,
+    placement::findings,
     joining::findings,
     feature_level::findings,
 ];

@@ -260,6 +260,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "In the container image the default is port 8081 on the host of `hanzo.http.listener`. If the port is in use, \
              the server does not start when this key is set, and warns when it is not (docs/registry.md).",
         ),
+    unset("hanzo.replicas.max", ConfigType::Int)
+        .from(1)
+        .honoured()
+        .doc("How many replicas this broker may hold; one for each 48 KiB of the machine or container if not set.")
+        .note("From `hanzo.version` 6, new partitions that do not fit are refused (docs/reference/cluster.md)."),
     boolean("hanzo.rest.fail.uncommitted", "false")
         .honoured()
         .doc("Whether REST produce responds with 503 instead of 200 if no record was committed and a retry may help.")

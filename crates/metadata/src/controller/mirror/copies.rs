@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::RemoveAccessControlEntryRecord;
-use stream_types::limits::PARTITIONS_PER_REQUEST_MAX;
 use stream_types::{PartitionIndex, Uuid};
 
 use super::Draft;
 use crate::acl::NewAcl;
+use crate::controller::create_topics::Allowance;
 use crate::controller::{AlterClientQuotas, ConfigValue, CreateAcls, NewPartitions, QuotaChange};
 use crate::features::{has_version_3, has_version_4};
 use crate::image::{ConfigResourceType, MirrorMark, MirrorSource, QuotaEntity};
@@ -48,7 +48,7 @@ impl Draft<'_> {
         if partition_count > topic.partition_count() {
             let count = i32::try_from(partition_count).unwrap_or(i32::MAX);
             let wanted = NewPartitions { name: topic.name.to_string(), count, assignments: None };
-            let added = self.controller.grow_topic(self.random, &wanted, PARTITIONS_PER_REQUEST_MAX);
+            let added = self.controller.grow_topic(self.random, &wanted, &mut Allowance::of(self.controller.image()));
             records.extend(added.map_err(|error| error.message)?);
         }
         self.write(records);

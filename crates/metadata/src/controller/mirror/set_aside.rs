@@ -40,6 +40,8 @@ impl Draft<'_> {
         let settings = NewTopic {
             configs: configs.into_iter().collect(),
             replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
+            // It takes the place of as many replicas.
+            may_exceed_limits: true,
             ..new.topic.clone()
         };
         // The archive has these records under the old id, and must not get them twice.

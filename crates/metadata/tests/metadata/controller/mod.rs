@@ -8,6 +8,7 @@
 mod placement;
 mod random;
 mod recovery;
+mod replica_limit;
 mod script;
 
 use std::fs;

@@ -122,6 +122,7 @@ fn register(random: &mut Seeded, broker_id: NodeId) -> RegisterBroker {
         is_whole: random.below(2) == 0,
         disks: None,
         authenticates_clients: false,
+        replicas_max: None,
     }
 }
 

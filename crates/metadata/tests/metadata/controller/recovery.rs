@@ -82,6 +82,7 @@ impl Brokers {
             is_whole: shutdown != Lossy,
             disks: Some(DiskClaim { directories: vec![directory], ..DiskClaim::default() }),
             authenticates_clients: false,
+            replicas_max: None,
         }));
         self.run(&Command::UnfenceBroker(UnfenceBroker { broker_id: NodeId(id), broker_epoch: self.epoch(id) }));
     }

@@ -101,6 +101,7 @@ pub fn outcome(reply: &Reply) -> &'static str {
         | Reply::CommitArchive(_)
         | Reply::StepAside(_)
         | Reply::ReportReplica(_)
+        | Reply::ReportReplicaLimit(_)
         | Reply::GrowInternalTopics(_)
         | Reply::AlterConsoleSession(_)
         | Reply::UnregisterController(_)

@@ -49,5 +49,6 @@ fn register(random: &mut Random, image: &MetadataImage) -> RegisterBroker {
         is_whole: random.chance(500),
         disks: None,
         authenticates_clients: false,
+        replicas_max: None,
     }
 }

@@ -211,6 +211,7 @@ fn register(words: &[&str]) -> RegisterBroker {
         is_whole: !options.contains_key("lost"),
         disks: None,
         authenticates_clients: false,
+        replicas_max: None,
     }
 }
 

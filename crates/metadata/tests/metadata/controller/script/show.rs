@@ -107,6 +107,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::OfflineLogDirs(r)
         | Reply::ReportLogs(r)
         | Reply::ReportReplica(r)
+        | Reply::ReportReplicaLimit(r)
         | Reply::StepAside(r) => outcome(r.as_ref().map(|epoch| format!("epoch {epoch}"))),
         Reply::CommitManifest(reply) => outcome(reply.as_ref().map(|()| "committed".to_owned())),
         Reply::RestoreTopic(reply) => outcome(reply.as_ref().map(|()| "restored".to_owned())),
