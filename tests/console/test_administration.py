@@ -331,9 +331,16 @@ def test_a_broker_is_drained(production, browser):
     topic = place(production, "evacuated", [[3, 1]])
     append(production, topic, 0, [b"kept"])
     assert "no broker 9" in post(production, "/cluster/brokers/9/drain", 400)
-    assert topic in preview(browser, "/cluster/brokers/3", "Drain")
+    loads = {row["broker"]: row for row in json.loads(post(production, "/cluster/brokers/3/drain"))["brokers"]}
+    assert loads[3]["before"]["size_bytes"] > 0
+    assert loads[3]["after"] == {"replicas": 0, "leaders": 0, "size_bytes": 0}
+    shown = preview(browser, "/cluster/brokers/3", "Drain")
+    assert topic in shown
+    assert f"{loads[3]['before']['replicas']} to 0" in shown
+    # A log that grows does not outdate the preview.
+    append(production, topic, 0, [b"later"])
     assert progress(production)["drained"] == []
     submit(browser)
     browser.waitForSelector("text=is drained: it has no replicas")
     assert progress(production)["drained"] == [{"broker": 3, "replicas": 0}]
-    assert production.command("consume", topic, "--from-beginning", "--exit-at-end") == "kept\n"
+    assert production.command("consume", topic, "--from-beginning", "--exit-at-end") == "kept\nlater\n"

@@ -110,6 +110,7 @@ COMMANDS = [
     "cluster transactions abort ledger",
     "cluster elect-leaders --topic usage",
     "cluster reassign --replication-factor 1 --dry-run",
+    "cluster reassign --by-broker --spread --dry-run",
     "cluster log-dirs",
     "cluster set-aside",
     "perf produce usage --records 100 --record-size 10",

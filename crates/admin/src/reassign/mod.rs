@@ -1,20 +1,24 @@
 //! Planning, throttling and starting partition reassignments, for `cluster reassign`, the catalog and the console.
 
 mod drain;
-mod plan;
-mod successors;
+mod moves;
+mod planner;
+mod survey;
 pub mod throttle;
 mod undo_log;
 
 use std::collections::BTreeSet;
 
-use stream_client::{Client, ClientError, ConfigResource, NewReplicas, Reassignment, ResourceType, Target, Topic};
+use stream_client::{
+    Broker, Client, ClientError, ConfigResource, NewReplicas, Reassignment, ResourceType, Target, Topic,
+};
 use stream_types::ErrorCode;
 
 use crate::error::{AdminError, Tried};
 use crate::text::list;
-use plan::Wanted;
-pub use plan::{Move, TOO_FEW_BROKERS_ADVICE};
+pub use moves::Move;
+pub use planner::{BrokerChange, Load, PartitionSizes, Plan, TOO_FEW_BROKERS_ADVICE};
+use planner::{BrokerFacts, Wanted};
 pub use undo_log::{Release, Throttle, UNDO_LOG_KEY, release_throttles};
 
 /// Partitions that are named.
@@ -35,13 +39,13 @@ pub struct Goal {
     pub spread: bool,
 }
 
-/// The partitions that have to move, sorted.
+/// Plans the reassignment. Logs grow, and other sizes can give another plan: to confirm a preview, pass its `sizes`.
 ///
 /// # Errors
-/// A usage error if a topic or broker does not exist, or the brokers are too few.
-pub async fn plan(client: &Client, goal: &Goal) -> Result<Vec<Move>, AdminError> {
+/// A usage error if a topic or broker does not exist, or the brokers are too few or too full.
+pub async fn plan(client: &Client, goal: &Goal, sizes: Option<&PartitionSizes>) -> Result<Plan, AdminError> {
     let tried = || "planning a reassignment".to_owned();
-    let brokers = client.describe_cluster().await.tried(tried)?.brokers;
+    let cluster = client.describe_cluster().await.tried(tried)?;
     let (mut topics, mut moving) = target_state(client).await.tried(tried)?;
     if let Some(missing) = goal.topics.iter().find(|name| topics.iter().all(|topic| topic.name != **name)) {
         return Err(AdminError::usage(format!("there is no topic '{missing}'")));
@@ -50,37 +54,66 @@ pub async fn plan(client: &Client, goal: &Goal) -> Result<Vec<Move>, AdminError>
         topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.replicas.contains(broker))
             || moving.iter().any(|moving| moving.removing.contains(broker))
     };
-    let is_known = |id: &&i32| has_replicas(id) || brokers.iter().any(|broker| broker.id == **id);
+    let is_registered = |id: &i32| cluster.fenced.contains(id) || cluster.brokers.iter().any(|broker| broker.id == *id);
+    let is_known = |id: &&i32| has_replicas(id) || is_registered(id);
     if let Some(unknown) = goal.removed.iter().find(|id| !is_known(id)) {
         return Err(AdminError::usage(format!(
             "there is no broker {unknown}: 'hanzo-stream cluster brokers' lists them"
         )));
     }
-    if goal.spread {
-        return Ok(plan::spread(&topics, &brokers, &goal.topics));
+
+    let mut survey = survey::Survey::default();
+    let has_target = goal.spread || goal.factor.is_some() || !goal.removed.is_empty();
+    if has_target {
+        survey = survey::survey(client, &cluster, &moving).await;
     }
-    let wanted = Wanted {
-        topics: &goal.topics,
-        factor: goal.factor,
-        removed: &goal.removed,
-        drained: &drain::drained_brokers(client).await,
-    };
+    let sizes = sizes.cloned().unwrap_or(survey.sizes);
+
+    let wanted = Wanted { topics: &goal.topics, factor: goal.factor, removed: &goal.removed, spread: goal.spread };
     moving.retain(|moving| wanted.topics.is_empty() || wanted.topics.contains(&moving.topic));
-    let mut cancelled = Vec::new();
-    let planned = plan::plan(&topics, &brokers, &wanted).or_else(|_| {
-        cancelled = plan::cancel_growth(&mut topics, &moving, wanted.removed);
-        plan::plan(&topics, &brokers, &wanted)
-    });
-    let mut moves = planned.map_err(AdminError::usage)?;
-    add_missing(&mut moves, cancelled.into_iter());
+    let mut plan = Plan::default();
+    if has_target {
+        let mut cancelled = Vec::new();
+        let planned = planner::plan(&topics, &survey.brokers, &sizes, wanted).or_else(|_| {
+            cancelled = moves::cancel_growth(&mut topics, &moving, wanted.removed);
+            planner::plan(&topics, &survey.brokers, &sizes, wanted)
+        });
+        plan = planned.map_err(AdminError::usage)?;
+        add_missing(&mut plan.moves, cancelled.into_iter());
+    }
+
     // What is asked for is not reached before the reassignments that already lead there complete.
-    moving.retain(|moving| {
+    let leads_there = |moving: &&Reassignment| {
         wanted.factor.is_some()
             || wanted.removed.is_empty()
             || moving.removing.iter().any(|broker| wanted.removed.contains(broker))
-    });
-    add_missing(&mut moves, moving.iter().map(Move::continued));
-    Ok(moves)
+    };
+    if !goal.spread {
+        add_missing(&mut plan.moves, moving.iter().filter(leads_there).map(Move::continued));
+    }
+
+    for one in &mut plan.moves {
+        one.size_bytes = sizes.get(&one.topic).and_then(|sizes| sizes.get(&one.partition)).copied();
+    }
+    plan.notes.extend(survey.notes);
+    Ok(Plan { sizes, ..plan })
+}
+
+/// The moves that spread `topics` over `brokers` and take them off all others, by racks and counts alone.
+///
+/// # Errors
+/// A usage error if the brokers are too few.
+pub fn propose(topics: &[Topic], brokers: &[Broker]) -> Result<Vec<Move>, AdminError> {
+    let facts = |broker: &Broker| BrokerFacts { id: broker.id, rack: broker.rack.clone(), ..BrokerFacts::default() };
+    let facts: Vec<BrokerFacts> = brokers.iter().map(facts).collect();
+
+    let replicas = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
+    let others: BTreeSet<i32> = replicas.copied().filter(|id| brokers.iter().all(|broker| broker.id != *id)).collect();
+    let removed: Vec<i32> = others.into_iter().collect();
+
+    let wanted = Wanted { removed: &removed, spread: true, ..Wanted::default() };
+    let plan = planner::plan(topics, &facts, &PartitionSizes::new(), wanted).map_err(AdminError::usage)?;
+    Ok(plan.moves)
 }
 
 /// The moves that cancel the reassignments of these topics, or of all.
@@ -112,7 +145,7 @@ pub async fn start(
     let notes = drain::update(client, draining, |broker| moves.iter().any(|one| one.assigns_to(broker))).await;
     if !draining.is_empty() {
         // Topics that were created since the plan was made may have replicas on the broker too.
-        add_missing(moves, plan(client, goal).await?.into_iter().filter(|one| !one.is_stuck()));
+        add_missing(moves, plan(client, goal, None).await?.moves.into_iter().filter(|one| !one.is_stuck()));
     }
     let begun = match rate {
         Some(rate) => Throttle::prepare(client, moves, rate).await?.apply_before(client, begin(client, moves)).await,
@@ -194,7 +227,7 @@ fn add_missing(moves: &mut Vec<Move>, more: impl Iterator<Item = Move>) {
 async fn target_state(client: &Client) -> Result<(Vec<Topic>, Vec<Reassignment>), ClientError> {
     let reassignments = client.reassignments().await?;
     let mut topics = client.all_topics().await?;
-    plan::assume_completed(&mut topics, &reassignments);
+    moves::assume_completed(&mut topics, &reassignments);
     Ok((topics, reassignments))
 }
 

@@ -7,7 +7,10 @@ use clap::Args;
 use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
 use stream_admin::impact::Impact;
-use stream_admin::reassign::{self, Goal, Move, Release, throttle, why_stuck};
+use stream_admin::reassign::{
+    self, BrokerChange, Goal, Load, Move, PartitionSizes, Plan, Release, throttle, why_stuck,
+};
+use stream_admin::text::bytes;
 use stream_client::{Client, Election, Reassignment};
 use tokio::time::Instant;
 
@@ -16,7 +19,7 @@ use crate::completions;
 use crate::confirm::{can_ask, confirm, still_holds};
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
-use crate::output::{Rows, list, print, print_json};
+use crate::output::{Rows, cell, list, print, print_json};
 use crate::progress;
 
 const EXAMPLES: &str = "\
@@ -28,6 +31,8 @@ Examples:
       drains broker 3 before it is decommissioned
   hanzo-stream cluster reassign --spread
       balances replicas after a broker was added
+  hanzo-stream cluster reassign --by-broker --spread --dry-run
+      shows what each broker would hold
   hanzo-stream cluster reassign --cancel
       partitions still being reassigned keep their old replicas";
 
@@ -46,7 +51,7 @@ pub struct ReassignArguments {
     /// Drain this broker: move its replicas to the others and keep new topics off it; may be repeated
     #[arg(long, value_name = "ID")]
     remove_broker: Vec<i32>,
-    /// Balance replicas and leaders across the brokers
+    /// Balance racks, each topic's replicas and leaders, and bytes across the brokers
     #[arg(long, conflicts_with_all = ["replication_factor", "remove_broker"])]
     spread: bool,
     /// Only this topic; may be repeated [default: all topics, including internal ones]
@@ -61,6 +66,9 @@ pub struct ReassignArguments {
     /// Only show what would move
     #[arg(long)]
     dry_run: bool,
+    /// Show only each broker's replicas, leaders and bytes before and after, and not the partitions
+    #[arg(long, conflicts_with = "cancel")]
+    by_broker: bool,
     /// Do not wait for the reassignment to complete
     #[arg(long)]
     no_wait: bool,
@@ -88,15 +96,17 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
     let tried = || "reassigning partitions".to_owned();
     let client = arguments.connection.client()?;
     let goal = arguments.goal()?;
-    let mut planned = plan(&client, &goal, arguments.cancel).await?;
+    let mut planned = plan(&client, &goal, arguments.cancel, None).await?;
     let (mut moves, stuck) = loop {
         let shown = impact(&planned);
-        let (moves, stuck): (Vec<Move>, Vec<Move>) = planned.into_iter().partition(|one| !one.is_stuck());
+        let (moves, stuck): (Vec<Move>, Vec<Move>) = planned.moves.iter().cloned().partition(|one| !one.is_stuck());
         let stuck = if stuck.is_empty() { Ok(()) } else { Err(CliError::refused(tried(), why_stuck(&stuck))) };
         if !moves.is_empty() || stuck.is_ok() || arguments.connection.is_json() {
-            show(&moves, &arguments)?;
+            show(&moves, &planned.brokers, &arguments)?;
         }
-        warn_of_min_isr(&client, &moves).await;
+        warn(&planned.notes);
+        warn(&planned.warnings);
+        warn(&reassign::min_isr_warnings(&client, &moves).await);
         if arguments.dry_run {
             return stuck;
         }
@@ -111,10 +121,10 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
         let shown = shown.with_facts(reassign::min_isr_warnings(&client, &moves).await);
         let verb = if arguments.cancel { "cancel the reassignment of" } else { "reassign" };
         confirm(&format!("{verb} {}", partitions(moves.len())))?;
-        planned = plan(&client, &goal, arguments.cancel).await?;
+        planned = plan(&client, &goal, arguments.cancel, Some(&planned.sizes)).await?;
         if still_holds(&shown, &impact(&planned).with_facts(reassign::min_isr_warnings(&client, &moves).await)) {
             // These are among the confirmed moves. The others are no longer needed.
-            break (planned.into_iter().filter(|one| !one.is_stuck()).collect(), stuck);
+            break (planned.moves.into_iter().filter(|one| !one.is_stuck()).collect(), stuck);
         }
     };
     start(&client, &goal, &mut moves, &arguments).await?;
@@ -136,15 +146,15 @@ pub(crate) async fn run(arguments: ReassignArguments) -> Result<(), CliError> {
     stuck
 }
 
-async fn plan(client: &Client, goal: &Goal, cancels: bool) -> Result<Vec<Move>, CliError> {
-    match cancels {
-        true => reassign::plan_cancellation(client, &goal.topics).await,
-        false => reassign::plan(client, goal).await,
+async fn plan(client: &Client, goal: &Goal, cancels: bool, sizes: Option<&PartitionSizes>) -> Result<Plan, CliError> {
+    if cancels {
+        return Ok(Plan { moves: reassign::plan_cancellation(client, &goal.topics).await?, ..Plan::default() });
     }
+    reassign::plan(client, goal, sizes).await
 }
 
-fn impact(moves: &[Move]) -> Impact {
-    Impact::of(moves.iter().map(|one| format!("{one:?}")))
+fn impact(plan: &Plan) -> Impact {
+    Impact::of(plan.moves.iter().map(|one| format!("{one:?}"))).with_facts(plan.warnings.iter().cloned())
 }
 
 async fn start(
@@ -179,8 +189,8 @@ async fn release_throttles(client: &Client, why: Release) -> bool {
     })
 }
 
-async fn warn_of_min_isr(client: &Client, moves: &[Move]) {
-    for warning in reassign::min_isr_warnings(client, moves).await {
+fn warn(warnings: &[String]) {
+    for warning in warnings {
         eprintln!("hanzo-stream: warning: {warning}");
     }
 }
@@ -189,27 +199,74 @@ async fn warn_of_min_isr(client: &Client, moves: &[Move]) {
 pub(crate) async fn set_replication(client: &Client, topic: &str, factor: usize) -> Result<(), CliError> {
     let tried = || format!("changing the replication factor of topic '{topic}'");
     let goal = Goal { topics: vec![topic.to_owned()], factor: Some(factor), ..Goal::default() };
-    let moves = reassign::plan(client, &goal).await.map_err(|error| match error {
-        CliError::Usage(reason) => CliError::refused(tried(), reason),
-        CliError::Cluster { error, .. } => CliError::Cluster { tried: tried(), error },
-        other => other,
-    })?;
-    warn_of_min_isr(client, &moves).await;
+    let Plan { moves, warnings, notes, .. } =
+        reassign::plan(client, &goal, None).await.map_err(|error| match error {
+            CliError::Usage(reason) => CliError::refused(tried(), reason),
+            CliError::Cluster { error, .. } => CliError::Cluster { tried: tried(), error },
+            other => other,
+        })?;
+    warn(&notes);
+    warn(&warnings);
+    warn(&reassign::min_isr_warnings(client, &moves).await);
     reassign::begin(client, &moves).await.tried(tried)?;
     wait(client, &moves, &tried).await
 }
 
-fn show(moves: &[Move], arguments: &ReassignArguments) -> Result<(), CliError> {
-    let mut rows = Rows::new(&["TOPIC", "PARTITION", "REPLICAS", "BECOME"]);
-    let mut objects: Vec<Value> = Vec::new();
-    for Move { topic, partition, from, to, .. } in moves {
-        rows.push(vec![topic.clone(), partition.to_string(), list(from), list(to)]);
-        objects.push(json!({"topic": topic, "partition": partition, "replicas": from, "become": to}));
-    }
+fn show(moves: &[Move], brokers: &[BrokerChange], arguments: &ReassignArguments) -> Result<(), CliError> {
     if arguments.connection.is_json() {
+        let objects: Vec<Value> = if arguments.by_broker {
+            brokers.iter().map(broker_json).collect()
+        } else {
+            moves.iter().map(move_json).collect()
+        };
         return print_json(&objects.into());
     }
-    rows.print_or(if arguments.cancel { "no reassignment in progress" } else { "no reassignment needed" })
+
+    if !arguments.by_broker || moves.is_empty() {
+        let mut rows = Rows::new(&["TOPIC", "PARTITION", "REPLICAS", "BECOME"]);
+        for Move { topic, partition, from, to, .. } in moves {
+            rows.push(vec![topic.clone(), partition.to_string(), list(from), list(to)]);
+        }
+        rows.print_or(if arguments.cancel { "no reassignment in progress" } else { "no reassignment needed" })?;
+    }
+    if brokers.is_empty() || (moves.is_empty() && !arguments.by_broker) {
+        return Ok(());
+    }
+
+    let gap = if arguments.by_broker && !moves.is_empty() { "" } else { "\n" };
+    let copied = bytes(moves.iter().map(Move::copied_bytes).sum());
+    print(&format!(
+        "{gap}{}\n{} to reassign, {copied} to copy\n",
+        broker_rows(brokers).render(),
+        partitions(moves.len())
+    ))
+}
+
+fn move_json(Move { topic, partition, from, to, size_bytes, .. }: &Move) -> Value {
+    let mut object = json!({"topic": topic, "partition": partition, "replicas": from, "become": to});
+    if let Some(size_bytes) = size_bytes {
+        object["size_bytes"] = json!(size_bytes);
+    }
+    object
+}
+
+fn broker_json(BrokerChange { broker, rack, before, after }: &BrokerChange) -> Value {
+    let load = |load: &Load| json!({"replicas": load.replicas, "leaders": load.leaders, "size_bytes": load.bytes});
+    json!({"broker": broker, "rack": rack, "before": load(before), "after": load(after)})
+}
+
+fn broker_rows(brokers: &[BrokerChange]) -> Rows {
+    let mut rows = Rows::new(&["BROKER", "RACK", "REPLICAS", "LEADERS", "SIZE"]);
+    for BrokerChange { broker, rack, before, after } in brokers {
+        rows.push(vec![
+            broker.to_string(),
+            cell(rack.as_ref()),
+            format!("{} -> {}", before.replicas, after.replicas),
+            format!("{} -> {}", before.leaders, after.leaders),
+            format!("{} -> {}", bytes(before.bytes), bytes(after.bytes)),
+        ]);
+    }
+    rows
 }
 
 /// Waits until none of these partitions moves any more, or only those do that have had no leader for a while: nothing can be copied of them.

@@ -8,7 +8,10 @@ use stream_admin::impact::Impact;
 
 use super::fields::Fields;
 use super::new_record::{NewRecord, StoredRecord};
-use super::{AccessChange, Missing, OffsetsChange, ReplicaMove, ReplicasChange, SubjectChange, edit, topic_config};
+use super::{
+    AccessChange, BrokerLoadChange, Missing, OffsetsChange, ReplicaMove, ReplicasChange, SubjectChange, edit,
+    topic_config,
+};
 
 /// A requested change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -154,6 +157,9 @@ pub struct Effect {
     /// Of a reassignment: the replicas of each partition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<ReplicaMove>,
+    /// Of a reassignment: what each broker holds before and after.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub brokers: Vec<BrokerLoadChange>,
     /// What a preview could not take into account.
     pub missing: Vec<Missing>,
     /// False for a preview.
@@ -167,7 +173,8 @@ pub struct Effect {
     /// Whether the only warning is that tiering is turned off, for which the API needs no `confirm`.
     #[serde(skip)]
     pub is_only_tiering: bool,
-    /// The offsets that a confirmation applies, whatever has been produced or committed since.
+    /// The offsets that a confirmation applies, whatever has been produced or committed since. Of a
+    /// reassignment: the sizes that it was planned with.
     #[serde(skip)]
     pub pinned: Pinned,
     /// What a confirmation compares instead of the warnings whose numbers change by themselves.

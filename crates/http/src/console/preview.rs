@@ -277,6 +277,7 @@ fn summary(effect: &Effect) -> Markup {
         @for warning in &effect.warnings { p.warning { strong { "Warning: " } (inert(warning)) } }
         @for line in &effect.says { p { (inert(line)) } }
         @if !effect.offsets.is_empty() { (plain("Offsets", OFFSETS, &effect.offsets)) }
+        @if !effect.brokers.is_empty() { (reassignments::loads(&effect.brokers)) }
         @if !effect.moves.is_empty() { (reassignments::planned(&effect.moves)) }
     }
 }

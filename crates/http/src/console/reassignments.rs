@@ -58,6 +58,61 @@ pub struct ReplicaMove {
     pub copied_bytes: u64,
 }
 
+/// What a reassignment does to one broker. It counts only the topics that the user may describe.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+pub struct BrokerLoadChange {
+    /// Its id.
+    pub broker: i32,
+    /// Its rack.
+    pub rack: Option<String>,
+    /// What it holds once the reassignments in progress have completed.
+    pub before: BrokerLoad,
+    /// What it holds after this one.
+    pub after: BrokerLoad,
+}
+
+/// What a broker holds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+pub struct BrokerLoad {
+    /// The number of its replicas.
+    pub replicas: usize,
+    /// The number of partitions whose preferred leader it is.
+    pub leaders: usize,
+    /// The size of its replicas on disk.
+    pub size_bytes: u64,
+}
+
+const LOAD_COLUMNS: &[Column<BrokerLoadChange>] = &[
+    Column {
+        key: "broker",
+        title: "Broker",
+        is_number: false,
+        order: |a, b| a.broker.cmp(&b.broker),
+        cell: |row| html! { (row.broker) @if let Some(rack) = &row.rack { " " span.note { "rack " (rack) } } },
+    },
+    Column {
+        key: "replicas",
+        title: "Replicas",
+        is_number: true,
+        order: |a, b| a.after.replicas.cmp(&b.after.replicas),
+        cell: |row| html! { (count(row.before.replicas as u64)) " to " (count(row.after.replicas as u64)) },
+    },
+    Column {
+        key: "leaders",
+        title: "Leaders",
+        is_number: true,
+        order: |a, b| a.after.leaders.cmp(&b.after.leaders),
+        cell: |row| html! { (count(row.before.leaders as u64)) " to " (count(row.after.leaders as u64)) },
+    },
+    Column {
+        key: "size",
+        title: "Size",
+        is_number: true,
+        order: |a, b| a.after.size_bytes.cmp(&b.after.size_bytes),
+        cell: |row| html! { (size(row.before.size_bytes)) " to " (size(row.after.size_bytes)) },
+    },
+];
+
 const COLUMNS: &[Column<ReplicaMove>] = &[
     Column {
         key: "topic",
@@ -112,7 +167,12 @@ fn copied(row: &ReplicaMove) -> Markup {
     html! { (size(row.copied_bytes)) @if let Some(total) = total { " " progress aria-label="Copied" value=(row.copied_bytes) max=(total) {} } }
 }
 
-/// The table of a preview.
+/// The brokers of a preview.
+pub(super) fn loads(brokers: &[BrokerLoadChange]) -> Markup {
+    plain("Brokers before and after", LOAD_COLUMNS, brokers)
+}
+
+/// The partitions of a preview.
 pub(super) fn planned(moves: &[ReplicaMove]) -> Markup {
     let (shown, others) = moves.split_at(moves.len().min(PREVIEW_ROWS_MAX));
     html! {

@@ -70,7 +70,7 @@ fn apply(pages: &Pages, change: &Change, pinned: Option<&Pinned>, executes: bool
             )
         }
         Change::Access(change) => change_access(pages, change, executes),
-        Change::Replicas(change) => replicas::change(pages, change, executes),
+        Change::Replicas(change) => replicas::change(pages, change, pinned, executes),
         Change::Offsets(OffsetsChange::Copy { group, target, topic }) => {
             groups::copy_offsets(pages, (group, target), topic.as_deref(), pinned, executes)
         }

@@ -75,7 +75,9 @@ fn take(pages: &Pages, token: &str) -> Option<TakenPlan> {
 
 fn plan_of(pages: &Pages, change: &Change, effect: &Effect) -> Plan {
     let image = pages.broker.image();
-    let topics = effect.pinned.keys().map(String::as_str).chain(topic_of(change));
+    // A reassignment pins the sizes of all topics, also of those that it does not move.
+    let pinned = effect.pinned.keys().filter(|_| !matches!(change, Change::Replicas(_)));
+    let topics = pinned.map(String::as_str).chain(topic_of(change));
     let ids: BTreeSet<_> = topics.map(|name| image.topic(name).map(|topic| topic.id)).collect();
     let shown = match change {
         // These apply to whichever reassignments are still in progress.

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use stream_admin::figure::size;
-use stream_admin::reassign::{self, Goal, Move, Release, Throttle};
+use stream_admin::reassign::{self, BrokerChange, Goal, Load, Move, Plan, Release, Throttle};
 use stream_admin::text::partitions;
 use stream_client::Client;
-use stream_http::console::{Effect, Failure, Refused, ReplicaMove, ReplicasChange};
+use stream_http::console::{
+    BrokerLoad, BrokerLoadChange, Effect, Failure, Pinned, Refused, ReplicaMove, ReplicasChange,
+};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
 use stream_types::panics::isolated;
@@ -18,7 +20,13 @@ use crate::context::PermitPool;
 /// How often a throttled reassignment is checked for its end.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> Result<Effect, Refused> {
+/// `sizes` are those of the preview that is confirmed, so that growing logs do not change the plan.
+pub(super) fn change(
+    pages: &Pages,
+    change: &ReplicasChange,
+    sizes: Option<&Pinned>,
+    executes: bool,
+) -> Result<Effect, Refused> {
     authorize_on_cluster(pages, Operation::Alter)?;
     let (goal, rate) = match change {
         ReplicasChange::Factor { topic, factor, throttle } => {
@@ -36,13 +44,20 @@ pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> 
         authorize_on_cluster(pages, Operation::AlterConfigs)?;
     }
     let client = pages.client_within(CHANGE_WAIT_MAX);
-    let planned = run_admin(reassign::plan(&client, &goal)).map_err(|refused| without_flag(refused, &goal))?;
+    let Plan { moves: planned, brokers, warnings, notes, sizes } =
+        run_admin(reassign::plan(&client, &goal, sizes)).map_err(|refused| without_flag(refused, &goal))?;
     let (mut moves, stuck): (Vec<Move>, Vec<Move>) = planned.into_iter().partition(|one| !one.is_stuck());
     let stuck = (!stuck.is_empty()).then(|| sentence(&reassign::why_stuck(&stuck)));
     if let Some(why) = stuck.as_ref().filter(|_| moves.is_empty()) {
         return Err(Refused::unavailable(why));
     }
     let mut effect = describe(pages, &goal, &moves, rate);
+    effect.pinned = sizes;
+    if !moves.is_empty() {
+        effect.brokers = brokers.into_iter().map(load_change).collect();
+        effect.says.extend(notes.iter().map(|note| sentence(note)));
+        effect.warnings.extend(warnings.iter().map(|warning| sentence(warning)));
+    }
     effect.warnings.extend(stuck);
     effect.warnings.extend(try_run(reassign::min_isr_warnings(&client, &moves))?.iter().map(|it| sentence(it)));
     if executes {
@@ -56,6 +71,11 @@ pub(super) fn change(pages: &Pages, change: &ReplicasChange, executes: bool) -> 
         run_admin(Throttle::prepare(&client, &moves, rate))?;
     }
     Ok(effect)
+}
+
+fn load_change(BrokerChange { broker, rack, before, after }: BrokerChange) -> BrokerLoadChange {
+    let load = |Load { replicas, leaders, bytes }| BrokerLoad { replicas, leaders, size_bytes: bytes.unsigned_abs() };
+    BrokerLoadChange { broker, rack, before: load(before), after: load(after) }
 }
 
 fn check_topic(pages: &Pages, topic: &str) -> Result<(), Refused> {

@@ -53,8 +53,8 @@ pub(super) struct Reassign {
     /// Do not take throttles away from what has moved
     #[arg(long)]
     preserve_throttles: bool,
-    /// Without effect: racks are not looked at
-    #[arg(long, hide = true)]
+    /// With --generate: ignore the brokers' racks
+    #[arg(long)]
     disable_rack_aware: bool,
     /// With --execute: how many bytes per second each broker copies at most, until --verify finds that all has moved
     #[arg(long, value_name = "BYTES")]
@@ -208,8 +208,13 @@ impl Reassign {
         if let Some(missing) = topics.iter().find(|topic| is_missing(topic)) {
             return Err(ToolError::Failed(format!("Topic {} not found.", missing.name)));
         }
-        let mut live: Vec<i32> = client.describe_cluster().await?.brokers.iter().map(|broker| broker.id).collect();
-        live.retain(|broker| ids.contains(broker));
+        let mut live = client.describe_cluster().await?.brokers;
+        live.retain(|broker| ids.contains(&broker.id));
+        if self.disable_rack_aware {
+            for broker in &mut live {
+                broker.rack = None;
+            }
+        }
         let current = current(client, &topics).await?;
         let proposed = plan::spread(&topics, &live)?;
         let (current, proposed) = (plan::as_json(&current), plan::as_json(&proposed));

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use serde_json::Value;
-use stream_client::{LogDir, Topic};
+use stream_admin::reassign;
+use stream_client::{Broker, LogDir, Topic};
 
 use crate::kafka_tools::error::ToolError;
 use crate::kafka_tools::json_file;
@@ -103,25 +104,21 @@ pub(super) fn set_dir(current: &mut [Replicas], broker: i32, dir: &LogDir) {
     }
 }
 
-/// A plan with as many replicas as there are, each partition's first on the next broker.
-pub(super) fn spread(topics: &[Topic], brokers: &[i32]) -> Result<Vec<Replicas>, ToolError> {
-    let mut proposed = Vec::new();
-    for topic in topics {
-        let wanted = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
-        if wanted > brokers.len() {
-            return Err(ToolError::Failed(format!(
-                "Unable to replicate the partition {wanted} time(s): The target replication factor of {wanted} cannot be reached because only {} broker(s) are registered.",
-                brokers.len()
-            )));
-        }
-        for (place, partition) in topic.partitions.iter().enumerate() {
-            let replicas: Vec<i32> =
-                brokers.iter().cycle().skip(place % brokers.len().max(1)).take(wanted).copied().collect();
-            let dirs = vec![ANY_DIR.to_owned(); replicas.len()];
-            proposed.push(Replicas { topic: topic.name.clone(), partition: partition.index, replicas, dirs });
-        }
+/// Every partition of the topics, spread over these brokers as `cluster reassign --spread` would.
+pub(super) fn spread(topics: &[Topic], brokers: &[Broker]) -> Result<Vec<Replicas>, ToolError> {
+    let mut proposed = current(topics);
+    let wanted = proposed.iter().map(|one| one.replicas.len()).max().unwrap_or(0);
+    if wanted > brokers.len() {
+        return Err(ToolError::Failed(format!(
+            "Unable to replicate the partition {wanted} time(s): The target replication factor of {wanted} cannot be reached because only {} broker(s) are registered.",
+            brokers.len()
+        )));
     }
-    proposed.sort();
+
+    for moved in reassign::propose(topics, brokers).map_err(|error| ToolError::Failed(error.to_string()))? {
+        let at = proposed.binary_search_by(|one| (&one.topic, one.partition).cmp(&(&moved.topic, moved.partition)));
+        proposed[at.expect("only these partitions were planned")].replicas = moved.to;
+    }
     Ok(proposed)
 }
 
@@ -165,14 +162,17 @@ mod tests {
             error_code: 0,
             partitions: vec![partition(0), partition(1), partition(2)],
         };
-        let plan = spread(std::slice::from_ref(&topic), &[1, 2, 3]).expect("enough brokers");
+        let broker = |(id, rack): (i32, &str)| Broker { id, host: String::new(), port: 0, rack: Some(rack.to_owned()) };
+        let brokers = [(1, "a"), (2, "a"), (3, "b")].map(broker);
+        let plan = spread(std::slice::from_ref(&topic), &brokers).expect("enough brokers");
         let replicas: Vec<Vec<i32>> = plan.iter().map(|one| one.replicas.clone()).collect();
-        assert_eq!(replicas, [[1, 2], [2, 3], [3, 1]]);
+        assert!(replicas.iter().all(|replicas| replicas.contains(&3)), "each is in both racks: {replicas:?}");
+        assert_eq!(replicas.iter().map(|replicas| replicas[0]).collect::<std::collections::BTreeSet<_>>().len(), 3);
         let written: Value = serde_json::from_str(&as_json(&plan)).expect("JSON");
         assert_eq!(written["partitions"][2]["log_dirs"], json!(["any", "any"]));
         let read = partitions(&written).expect("a plan");
         assert_eq!(read.iter().map(|one| one.replicas.clone()).collect::<Vec<_>>(), replicas);
-        assert!(spread(&[topic], &[1]).is_err());
+        assert!(spread(&[topic], &brokers[..1]).is_err());
         for broken in [json!({}), json!({"partitions": []}), json!({"partitions": [{"topic": "t"}]})] {
             assert!(partitions(&broken).is_err(), "{broken}");
         }

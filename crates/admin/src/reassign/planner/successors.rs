@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub(super) struct Successors(BTreeMap<(i32, i32), usize>);
 
 impl Successors {
-    pub(super) fn count(&self, leader: i32, follower: i32) -> usize {
+    fn count(&self, leader: i32, follower: i32) -> usize {
         self.0.get(&(leader, follower)).copied().unwrap_or(0)
     }
 
@@ -20,7 +20,7 @@ impl Successors {
     }
 
     /// Puts the follower second that succeeds this leader least often, and counts the partition. Returns whether the order changed.
-    pub(super) fn choose(&mut self, replicas: &mut [i32]) -> bool {
+    fn choose(&mut self, replicas: &mut [i32]) -> bool {
         let [leader, followers @ ..] = replicas else { return false };
         let fewest = (0..followers.len()).min_by_key(|at| self.count(*leader, followers[*at]));
         let Some(fewest) = fewest else { return false };
