@@ -16,12 +16,14 @@ SPREAD = ("cluster", "reassign", "--spread")
 NOTHING_TO_DO = "no reassignment needed\n"
 
 
-def with_late_broker(own_cluster, count: int, settings: dict[str, str]) -> Cluster:
+def with_one_voter(own_cluster, count: int, settings: dict[str, str]) -> Cluster:
     """Node 1 is the only voter, so that the others can come and go."""
     cluster = own_cluster(count=count, settings={"offsets.topic.num.partitions": "4", **settings})
     voter = cluster.brokers[1].settings["controller.quorum.voters"].split(",")[0]
-    for broker in cluster.brokers.values():
+    for number, broker in cluster.brokers.items():
         broker.settings["controller.quorum.voters"] = voter
+        if number != 1:
+            broker.settings |= {"process.roles": "broker", "listeners": f"PLAINTEXT://{broker.bootstrap}"}
     return cluster
 
 
@@ -47,7 +49,7 @@ def notes(cluster: Cluster, kind: str) -> dict[str, str]:
 
 
 def test_racks_come_before_liveness_and_are_repaired(own_cluster, tmp_path):
-    cluster = with_late_broker(own_cluster, 4, {"min.insync.replicas": "2"})
+    cluster = with_one_voter(own_cluster, 4, {"min.insync.replicas": "2"})
     for number, rack in RACKS.items():
         cluster.brokers[number].settings["broker.rack"] = rack
     cluster.start()
@@ -84,7 +86,7 @@ def test_racks_come_before_liveness_and_are_repaired(own_cluster, tmp_path):
 
 
 def test_a_new_broker_gets_its_share_of_a_busy_topic(own_cluster):
-    cluster = with_late_broker(own_cluster, 4, {})
+    cluster = with_one_voter(own_cluster, 4, {})
     cluster.start(1, 2, 3)
     for number in range(10):
         cluster.create_topic(f"quiet-{number}", 4)
@@ -114,7 +116,7 @@ def test_a_new_broker_gets_its_share_of_a_busy_topic(own_cluster):
 
 
 def test_new_partitions_stop_at_the_replica_limit(own_cluster):
-    cluster = with_late_broker(own_cluster, 2, {"hanzo.replicas.max": "10"})
+    cluster = with_one_voter(own_cluster, 2, {"hanzo.replicas.max": "10"})
     small = cluster.brokers[2]
     small.settings["hanzo.replicas.max"] = "4"
     cluster.start()

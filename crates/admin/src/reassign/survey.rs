@@ -14,6 +14,8 @@ use crate::error::short_reason;
 const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(4);
 /// A plan leaves one part in this many of each disk free. With less, the status calls it nearly full.
 const KEPT_FREE_DIVISOR: i64 = 10;
+/// Even then it may use one part in this many of the free space: small partitions do not fill a large disk.
+const NEGLIGIBLE_DIVISOR: i64 = 100;
 
 #[derive(Default)]
 pub(super) struct Survey {
@@ -108,13 +110,14 @@ impl Response {
         let online = self.dirs.iter().filter(|dir| dir.error_code == 0 && dir.usable_bytes >= 0);
         let volumes: BTreeSet<(i64, i64)> = online.map(|dir| (dir.total_bytes, dir.usable_bytes)).collect();
 
-        let free = volumes.iter().map(|(_, usable)| usable.saturating_sub(reserved).max(0));
-        let rooms =
-            volumes.iter().map(|(total, usable)| usable.saturating_sub(reserved.max(total / KEPT_FREE_DIVISOR)).max(0));
+        let free = |(_, usable): &(i64, i64)| usable.saturating_sub(reserved).max(0);
+        let room = |volume @ (total, usable): &(i64, i64)| {
+            (usable - total / KEPT_FREE_DIVISOR).clamp(free(volume) / NEGLIGIBLE_DIVISOR, free(volume))
+        };
         Some(Disk {
-            partition_bytes_max: rooms.clone().max()?,
-            free_bytes: free.fold(0, i64::saturating_add) - pending_bytes,
-            room_bytes: rooms.fold(0, i64::saturating_add) - pending_bytes,
+            partition_bytes_max: volumes.iter().map(room).max()?,
+            free_bytes: volumes.iter().map(free).fold(0, i64::saturating_add) - pending_bytes,
+            room_bytes: volumes.iter().map(room).fold(0, i64::saturating_add) - pending_bytes,
         })
     }
 }
@@ -137,6 +140,9 @@ mod tests {
 
         let disk = Response { dirs, configs }.disk(50).expect("it tells its space");
         assert_eq!((disk.free_bytes, disk.room_bytes, disk.partition_bytes_max), (830, 550, 500));
+
+        let nearly_full = Response { dirs: vec![dir(0, 100_000, 5000)], configs: BTreeMap::new() };
+        assert_eq!(nearly_full.disk(0).map(|disk| disk.room_bytes), Some(50));
         assert!(Response { dirs: vec![dir(0, -1, -1)], configs: BTreeMap::new() }.disk(0).is_none());
     }
 }
