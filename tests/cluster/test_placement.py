@@ -5,9 +5,11 @@ from collections import Counter
 
 import pytest
 
-from lib.broker import wait_for
+from lib.broker import release_binary, wait_for
 from lib.cluster import Cluster
 from lib.health import status
+from lib.rest import Rest
+from lib.terminal import Terminal
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -96,7 +98,7 @@ def test_a_new_broker_gets_its_share_of_a_busy_topic(own_cluster):
     wait_for_brokers(cluster, 1, 2, 3, 4)
 
     noted = notes(cluster, "underused-broker")
-    before = json.loads(cluster.command(*SPREAD, "--by-broker", "--dry-run", "--output", "json")) if noted else []
+    before = json.loads(cluster.command(*SPREAD, "--by-broker", "--dry-run", "--output", "json"))
     shown = cluster.command(*SPREAD)
     assert counts(cluster, "usage") == {1: 9, 2: 9, 3: 9, 4: 9}
 
@@ -113,6 +115,34 @@ def test_a_new_broker_gets_its_share_of_a_busy_topic(own_cluster):
     assert "0 -> 39" in shown
     assert cluster.command(*SPREAD) == NOTHING_TO_DO
     assert notes(cluster, "underused-broker") == {}
+
+
+@pytest.mark.parametrize("in_console", [False, True], ids=["command", "console"])
+def test_a_confirmed_plan_does_not_change_with_growing_logs(own_cluster, in_console):
+    """The new replica goes to the broker with fewer bytes. That is 2 in the preview, and 3 at the confirmation."""
+    cluster = with_one_voter(own_cluster, 3, {})
+    cluster.start()
+    wait_for_brokers(cluster, 1, 2, 3)
+    for number in cluster.brokers:
+        cluster.command("kafka-topics", "--create", "--topic", f"on-{number}", "--replica-assignment", str(number))
+    cluster.command("perf", "produce", "on-3", "--records", "10")
+
+    def grow() -> None:
+        cluster.command("perf", "produce", "on-2", "--records", "1000")
+
+    if in_console:
+        console = Rest(f"http://127.0.0.1:{cluster.brokers[1].http_port}/api/v1", {"Content-Type": "application/json"})
+        _, preview = console.ask("POST", "/topics/on-1/replication", {"replicas": 2})
+        grow()
+        code, response = console.ask("POST", "/topics/on-1/replication", {"replicas": 2, "plan": preview["plan"]})
+        assert code == 200, response
+    else:
+        terminal = Terminal([release_binary(), "cluster", "reassign", "--topic", "on-1", "-r", "2", "--bootstrap-server", cluster.bootstrap])
+        terminal.wait_for("[y/N]")
+        grow()
+        terminal.type("y\n")
+        assert terminal.finish() == 0, terminal.shown
+    assert counts(cluster, "on-1") == {1: 1, 2: 1}
 
 
 def test_new_partitions_stop_at_the_replica_limit(own_cluster):

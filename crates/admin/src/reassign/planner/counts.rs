@@ -201,7 +201,8 @@ impl Pass {
 
     fn cost(&self, partition: &Partition<'_>, from: usize, to: usize) -> i64 {
         match self.measure {
-            Measure::Replicas => partition.copy_cost(from, to),
+            // Of two that copy as much, the follower moves, which clients do not notice.
+            Measure::Replicas => 2 * partition.copy_cost(from, to) + i64::from(partition.replicas[0] == from),
             // Clients notice a new leader, and each partition that changes at all is one more reassignment.
             Measure::Leaders => {
                 let is_new = |broker| i64::from(partition.original.first() != Some(&broker));

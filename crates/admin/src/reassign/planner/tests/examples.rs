@@ -30,6 +30,7 @@ fn a_new_broker_gets_its_share_of_a_busy_topic() {
     let busy = cluster.loads(&cluster.topics[10..]);
     assert_eq!((replicas(&busy), leaders(&busy)), (vec![9; 4], vec![3; 4]));
     assert_eq!(cluster.copies(&plan).len(), 11 * 9);
+    assert_eq!(plan.moves.iter().filter(|one| one.to[0] != one.from[0]).count(), 11 * 3, "other leaders stay");
     assert_eq!(plan.brokers[0].before, Load { replicas: 132, leaders: 44, bytes: 1200 * MB });
     assert_eq!(plan.brokers[3].after, Load { replicas: 99, leaders: 33, bytes: 900 * MB });
 }
