@@ -78,7 +78,8 @@ def test_racks_come_before_liveness_and_are_repaired(own_cluster, tmp_path):
     cluster.wait_until_in_sync("apart")
     topics = tmp_path / "topics.json"
     topics.write_text(json.dumps({"version": 1, "topics": [{"topic": "strict"}]}))
-    generated = cluster.command("kafka-reassign-partitions", "--generate", "--topics-to-move-json-file", str(topics), "--broker-list", "1,2,3,4")
+    generate = ("kafka-reassign-partitions", "--generate", "--broker-list", "1,2,3,4")
+    generated = cluster.command(*generate, "--topics-to-move-json-file", str(topics))
     assert all({2, 3} < set(partition["replicas"]) for partition in json.loads(generated.splitlines()[-1])["partitions"])
 
     cluster.command(*SPREAD)
@@ -137,7 +138,8 @@ def test_a_confirmed_plan_does_not_change_with_growing_logs(own_cluster, in_cons
         code, response = console.ask("POST", "/topics/on-1/replication", {"replicas": 2, "plan": preview["plan"]})
         assert code == 200, response
     else:
-        terminal = Terminal([release_binary(), "cluster", "reassign", "--topic", "on-1", "-r", "2", "--bootstrap-server", cluster.bootstrap])
+        reassign = ("cluster", "reassign", "--topic", "on-1", "--replication-factor", "2")
+        terminal = Terminal([release_binary(), *reassign, "--bootstrap-server", cluster.bootstrap])
         terminal.wait_for("[y/N]")
         grow()
         terminal.type("y\n")

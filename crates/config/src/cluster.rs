@@ -27,6 +27,8 @@ pub struct ClusterSettings {
     pub session_timeout: Duration,
     /// When a snapshot of the metadata is due.
     pub snapshot_limits: SnapshotLimits,
+    /// `hanzo.replicas.max`
+    pub replicas_max: u32,
     /// `controlled.shutdown.enable`
     pub controlled_shutdown: bool,
     /// `auto.leader.rebalance.enable` and `leader.imbalance.check.interval.seconds`; none for never.
@@ -96,6 +98,7 @@ impl PartialEq for ClusterSettings {
                 settings.reads_closest,
                 fetching,
                 settings.snapshot_limits,
+                settings.replicas_max,
             )
         };
         numbers(self) == numbers(other)
@@ -127,6 +130,7 @@ pub(super) fn resolve(
     };
     Ok(ClusterSettings {
         session_timeout: millis("broker.session.timeout.ms")?,
+        replicas_max: reader.int("hanzo.replicas.max")?.unsigned_abs(),
         snapshot_limits: SnapshotLimits {
             bytes: reader.long("metadata.log.max.record.bytes.between.snapshots")?.unsigned_abs(),
             interval: Some(millis("metadata.log.max.snapshot.interval.ms")?).filter(|interval| !interval.is_zero()),

@@ -323,8 +323,6 @@ pub struct ServerConfig {
     pub rest_serves_queues: bool,
     /// `hanzo.flush.policy`
     pub flush_policy: FlushPolicy,
-    /// `hanzo.replicas.max`
-    pub replicas_max: u32,
     /// `hanzo.memory.bytes`
     pub memory_bytes: u64,
     /// The limit of the container at the start, or else the machine's memory.

@@ -53,7 +53,7 @@ async fn report_replica_limit(broker: &Broker) {
         own.is_some_and(|own| own.replicas_max.is_none()) && has_version_6(&image)
     };
     if is_due {
-        let command = ReportReplicaLimit { broker_id, broker_epoch, replicas_max: broker.config.replicas_max };
+        let command = ReportReplicaLimit { broker_id, broker_epoch, replicas_max: broker.config.cluster.replicas_max };
         // What fails is retried.
         let _ = broker.controller.submit(Command::ReportReplicaLimit(command)).await;
     }

@@ -50,7 +50,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         is_whole: claim.is_whole,
         disks: Some(claim),
         authenticates_clients: config.authenticates_clients(),
-        replicas_max: Some(config.replicas_max),
+        replicas_max: Some(config.cluster.replicas_max),
     };
     if command.fenced {
         let (log_dirs, incarnation_id) = (Arc::clone(&broker.log_dirs), broker.incarnation_id);

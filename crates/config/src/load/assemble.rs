@@ -78,7 +78,6 @@ pub(super) fn build(
         memory_limit_bytes: machine.memory_bytes,
         producer_state_bytes: producer_state_bytes(reader)?,
         producer_idle_min: millis(reader, "hanzo.producer.state.min.idle.ms")?,
-        replicas_max: reader.long("hanzo.replicas.max")? as u32,
         set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
         scrub_bytes_per_second: std::num::NonZeroU64::new(reader.long("hanzo.scrub.bytes.per.second")? as u64),
         disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,

@@ -15,7 +15,7 @@ const NEAR_LIMIT_PERCENT: usize = 90;
 const NOTED_SHARE_MIN: usize = 8;
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
-    let (node, limit) = (broker.node_id(), broker.config.replicas_max as usize);
+    let (node, limit) = (broker.node_id(), broker.config.cluster.replicas_max as usize);
     let replicas = replica_counts(image).get(&node).copied().unwrap_or(0);
 
     if replicas * 100 >= limit * NEAR_LIMIT_PERCENT {
@@ -35,7 +35,7 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
 
 /// For the log of a start, which may be all that is left of a broker that runs out of memory.
 pub(crate) fn warn_above_limit(broker: &Broker) {
-    let (node, limit) = (broker.node_id(), broker.config.replicas_max as usize);
+    let (node, limit) = (broker.node_id(), broker.config.cluster.replicas_max as usize);
     let replicas = replica_counts(&broker.image()).get(&node).copied().unwrap_or(0);
     if replicas > limit {
         tracing::warn!("{}", limit_message(node, replicas, limit));

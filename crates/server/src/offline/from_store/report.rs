@@ -46,11 +46,11 @@ pub(super) fn print(config: &ServerConfig, plan: &Plan, facts: &[(&str, String)]
         print_fact("lost, not archived", &short_list(&gaps));
     }
     facts.iter().for_each(|(name, value)| print_fact(name, value));
-    if partitions > config.replicas_max as usize {
+    if partitions > config.cluster.replicas_max as usize {
         print_line(&format!(
             "warning: {partitions} replicas are more than this node's limit of {} (hanzo.replicas.max), so it may run \
              out of memory: give it more before you start it",
-            config.replicas_max
+            config.cluster.replicas_max
         ));
     }
     for warning in
