@@ -14,6 +14,7 @@ mod classify;
 mod cluster;
 mod connections;
 mod declared;
+mod disk;
 mod disk_priority;
 mod environment;
 mod ephemeral;
@@ -48,6 +49,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use disk::DiskSettings;
 pub use disk_priority::DiskPriority;
 pub use share_state::ShareStateSettings;
 use stream_client::properties;
@@ -331,18 +333,8 @@ pub struct ServerConfig {
     pub producer_state_bytes: u64,
     /// `hanzo.producer.state.min.idle.ms`
     pub producer_idle_min: Duration,
-    /// `hanzo.disk.reserve.bytes`
-    pub disk_reserve_bytes: u64,
-    /// `hanzo.disk.priority.*`
-    pub disk_priority: DiskPriority,
-    /// `hanzo.journal.bytes`
-    pub journal_bytes_max: u64,
-    /// `hanzo.set.aside.max.bytes`
-    pub set_aside_bytes_max: u64,
-    /// `hanzo.scrub.bytes.per.second`; `None` if it is 0.
-    pub scrub_bytes_per_second: Option<std::num::NonZeroU64>,
-    /// `hanzo.disk.timeout.ms`
-    pub disk_timeout: Duration,
+    /// How the log directories are used and watched.
+    pub disk: DiskSettings,
     /// How much `/metrics` tells.
     pub metrics: MetricsSettings,
     /// `hanzo.store.*`; none for off.
@@ -375,7 +367,7 @@ pub struct ServerConfig {
 impl ServerConfig {
     /// The free space at which a log directory is full for topics without priority: the reserve and the headroom.
     pub fn disk_floor_bytes(&self) -> u64 {
-        self.disk_reserve_bytes.saturating_add(self.disk_priority.headroom_bytes)
+        self.disk.reserve_bytes.saturating_add(self.disk.priority.headroom_bytes)
     }
 
     /// Every key that was given or inferred, as DescribeConfigs shows it under STATIC_BROKER_CONFIG.

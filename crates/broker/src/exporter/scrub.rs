@@ -10,7 +10,7 @@ pub(crate) struct ScrubMetrics(Vec<(&'static str, u64, u64)>);
 impl ScrubMetrics {
     pub(super) fn take(broker: &Broker) -> ScrubMetrics {
         let mut targets = Vec::new();
-        if broker.config.scrub_bytes_per_second.is_some() {
+        if broker.config.disk.scrub_bytes_per_second.is_some() {
             targets.push(("logs", &*broker.metrics.scrubbed));
             if broker.store.client.is_some() {
                 targets.extend([("tier", broker.store.scrub.tier()), ("backup", broker.store.scrub.backup())]);

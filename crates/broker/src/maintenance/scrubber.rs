@@ -18,7 +18,7 @@ use crate::storage::partitions::Partition;
 
 /// Starts the thread, unless the scrub is off. It ends when `signal` says so.
 pub(super) fn start(broker: &Arc<Broker>, signal: &Arc<StopSignal>) {
-    let Some(pace) = broker.config.scrub_bytes_per_second.filter(|_| broker.config.roles.broker).map(Pace) else {
+    let Some(pace) = broker.config.disk.scrub_bytes_per_second.filter(|_| broker.config.roles.broker).map(Pace) else {
         return;
     };
     let scrubber = Scrubber { broker: Arc::clone(broker), signal: Arc::clone(signal), pace };

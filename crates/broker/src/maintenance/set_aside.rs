@@ -30,7 +30,8 @@ pub(super) struct SetAsidePruner {
 impl SetAsidePruner {
     pub(super) fn run(&mut self, broker: &Broker) {
         let (config, image, offline) = (&broker.config, broker.image(), broker.log_dirs.offline());
-        let limits = Limits { bytes_max: config.set_aside_bytes_max, disk_reserve_bytes: config.disk_floor_bytes() };
+        let limits =
+            Limits { bytes_max: config.disk.set_aside_bytes_max, disk_reserve_bytes: config.disk_floor_bytes() };
         let now = broker.clock.monotonic();
         self.unheld.retain(|_, due| *due > now);
         let dirs = broker.disk_space.known().map(|(dir, _, _)| dir);

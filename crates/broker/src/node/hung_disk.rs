@@ -15,10 +15,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Reacts to hung log directories until the broker stops.
 pub(super) async fn watch(broker: Arc<Broker>) {
-    if broker.config.disk_timeout.is_zero() {
+    if broker.config.disk.timeout.is_zero() {
         return;
     }
-    if let Err(error) = broker.disk_watch.start(&broker.host, broker.node_id(), broker.config.disk_timeout) {
+    if let Err(error) = broker.disk_watch.start(&broker.host, broker.node_id(), broker.config.disk.timeout) {
         tracing::error!("cannot start the thread that detects hung disks: {error}");
         return;
     }

@@ -310,8 +310,8 @@ fn load_log_dirs(
     data_dir: &mut DataDir,
 ) -> Result<(Arc<LogDirs>, Arc<DiskSpace>), NodeError> {
     let log_dirs = LogDirs::load(host, disk, data_dir).map_err(NodeError::storage)?;
-    log_dirs.start_journals(config.journal_bytes_max, config.disk_reserve_bytes);
-    let floors = SpaceFloors::new(config.disk_reserve_bytes, &config.disk_priority, config.audit_topic.as_deref());
+    log_dirs.start_journals(config.disk.journal_bytes_max, config.disk.reserve_bytes);
+    let floors = SpaceFloors::new(config.disk.reserve_bytes, &config.disk.priority, config.audit_topic.as_deref());
     Ok((Arc::new(log_dirs), Arc::new(DiskSpace::new(Arc::clone(host), &data_dir.paths(), floors))))
 }
 

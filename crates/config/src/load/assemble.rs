@@ -11,7 +11,7 @@ use crate::machine::Machine;
 use crate::reader::Reader;
 use crate::settings::Settings;
 use crate::{
-    CaptureSettings, DiskPriority, Endpoint, HttpListener, RegistryListener, SaslSettings, ServerConfig,
+    CaptureSettings, DiskSettings, Endpoint, HttpListener, RegistryListener, SaslSettings, ServerConfig,
     ShareStateSettings, TlsSettings, authorizer, capture, cluster, http, network, registry, rest, sasl, ssl,
 };
 
@@ -78,12 +78,7 @@ pub(super) fn build(
         memory_limit_bytes: machine.memory_bytes,
         producer_state_bytes: producer_state_bytes(reader)?,
         producer_idle_min: millis(reader, "hanzo.producer.state.min.idle.ms")?,
-        set_aside_bytes_max: reader.long("hanzo.set.aside.max.bytes")? as u64,
-        scrub_bytes_per_second: std::num::NonZeroU64::new(reader.long("hanzo.scrub.bytes.per.second")? as u64),
-        disk_timeout: millis(reader, "hanzo.disk.timeout.ms")?,
-        journal_bytes_max: reader.long("hanzo.journal.bytes")? as u64,
-        disk_reserve_bytes: reader.long("hanzo.disk.reserve.bytes")? as u64,
-        disk_priority: DiskPriority::read(reader)?,
+        disk: DiskSettings::read(reader)?,
         audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),
         metrics: metrics_settings(reader)?,
         declared,

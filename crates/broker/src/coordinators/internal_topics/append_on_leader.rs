@@ -90,7 +90,7 @@ pub(crate) async fn append_on_leader(
     builder: BatchBuilder,
 ) -> Result<(), CallError> {
     let request = AppendRequest { partition, batch: build(builder).map_err(CallError::rejected)? };
-    let call = Append { request, has_priority: context.config.disk_priority.includes(source) };
+    let call = Append { request, has_priority: context.config.disk.priority.includes(source) };
 
     let local = || async { submit(&admit(context, &call)?, trusted(call.request.batch.clone())?).await.map(drop) };
     context.router.call_leader(&call.request.partition, route, Some(new_topic_backoff()), &call, local).await
@@ -108,7 +108,7 @@ pub(crate) async fn append_checked(
     batch: Bytes,
 ) -> Result<(), CallError> {
     let request = AppendRequest { partition, batch };
-    let call = Append { request, has_priority: context.config.disk_priority.includes(source) };
+    let call = Append { request, has_priority: context.config.disk.priority.includes(source) };
 
     let local = || serve_append(Arc::clone(context), call.clone());
     context.router.call_leader(&call.request.partition, route, Some(new_topic_backoff()), &call, local).await

@@ -16,7 +16,7 @@ struct Host(Arc<StoreState>);
 /// Local retention needs the task also where there are no passes: with the scrub off, and in a clone.
 pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
     let context = &state.context;
-    let pace = context.config.scrub_bytes_per_second.filter(|_| !context.image().is_clone()).map(Pace);
+    let pace = context.config.disk.scrub_bytes_per_second.filter(|_| !context.image().is_clone()).map(Pace);
     let host = Host(Arc::clone(state));
     let task = scrub::run(host, store.clone(), state.scrub.clone(), state.backups.clone(), pace, clock::random_u64());
     super::spawn(context, store, task);

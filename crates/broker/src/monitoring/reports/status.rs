@@ -40,11 +40,11 @@ pub(super) fn status(reporter: Reporter<'_>) -> Status {
     let now = broker.clock.wall().0;
     let usages = disk_usage::measure(broker);
     let forecasts = reporter.disk_forecasts(&usages);
-    let priority = &broker.config.disk_priority;
+    let priority = &broker.config.disk.priority;
 
     Status {
         log_dirs: log_dirs(broker),
-        reserve_bytes: broker.config.disk_reserve_bytes,
+        reserve_bytes: broker.config.disk.reserve_bytes,
         headroom_bytes: priority.headroom_bytes,
         priority_topics: priority
             .topics

@@ -149,7 +149,7 @@ fn log_config(config: &ServerConfig, producer_id_expiration_ms: i64, topic: &Top
         delete_retention_ms: topic.delete_retention_ms,
         producer_id_expiration_ms,
         tail_cache_bytes_max: limits::TAIL_CACHE_BYTES_PER_PARTITION_MAX,
-        disk_reserve_bytes: config.disk_reserve_bytes,
+        disk_reserve_bytes: config.disk.reserve_bytes,
     }
 }
 

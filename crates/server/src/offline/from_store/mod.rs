@@ -128,7 +128,7 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
 
     // The spool is only a cache, so it gives way if the logs need its space.
     let bytes: u64 = plan.partitions.iter().map(|partition| partition.records.piece_bytes()).sum();
-    if target.free_bytes().is_some_and(|free| free < bytes + bytes / 8 + config.disk_reserve_bytes) {
+    if target.free_bytes().is_some_and(|free| free < bytes + bytes / 8 + config.disk.reserve_bytes) {
         spool.close();
     }
     let ended = write_node(config, &store, &plan)?;
