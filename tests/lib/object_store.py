@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 from lib.broker import TOOLS
 from lib.ports import free_port
 from lib.process import Process
-from lib.s3_gateway import Error, Gateway, Listings, Profile, Request, exchange, signed_headers
+from lib.s3_gateway import Error, Gateway, Link, Listings, Profile, Request, exchange, signed_headers
 from lib.secrets import STORE_ACCESS_KEY, STORE_ENVIRONMENT, STORE_SECRET_KEY
 
 ACCESS_KEY, SECRET_KEY, ENVIRONMENT = STORE_ACCESS_KEY, STORE_SECRET_KEY, STORE_ENVIRONMENT
@@ -126,6 +126,7 @@ class Bucket(ObjectStore):
         self._gateway = Gateway(minio.port, tls)
         self._gateway.start()
         self.requests = self._gateway.requests
+        self.accepted = self._gateway.accepted
         self.downloads = self._gateway.downloads
         self.endpoint = f"{'https' if tls else 'http'}://127.0.0.1:{self._gateway.port}"
         self.direct_endpoint = minio.endpoint
@@ -171,6 +172,12 @@ class Bucket(ObjectStore):
 
     def respond_like(self, profile: Profile | None) -> None:
         self._gateway.profile = profile
+
+    def share_link(self, bytes_per_second: float | None) -> tuple[Link | None, Link | None]:
+        """Limits the sum of all requests in each direction. Returns the link to the store, and the one from it."""
+        links = (Link(bytes_per_second), Link(bytes_per_second)) if bytes_per_second else (None, None)
+        self._gateway.uplink, self._gateway.downlink = links
+        return links
 
     def segment_bytes(self) -> tuple[int, int]:
         """What `downloads` has of tiered segments: in all, and with each byte counted once."""

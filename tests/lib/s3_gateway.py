@@ -46,6 +46,26 @@ class Profile:
         return random.choices([(503, "SlowDown"), UNANSWERED, None], [self.throttled, self.stalled, 1 - self.throttled - self.stalled])[0]
 
 
+class Link:
+    """One direction of a link that all requests share, a piece of each in turn."""
+
+    PIECE_BYTES = 32 << 10
+
+    def __init__(self, bytes_per_second: float):
+        self.bytes_per_second = bytes_per_second
+        self.carried_bytes = 0
+        self._free_at = 0.0
+        self._lock = threading.Lock()
+
+    def carry(self, size: int) -> None:
+        with self._lock:
+            self.carried_bytes += size
+            # A thread that has slept a little too long makes up for it.
+            self._free_at = max(self._free_at, time.monotonic() - 0.05) + size / self.bytes_per_second
+            arrival = self._free_at
+        time.sleep(max(arrival - time.monotonic(), 0))
+
+
 @dataclass(frozen=True)
 class Download:
     path: str
@@ -122,6 +142,10 @@ class Gateway:
         self.requests: list[tuple[str, str]] = []
         self.hangs = False
         self.profile: Profile | None = None
+        self.uplink: Link | None = None
+        self.downlink: Link | None = None
+        # The size of each PUT that has succeeded.
+        self.accepted: list[int] = []
         self.downloads: list[Download] = []
         self.ignores_if_none_match = False
         # For each PUT that is to be stored and answered with 500: a text that its path contains.
@@ -217,7 +241,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def forward(self) -> None:
         gateway, size = self.server.gateway, int(self.headers.get("content-length", 0))
-        body = self.rfile.read(size)
+        body = self.read_body(size)
         with gateway.lock:
             gateway.requests.append((self.command, self.path))
             if hangs := gateway.hangs:
@@ -248,6 +272,8 @@ class _Handler(BaseHTTPRequestHandler):
             checksums = {name: text for name, text in headers.items() if name.startswith("x-amz-checksum-")}
             headers = signed_headers(self.command, gateway.upstream_port, target, condition | checksums)
         response, content = exchange(gateway.upstream_port, self.command, target, headers, body)
+        if self.command == "PUT" and response.status == 200:
+            gateway.accepted.append(size)
         if listings and response.status == 200:
             content = listings.body(content)
             self.respond(200, [("content-length", str(len(content)))], content)
@@ -270,6 +296,16 @@ class _Handler(BaseHTTPRequestHandler):
             gateway.downloads.append(Download(self.path, int(start), len(content)))
         self.respond(response.status, kept + ([("content-length", str(len(content)))] if response.chunked else []), content)
 
+    def read_body(self, size: int) -> bytes:
+        if not self.server.gateway.uplink:
+            return self.rfile.read(size)
+        body = bytearray()
+        while piece := self.rfile.read(min(size - len(body), Link.PIECE_BYTES)):
+            body += piece
+            if link := self.server.gateway.uplink:
+                link.carry(len(piece))
+        return bytes(body)
+
     def refuse(self, status: int, code: str) -> None:
         if status:
             content = b"" if self.command == "HEAD" else f"<Error><Code>{code}</Code></Error>".encode()
@@ -286,7 +322,13 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
         if profile := self.server.gateway.profile:
             time.sleep(len(content) / profile.bytes_per_second)
-        self.wfile.write(content)
+        if not (link := self.server.gateway.downlink):
+            self.wfile.write(content)
+            return
+        for start in range(0, len(content), Link.PIECE_BYTES):
+            piece = content[start : start + Link.PIECE_BYTES]
+            link.carry(len(piece))
+            self.wfile.write(piece)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
 

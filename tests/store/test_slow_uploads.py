@@ -31,9 +31,10 @@ def prepare(node):
 def test_a_round_that_was_interrupted_is_no_damage_and_is_sealed_at_its_first_hole(node_on, bucket):
     node = prepare(node_on(bucket, **SETTINGS))
     uploads, hole = round_with_a_hole(node, bucket, 52)
-    wait_for(lambda: len(uploads.stored_after(hole)) >= 3, 60, "later objects pass the hole")
+    wait_for(lambda: len(uploads.stored_after(hole)) >= 4, 60, "later objects pass the hole")
     uploads.wait_for_retries(hole)
-    assert max(uploads.attempts) == hole + 3
+    # In a chain with the window of four, that would prove damage.
+    assert max(uploads.attempts) == hole + 4
 
     count = heartbeat(bucket)["count"]
     wait_for(lambda: heartbeat(bucket)["count"] > count and heartbeat(bucket)["next"] >= hole, 60, "a new heartbeat")
@@ -68,18 +69,33 @@ def test_the_last_object_waits_for_the_others_so_a_hole_before_it_is_damage(node
     assert uploads.key(hole) not in bucket.keys(uploads.name), "a seal hides the damage"
 
 
-def test_a_cluster_that_can_roll_back_leaves_no_hole(tmp_path, bucket):
+def test_a_lost_object_is_damage_if_the_next_last_one_is_within_the_window(node_on, bucket):
+    node = prepare(node_on(bucket, **SETTINGS))
+    uploads, lost = round_with_a_hole(node, bucket, 100)
+    wait_for(lambda: len(uploads.stored_after(lost)) >= 10, 60, "later objects pass the hole")
+    bucket.start()
+    wait_for_tail(node)
+
+    lose_volume(node.brokers[1])
+    for key in (HEARTBEAT, *(uploads.key(number) for number in range(lost, lost + 9))):
+        bucket.delete(key)
+    assert uploads.key(lost) in run(node.brokers[1], "restore", "--if-empty", status=4)
+
+
+@pytest.mark.parametrize(("version", "window"), [(4, 1), (5, 4)])
+def test_a_cluster_that_can_roll_back_keeps_the_window_of_that_release(tmp_path, bucket, version, window):
     with deployed(OneNode(tmp_path, released.SETTINGS | SETTINGS | bucket.settings())) as node:
         released.unpack(REPOSITORY / "tests/released/f9cd4f0", node.brokers[1].data)
         del node.brokers[1].settings["hanzo.cluster.id"]
         node.start()
         with node.connect() as connection:
-            update = {"feature": "hanzo.version", "max_version_level": 4, "upgrade_type": 1}
+            update = {"feature": "hanzo.version", "max_version_level": version, "upgrade_type": 1}
             assert connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False).error_code == 0
 
-        uploads, hole = round_with_a_hole(prepare(node), bucket, 28)
+        uploads, hole = round_with_a_hole(prepare(node), bucket, 52)
+        wait_for(lambda: len(uploads.stored_after(hole)) >= window - 1, 60, "the window is full")
         uploads.wait_for_retries(hole)
-        assert max(uploads.attempts) == hole
+        assert max(uploads.attempts) == hole + window - 1
 
 
 def test_a_manifest_waits_for_the_uploads_that_run_beside_each_other(node_on, bucket):
@@ -88,10 +104,9 @@ def test_a_manifest_waits_for_the_uploads_that_run_beside_each_other(node_on, bu
     uploads = Uploads(bucket, of_tail=False)
     append_events(node, 44)
     wait_for(lambda: node.run("backup", "now", "--timeout", "1s") and uploads.attempts, 60, "a checkpoint begins")
-    wait_for(lambda: len(set(uploads.attempts)) >= 4, 60, "four uploads are in flight")
+    wait_for(lambda: len(set(uploads.attempts)) >= 4, 60, "several uploads are in flight")
     first = uploads.attempts[0]
     uploads.wait_for_retries(first)
-    assert len(set(uploads.attempts)) == 4
 
     uploads.is_refused = lambda number: number == first
     wait_for(lambda: len(uploads.stored_after(0)) >= 5, 60, "all others are stored")

@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 
 use crate::error::StoreError;
+use crate::link::IN_FLIGHT_BYTES_MAX;
 use crate::runtime::Scoped;
+use crate::store::PART_BYTES;
 
-/// With pieces of 8 MiB, a restore holds about 128 MiB.
-const RUNNING_MAX: usize = 16;
+/// Bounds the memory of the results that wait for the caller. The link decides how many large requests are in flight.
+const RUNNING_MAX: usize = IN_FLIGHT_BYTES_MAX / PART_BYTES;
 
 /// The requests go on while the caller handles a result. Dropping this cancels them.
 #[derive(Debug)]

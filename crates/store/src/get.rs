@@ -8,21 +8,19 @@ use object_store::{GetOptions, GetRange, GetResult, GetResultPayload};
 use stream_remote::backup::Key;
 
 use crate::error::StoreError;
-use crate::retry::{Activity, BULK_RESEND_AFTER, RESEND_AFTER, resend_if_silent};
-use crate::store::{OBJECT_BYTES_MAX, Store};
-
-/// A larger read of a restore may be slow because the restore has filled the link.
-const SMALL_READ_BYTES: u64 = 64 << 10;
+use crate::link::SMALL_BYTES_MAX;
+use crate::resend::{BULK_RESEND_AFTER, RESEND_AFTER};
+use crate::store::{OBJECT_BYTES_MAX, PART_BYTES, Store};
 
 impl Store {
     /// Reads a whole object of at most [`OBJECT_BYTES_MAX`].
     pub async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.read(key, None, false).await
+        self.read(key, None, 0).await
     }
 
     /// The same for one that is probably large.
     pub(crate) async fn get_large(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.read(key, None, true).await
+        self.read(key, None, PART_BYTES).await
     }
 
     /// Reads exactly these bytes of an object.
@@ -32,7 +30,7 @@ impl Store {
         }
 
         let size = range.end - range.start;
-        let bytes = self.read(key, Some(range.into()), size > SMALL_READ_BYTES).await?;
+        let bytes = self.read(key, Some(range.into()), size as usize).await?;
         if bytes.len() as u64 == size { Ok(bytes) } else { Err(StoreError::too_short(key)) }
     }
 
@@ -43,16 +41,22 @@ impl Store {
             return self.get_range(key, size.saturating_sub(bytes as u64)..size).await;
         }
 
-        self.read(key, Some(GetRange::Suffix(bytes as u64)), bytes as u64 > SMALL_READ_BYTES).await
+        self.read(key, Some(GetRange::Suffix(bytes as u64)), bytes).await
     }
 
-    async fn read(&self, key: &str, range: Option<GetRange>, is_large: bool) -> Result<Bytes, StoreError> {
+    /// `size` is what the caller expects.
+    async fn read(&self, key: &str, range: Option<GetRange>, size: usize) -> Result<Bytes, StoreError> {
+        let downlink = &self.root.link.down;
+        let is_large = size > SMALL_BYTES_MAX;
         let wait = if is_large && self.has_retries { BULK_RESEND_AFTER } else { RESEND_AFTER };
-        let activity = Activity::new();
-        let once = || self.read_once(key, range.clone(), activity.clone());
+
+        let once = || async {
+            let read = Box::pin(self.read_once(key, range.clone()));
+            if is_large { downlink.measure(read, Bytes::len).await } else { read.await }
+        };
         let attempt = || async {
-            // A file system loses no request, and each further attempt would block a thread.
-            if self.root.is_directory() { once().await } else { resend_if_silent(wait, &activity, once).await }
+            let _slot = if is_large { Some(downlink.slot(self.lane, size).await) } else { None };
+            self.root.resend_if_silent(wait, once).await
         };
 
         // One unreadable object of a backup can hold up all later backups, in a store that works otherwise.
@@ -60,13 +64,12 @@ impl Store {
         read.map_err(|error| if Key::parse(key).is_some() { error.in_read_of(key) } else { error })
     }
 
-    async fn read_once(&self, key: &str, range: Option<GetRange>, activity: Activity) -> Result<Bytes, StoreError> {
+    async fn read_once(&self, key: &str, range: Option<GetRange>) -> Result<Bytes, StoreError> {
         let client = self.root.client().await?;
         let path = self.path(key)?;
         let options = GetOptions::new().with_range(range);
         let response = self.root.run(0, async move { client.objects().get_opts(&path, options).await }).await?;
         let response = self.found(key, response).await?;
-        activity.note();
 
         // Checked before the body is read, because its buffer is allocated with this size.
         let size = response.range.end.saturating_sub(response.range.start);
@@ -75,18 +78,17 @@ impl Store {
             return Err(StoreError::damaged(key, reason));
         }
 
-        let body = self.root.run(size, read_body(response, size as usize, activity)).await?;
+        let body = self.root.run(size, read_body(response, size as usize)).await?;
         body.map_err(|error| self.root.classify(&error, None))
     }
 }
 
-async fn read_body(response: GetResult, size: usize, activity: Activity) -> object_store::Result<Bytes> {
+async fn read_body(response: GetResult, size: usize) -> object_store::Result<Bytes> {
     let GetResultPayload::Stream(mut body) = response.payload else { return response.bytes().await };
 
     let mut bytes = Vec::with_capacity(size);
     while let Some(part) = body.try_next().await? {
         bytes.extend_from_slice(&part);
-        activity.note();
     }
     Ok(bytes.into())
 }

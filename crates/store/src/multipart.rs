@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use object_store::multipart::PartId;
 use object_store::path::Path;
@@ -10,6 +11,7 @@ use object_store::{MultipartUpload, ObjectStoreExt, PutPayload};
 
 use crate::client::{Bucket, Client, Objects};
 use crate::error::StoreError;
+use crate::link::Slot;
 use crate::retry::Attempts;
 use crate::root::Root;
 use crate::runtime::{RUNTIME, Scoped};
@@ -37,6 +39,7 @@ struct Object {
     bucket: Arc<Bucket>,
     path: Path,
     has_checksum: bool,
+    resend_parts_after: Duration,
 }
 
 impl Multipart {
@@ -54,7 +57,8 @@ impl Multipart {
             }
             Client::Bucket(bucket) => {
                 let has_checksum = bucket.parts_have_checksum.load(Ordering::Relaxed);
-                let object = Object { root: Arc::clone(&root), bucket, path, has_checksum };
+                let resend_parts_after = store.resend_writes_after;
+                let object = Object { root: Arc::clone(&root), bucket, path, has_checksum, resend_parts_after };
                 let id =
                     object.request((), |client, path, ()| async move { client.create_multipart(&path).await }).await?;
                 Target::Object(object, id)
@@ -63,8 +67,9 @@ impl Multipart {
         Ok(Multipart { root, target: Some(target), parts: 0 })
     }
 
-    pub(crate) fn put_part(&mut self, payload: PutPayload) -> Part {
+    pub(crate) fn put_part(&mut self, payload: PutPayload, slot: Slot) -> Part {
         let root = Arc::clone(&self.root);
+        let bytes = payload.content_length();
         let index = self.parts;
         self.parts += 1;
 
@@ -72,17 +77,17 @@ impl Multipart {
             Target::File(upload) => {
                 let part = upload.put_part(payload);
                 Scoped::spawn(async move {
-                    root.run(0, part).await?.map(|()| None).map_err(|error| root.classify(&error, None))
+                    let _slot = slot;
+                    let write = async { root.run(0, part).await?.map_err(|error| root.classify(&error, None)) };
+                    root.link.up.measure(Box::pin(write), |()| bytes).await.map(|()| None)
                 })
             }
             Target::Object(object, id) => {
                 let object = object.clone();
-                let part = (id.clone(), payload);
+                let id = id.clone();
                 Scoped::spawn(async move {
-                    let sent = object.request(part, |client, path, (id, payload)| async move {
-                        client.put_part(&path, &id, index, payload).await
-                    });
-                    sent.await.map(Some)
+                    let _slot = slot;
+                    object.put_part(id, index, payload).await.map(Some)
                 })
             }
         }
@@ -113,17 +118,39 @@ impl Multipart {
 }
 
 impl Object {
-    /// Each attempt gets a copy of `arguments`. After a bad request, the next upload tries the other checksum setting.
+    async fn put_part(&self, id: String, index: usize, payload: PutPayload) -> Result<PartId, StoreError> {
+        let bytes = payload.content_length();
+        let send = |client: Arc<dyn Objects>, path, (id, payload)| async move {
+            client.put_part(&path, &id, index, payload).await
+        };
+        let once =
+            || self.root.link.up.measure(Box::pin(self.attempt((id.clone(), payload.clone()), send)), move |_| bytes);
+        self.retry(|| self.root.resend_if_silent(self.resend_parts_after, once)).await
+    }
+
+    /// Each attempt gets a copy of `arguments`.
     async fn request<A: Clone, T: Send + 'static, F: Future<Output = object_store::Result<T>> + Send + 'static>(
         &self,
         arguments: A,
         send: impl Fn(Arc<dyn Objects>, Path, A) -> F,
     ) -> Result<T, StoreError> {
-        let attempt = || async {
-            let request = send(self.bucket.objects(self.has_checksum), self.path.clone(), arguments.clone());
-            self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
-        };
+        self.retry(|| self.attempt(arguments.clone(), &send)).await
+    }
 
+    async fn attempt<A, T: Send + 'static, F: Future<Output = object_store::Result<T>> + Send + 'static>(
+        &self,
+        arguments: A,
+        send: impl Fn(Arc<dyn Objects>, Path, A) -> F,
+    ) -> Result<T, StoreError> {
+        let request = send(self.bucket.objects(self.has_checksum), self.path.clone(), arguments);
+        self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
+    }
+
+    /// After a bad request, the next upload tries the other checksum setting.
+    async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, StoreError> {
         let result = Box::pin(self.root.retry_transient(Attempts::MANY, attempt)).await;
         if result.as_ref().is_err_and(StoreError::is_bad_request) {
             self.bucket.parts_have_checksum.store(!self.has_checksum, Ordering::Relaxed);

@@ -1,27 +1,20 @@
 //! Retries: endless ones around the steps of a task, and a few around one request.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::error::{Cause, StoreError};
+use crate::resend::RESEND_AFTER;
 use crate::root::Root;
 use crate::status::Task;
-use crate::store::{PART_BYTES, Store};
+use crate::store::Store;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Added after [`Cause::Throttled`].
 const THROTTLED_BACKOFF: Duration = Duration::from_secs(1);
-/// A request is sent again after this time, and at most a second more for each [`UPLOAD_BYTES_PER_SECOND_MIN`]. Each further one waits twice as long.
-pub(crate) const RESEND_AFTER: Duration = Duration::from_secs(2);
-const UPLOAD_BYTES_PER_SECOND_MIN: f64 = 1024.0 * 1024.0;
-/// For a large read that no client waits for. Many of those run at once, and may have filled the link.
-pub(crate) const BULK_RESEND_AFTER: Duration = Duration::from_secs(10);
 
 /// How often one request is attempted.
 #[derive(Clone, Copy, Debug)]
@@ -48,13 +41,13 @@ impl Attempts {
         Attempts { total: 5, timeouts: 1, is_retried: |error| error.cause() == Some(Cause::Conflict) };
 }
 
-/// When the store last sent something. Clones share it.
-#[derive(Clone, Debug)]
-pub(crate) struct Activity(Arc<Mutex<Instant>>);
+/// When a request last succeeded.
+#[derive(Debug)]
+pub(crate) struct Activity(Mutex<Instant>);
 
 impl Activity {
     pub(crate) fn new() -> Activity {
-        Activity(Arc::new(Mutex::new(Instant::now())))
+        Activity(Mutex::new(Instant::now()))
     }
 
     pub(crate) fn note(&self) {
@@ -67,68 +60,6 @@ impl Activity {
         while !left.is_zero() {
             tokio::time::sleep(left).await;
             left = duration.saturating_sub(self.0.lock().elapsed());
-        }
-    }
-}
-
-/// How long large uploads have recently taken. One that gets no response holds up the whole tail.
-#[derive(Debug, Default)]
-pub(crate) struct UploadTimes {
-    /// The longest, fading with each later upload.
-    longest: Mutex<Option<Duration>>,
-}
-
-impl UploadTimes {
-    /// As [`resend_if_silent`], for an upload of so many `bytes`, whose progress cannot be seen. The second attempt
-    /// begins after `wait_min` at the earliest.
-    pub(crate) async fn resend_if_slow<T, F: Future<Output = Result<T, StoreError>>>(
-        &self,
-        bytes: usize,
-        wait_min: Duration,
-        attempt: impl Fn() -> F,
-    ) -> Result<T, StoreError> {
-        let began = Instant::now();
-        let result = resend_if_silent(self.resend_after(bytes, wait_min), &Activity::new(), attempt).await;
-
-        if result.is_ok() && bytes >= PART_BYTES / 2 {
-            let mut longest = self.longest.lock();
-            *longest = Some(began.elapsed().max(longest.unwrap_or_default() * 3 / 4));
-        }
-        result
-    }
-
-    /// How long the first attempt at an upload of so many `bytes` runs alone.
-    pub(crate) fn resend_after(&self, bytes: usize, wait_min: Duration) -> Duration {
-        let wait_max = RESEND_AFTER + Duration::from_secs_f64(bytes as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let wait = self.longest.lock().map_or(wait_max, |longest| (3 * longest).clamp(RESEND_AFTER, wait_max));
-        wait.max(wait_min)
-    }
-}
-
-/// Makes further attempts while none shows `activity`, and returns the first success, or the outcome of the first attempt.
-/// That an object is missing counts as a success.
-///
-/// That one is not cancelled, so a slow store still gets every object, and an outage is reported as soon as without this.
-pub(crate) async fn resend_if_silent<T, F: Future<Output = Result<T, StoreError>>>(
-    mut wait: Duration,
-    activity: &Activity,
-    attempt: impl Fn() -> F,
-) -> Result<T, StoreError> {
-    let mut first = Box::pin(attempt());
-    let mut later = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            biased;
-            result = &mut first => return result,
-            Some(result) = later.next() => {
-                if matches!(result, Ok(_) | Err(StoreError::NotFound { .. })) {
-                    return result;
-                }
-            }
-            () = activity.silence(wait) => {
-                later.push(attempt());
-                wait = wait.saturating_mul(2);
-            }
         }
     }
 }
@@ -198,12 +129,7 @@ impl Store {
         &self,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
-        // A file system loses no request, and each further attempt would block a thread.
-        if self.root.is_directory() {
-            return self.read_request(attempt).await;
-        }
-        let activity = Activity::new();
-        self.read_request(|| resend_if_silent(RESEND_AFTER, &activity, &attempt)).await
+        self.read_request(|| self.root.resend_if_silent(RESEND_AFTER, &attempt)).await
     }
 
     /// Repeats an attempt until it succeeds, whatever the error, and reports each outcome.

@@ -1,15 +1,18 @@
-//! One bucket or directory: its client, and the deadline of a request.
+//! One bucket or directory: its client, its link, and the timeout of a request.
 
 use std::fmt;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use tokio::task::JoinError;
+
 use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl};
 use crate::error::StoreError;
+use crate::link::{Link, Progress};
 use crate::owner::OWNER_KEY;
-use crate::retry::{Activity, UploadTimes};
+use crate::retry::Activity;
 use crate::runtime::Scoped;
 use crate::store::PART_BYTES;
 
@@ -23,7 +26,7 @@ pub(crate) struct Root {
     pub(crate) marker: OnceLock<&'static str>,
     /// Of requests to a bucket.
     pub(crate) successes: Activity,
-    pub(crate) upload_times: UploadTimes,
+    pub(crate) link: Link,
 }
 
 impl Root {
@@ -34,7 +37,7 @@ impl Root {
             honours_create: AtomicBool::new(false),
             marker: OnceLock::new(),
             successes: Activity::new(),
-            upload_times: UploadTimes::default(),
+            link: Link::new(),
         })
     }
 
@@ -58,13 +61,25 @@ impl Root {
         Ok(self.client.get_or_init(|| client).clone())
     }
 
-    /// Runs a request that transfers `bytes` on the store's runtime. The outer error is the deadline's.
+    /// Runs a request on the store's runtime. The outer error is the timeout's.
+    ///
+    /// A request to a bucket may take any time while it moves. A file system shows no progress, so there the timeout
+    /// is a deadline, which grows with the `bytes` to transfer.
     pub(crate) fn run<T: Send + 'static>(
         &self,
         bytes: u64,
         request: impl Future<Output = T> + Send + 'static,
     ) -> impl Future<Output = Result<T, StoreError>> {
-        self.wait(bytes, Scoped::spawn(request))
+        let progress = Progress::current();
+        let task = Scoped::spawn(progress.track(request));
+
+        async move {
+            if self.is_directory() {
+                self.wait(bytes, task).await
+            } else {
+                self.wait_while_moving(&progress, task).await
+            }
+        }
     }
 
     /// The timer is the caller's, so the deadline holds even if the store's threads are blocked.
@@ -72,10 +87,28 @@ impl Root {
         let parts = u32::try_from(bytes.div_ceil(PART_BYTES as u64)).unwrap_or(u32::MAX);
         let timeout = self.config.request_timeout.saturating_mul(parts.max(1));
         match tokio::time::timeout(timeout, task.join()).await {
-            Ok(Ok(output)) => Ok(output),
-            Ok(Err(_)) => Err(StoreError::unavailable(self.url(), "the client failed")),
+            Ok(joined) => self.output(joined),
             Err(_) => Err(StoreError::Timeout { url: self.url(), timeout }),
         }
+    }
+
+    async fn wait_while_moving<T: Send + 'static>(
+        &self,
+        progress: &Progress,
+        task: Scoped<T>,
+    ) -> Result<T, StoreError> {
+        let timeout = self.config.request_timeout;
+        tokio::select! {
+            biased;
+            joined = task.join() => self.output(joined),
+            () = Box::pin(progress.silence(&self.link.up, timeout)) => {
+                Err(StoreError::Timeout { url: self.url(), timeout })
+            }
+        }
+    }
+
+    fn output<T>(&self, joined: Result<T, JoinError>) -> Result<T, StoreError> {
+        joined.map_err(|_| StoreError::unavailable(self.url(), "the client failed"))
     }
 
     pub(crate) fn classify(&self, error: &object_store::Error, key: Option<&str>) -> StoreError {

@@ -37,6 +37,10 @@ impl<T: Send + 'static> Scoped<T> {
         Scoped(RUNTIME.spawn_blocking(move || RUNTIME.handle().block_on(task)))
     }
 
+    pub(crate) fn is_finished(&self) -> bool {
+        self.0.is_finished()
+    }
+
     pub(crate) async fn join(mut self) -> Result<T, JoinError> {
         (&mut self.0).await
     }

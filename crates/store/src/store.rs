@@ -1,4 +1,4 @@
-//! Operations on objects. Each attempt has a deadline; a write that failed may still have taken effect.
+//! Operations on objects. Each attempt has a timeout; a write that failed may still have taken effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,13 +17,15 @@ use tokio::task::JoinHandle;
 use crate::client::Client;
 use crate::config::{StoreConfig, StoreUrl, join};
 use crate::error::{Cause, StoreError};
+use crate::link::{Lane, SMALL_BYTES_MAX, Slot};
 use crate::owner::Ownership;
-use crate::retry::{Attempts, RESEND_AFTER};
+use crate::resend::RESEND_AFTER;
+use crate::retry::Attempts;
 use crate::root::Root;
 use crate::runtime::RUNTIME;
 use crate::status::Status;
 
-/// The size of an upload's parts, and what one request timeout allows for.
+/// The size of an upload's parts.
 pub const PART_BYTES: usize = 8 << 20;
 /// The most that one read returns.
 pub const OBJECT_BYTES_MAX: u64 = 256 << 20;
@@ -38,8 +40,10 @@ pub struct Store {
     pub(crate) prefix: Arc<str>,
     /// As [`Shared::has_retries`], unless this handle is from [`Store::with_retries`].
     pub(crate) has_retries: bool,
-    /// The least time for which a write has no response before it is sent again.
-    resend_writes_after: Duration,
+    /// The silence after which a write is sent again.
+    pub(crate) resend_writes_after: Duration,
+    /// Where its large downloads and its [`Store::upload`]s wait for the link.
+    pub(crate) lane: Lane,
 }
 
 /// What all handles of a process share.
@@ -117,7 +121,15 @@ impl Store {
             StoreUrl::Directory(_) => directory.into(),
         };
         let has_retries = shared.has_retries;
-        Store { shared, root, url: Arc::new(url), prefix, has_retries, resend_writes_after: RESEND_AFTER }
+        Store {
+            shared,
+            root,
+            url: Arc::new(url),
+            prefix,
+            has_retries,
+            resend_writes_after: RESEND_AFTER,
+            lane: Lane::Recovery,
+        }
     }
 
     /// A handle that retries like that of [`Store::open`], for a step of many requests that is not repeated as a whole.
@@ -129,6 +141,20 @@ impl Store {
     /// succeeded, the store may still carry out the first.
     pub(crate) fn resending_writes_after(self, wait: Duration) -> Store {
         Store { resend_writes_after: wait, ..self }
+    }
+
+    pub(crate) fn in_lane(self, lane: Lane) -> Store {
+        Store { lane, ..self }
+    }
+
+    /// Waits until the link has room for an upload. The caller keeps the slot for as long as it holds the `bytes`.
+    pub(crate) async fn upload_slot(&self, lane: Lane, bytes: usize) -> Slot {
+        self.root.link.up.slot(lane, bytes).await
+    }
+
+    /// The recent speed of all large uploads together, while there were any.
+    pub fn upload_bytes_per_second(&self) -> Option<f64> {
+        self.root.link.up.bytes_per_second()
     }
 
     /// Where its objects are.
@@ -242,8 +268,7 @@ impl Store {
             Client::Bucket(bucket) => bucket,
         };
         let once = |has_checksum| self.write_once(bucket.objects(has_checksum), key, payload.clone(), mode.clone());
-        let (bytes, wait_min) = (payload.content_length(), self.resend_writes_after);
-        let attempt = |has_checksum| self.root.upload_times.resend_if_slow(bytes, wait_min, move || once(has_checksum));
+        let attempt = |has_checksum| self.root.resend_if_silent(self.resend_writes_after, move || once(has_checksum));
         let has_checksum = bucket.puts_have_checksum.load(Ordering::Relaxed);
         match self.request(|| attempt(has_checksum)).await {
             Err(error) if error.is_bad_request() && bucket.can_send_checksums() => {}
@@ -265,16 +290,27 @@ impl Store {
         mode: PutMode,
     ) -> Result<bool, StoreError> {
         let path = self.path(key)?;
-        let (bytes, is_create) = (payload.content_length() as u64, mode == PutMode::Create);
+        let bytes = payload.content_length();
+        let is_create = mode == PutMode::Create;
         self.root.check_directory().await?;
         self.restrict_modes(key).await?;
-        let written = self.root.run(bytes, async move { client.put_opts(&path, payload, mode.into()).await }).await?;
-        self.root.check_directory().await?;
-        match written {
-            Ok(_) => self.restrict_modes(key).await.map(|()| true),
-            Err(object_store::Error::AlreadyExists { .. }) if is_create => Ok(false),
-            Err(error) => Err(self.root.classify(&error, None)),
+
+        let put = Box::pin(async {
+            let request = async move { client.put_opts(&path, payload, mode.into()).await };
+            let written = self.root.run(bytes as u64, request).await?;
+            self.root.check_directory().await?;
+            match written {
+                Ok(_) => self.restrict_modes(key).await.map(|()| true),
+                Err(object_store::Error::AlreadyExists { .. }) if is_create => Ok(false),
+                Err(error) => Err(self.root.classify(&error, None)),
+            }
+        });
+        if bytes <= SMALL_BYTES_MAX {
+            return put.await;
         }
+
+        // A server may refuse a create before it has read the body.
+        self.root.link.up.measure(put, |is_written| if *is_written { bytes } else { 0 }).await
     }
 
     /// An object is reported as missing only from a store that is there.

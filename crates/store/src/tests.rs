@@ -4,6 +4,8 @@
 mod own_process;
 
 use std::fs;
+use std::io::Read;
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -158,18 +160,45 @@ fn a_server_that_never_responds_is_a_timeout() {
 }
 
 fn request_from_a_silent_server() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("binds");
+    let store = bucket_at(&listener, Duration::from_millis(200));
+    assert!(matches!(store.block_on(store.get("key")), Err(StoreError::Timeout { .. })));
+    assert!(!format!("{store:?}").contains("the-"));
+}
+
+#[test]
+fn an_upload_that_is_given_up_stops_sending() {
+    in_own_process(give_up_an_upload);
+}
+
+fn give_up_an_upload() {
+    const BYTES: usize = 64 << 20;
+    let listener = TcpListener::bind("127.0.0.1:0").expect("binds");
+    let store = bucket_at(&listener, Duration::from_secs(600));
+    let handle = store.clone();
+    let upload = store.spawn(async move { handle.put("key", vec![0; BYTES].into()).await });
+
+    let (mut connection, _) = listener.accept().expect("the client connects");
+    connection.read_exact(&mut [0; 100_000]).expect("the body begins");
+    upload.abort();
+    assert!(store.block_on(upload).is_err());
+
+    // What was in the buffers still arrives.
+    let mut rest = Vec::new();
+    let _ = connection.read_to_end(&mut rest);
+    assert!(rest.len() < BYTES / 2, "{} bytes followed", rest.len());
+}
+
+fn bucket_at(listener: &TcpListener, request_timeout: Duration) -> Store {
     let (access_key_id, secret_access_key) = ("the-key".to_owned(), "the-secret".to_owned());
-    let store = Store::open(StoreConfig {
+    Store::open(StoreConfig {
         url: "s3://bucket".parse().expect("a URL"),
         endpoint: Some(format!("http://{}", listener.local_addr().expect("is bound"))),
         region: "us-east-1".to_owned(),
         credentials: Credentials::Keys { access_key_id, secret_access_key, session_token: None },
-        request_timeout: Duration::from_millis(200),
+        request_timeout,
         encryption: None,
-    });
-    assert!(matches!(store.block_on(store.get("key")), Err(StoreError::Timeout { .. })));
-    assert!(!format!("{store:?}").contains("the-"));
+    })
 }
 
 #[tokio::test]

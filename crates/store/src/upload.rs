@@ -10,8 +10,6 @@ use crate::error::StoreError;
 use crate::multipart::{Multipart, Part};
 use crate::store::{PART_BYTES, Store};
 
-const PARTS_IN_FLIGHT_MAX: usize = 2;
-
 /// An upload in progress. Dropping it aborts it; after an error it can only be dropped.
 #[derive(Debug)]
 pub struct Upload {
@@ -45,7 +43,7 @@ impl Store {
 }
 
 impl Upload {
-    /// Appends bytes, and waits while too many parts are in flight.
+    /// Appends bytes, and waits while the link has no room for them.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), StoreError> {
         while !bytes.is_empty() {
             let piece = bytes.split_to(bytes.len().min(PART_BYTES - self.buffered_bytes));
@@ -63,6 +61,7 @@ impl Upload {
     pub async fn finish(mut self) -> Result<(), StoreError> {
         // An object that is smaller than one part needs only one request.
         if self.multipart.is_none() && !self.is_broken {
+            let _slot = self.store.upload_slot(self.store.lane, self.buffered_bytes).await;
             let payload = self.take_part();
             return self.store.write(&self.key, payload, PutMode::Overwrite).await.map(drop);
         }
@@ -74,7 +73,7 @@ impl Upload {
         assert!(!self.is_broken, "an upload that has lost a part is never completed");
         assert_eq!(self.buffered_bytes, 0, "every byte is in a part");
 
-        self.wait_until_in_flight(0).await?;
+        self.join_parts(|_| true).await?;
         self.multipart.take().expect("a part was sent").complete(self.parts).await?;
         self.store.restrict_modes(&self.key).await
     }
@@ -94,15 +93,18 @@ impl Upload {
             self.multipart = Some(Multipart::start(&self.store, &self.key).await?);
         }
 
-        self.wait_until_in_flight(PARTS_IN_FLIGHT_MAX - 1).await?;
+        let slot = self.store.upload_slot(self.store.lane, self.buffered_bytes).await;
+        // A part that has failed ends the upload before more are sent.
+        self.join_parts(Part::is_finished).await?;
         let part = self.take_part();
-        self.in_flight.push_back(self.multipart.as_mut().expect("it was started").put_part(part));
+        self.in_flight.push_back(self.multipart.as_mut().expect("it was started").put_part(part, slot));
         self.is_broken = false;
         Ok(())
     }
 
-    async fn wait_until_in_flight(&mut self, count: usize) -> Result<(), StoreError> {
-        while self.in_flight.len() > count
+    /// Takes the outcomes of the oldest parts, as long as they are `wanted`.
+    async fn join_parts(&mut self, wanted: fn(&Part) -> bool) -> Result<(), StoreError> {
+        while self.in_flight.front().is_some_and(wanted)
             && let Some(part) = self.in_flight.pop_front()
         {
             self.parts.extend(part.join().await.map_err(|error| StoreError::Other(error.to_string()))??);

@@ -16,7 +16,7 @@ use stream_codec::batch::HEADER_BYTES;
 use super::cut::Cut;
 use super::keys::{BackupId, Key};
 use super::manifest::{Entry, Latest, Manifest};
-use super::tail_object::TailStart;
+use super::tail_object::{ChainWindow, TailStart};
 use super::{Backup, Step};
 
 /// The most pieces of earlier chains in an anchor. Each takes about 200 bytes in the manifest, and a request in a restore.
@@ -44,7 +44,7 @@ impl Backup {
         let anchor = Manifest {
             id: self.last_id.next(cut.time, self.run),
             time: replayed.time.min(cut.time),
-            tail: Some(TailStart { chain, next: 1, is_base: true }),
+            tail: Some(TailStart { chain, next: 1, is_base: true, window: ChainWindow::NARROW }),
             // The previous manifest stays for its changes.
             undo: Vec::new(),
             // The tail may have seen a deletion. Then only the previous image keeps the topic's tiered segments for an undo.

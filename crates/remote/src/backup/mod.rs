@@ -48,7 +48,7 @@ pub use plan::{Comparison, LastTransaction, Outcome, RestorePlan};
 pub use restored::Restored;
 pub use select::{Selection, select};
 pub use tail::{Coverage, Tail, TailUpload};
-pub use tail_object::{Heartbeat, SEAL, TailObject, TailRange, TailStart, UPLOADS_MAX};
+pub use tail_object::{ChainWindow, Heartbeat, SEAL, TailObject, TailRange, TailStart};
 pub use undo::{PendingUndo, TopicState, Undo, UndoCause, UndoPartition};
 pub use verify::{LogDamage, raise_epochs};
 

@@ -11,7 +11,7 @@ use super::cut::Metadata;
 use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Blob, Entry, Latest, Manifest, PartitionId, Piece, VERSION, compress};
 use super::plan::RestorePlan;
-use super::tail_object::TailStart;
+use super::tail_object::{ChainWindow, TailStart};
 
 /// What a restore has written.
 #[derive(Debug)]
@@ -62,6 +62,7 @@ impl Restored<'_> {
                 chain: id.next(time, !(random as u16)),
                 next: 1,
                 is_base: true,
+                window: ChainWindow::NARROW,
             }),
             undo: Vec::new(),
             drops_topic: false,

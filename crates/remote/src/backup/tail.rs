@@ -19,7 +19,7 @@ use super::cut::{Chunk, Cut, LogCut, State, TailCut};
 use super::keys::{BackupId, Key, Writer};
 use super::manifest::{Blob, Manifest, PartitionId, Piece, compress};
 use super::position::{Base, Pace, Position};
-use super::tail_object::{Section, TailObject, TailStart};
+use super::tail_object::{ChainWindow, Section, TailObject, TailStart};
 use super::verify::{LogDamage, ReadFailure};
 use crate::buffers::BufferPool;
 
@@ -34,6 +34,12 @@ pub struct Tail {
     chain: BackupId,
     limits: Limits,
     buffers: BufferPool,
+    /// What a stored manifest has recorded.
+    window: ChainWindow,
+    /// What the next checkpoint records.
+    next_window: ChainWindow,
+    /// At most that of the limits.
+    object_bytes: usize,
     /// The number of the next object.
     next: u32,
     /// Counts the cuts of rounds and of checkpoints.
@@ -109,6 +115,9 @@ impl Tail {
             chain,
             limits,
             buffers: BufferPool::default(),
+            window: ChainWindow::NARROW,
+            next_window: ChainWindow::NARROW,
+            object_bytes: limits.tail_object_bytes,
             next: 1,
             cuts: 0,
             checkpoint: None,
@@ -135,6 +144,26 @@ impl Tail {
     /// The id of the chain.
     pub fn chain(&self) -> BackupId {
         self.chain
+    }
+
+    /// How many objects may be in flight. It never shrinks.
+    pub fn window(&self) -> ChainWindow {
+        self.window
+    }
+
+    /// Has the checkpoints record [`ChainWindow::WIDE`], which applies once one of them is stored.
+    pub fn widen(&mut self) {
+        self.next_window = ChainWindow::WIDE;
+    }
+
+    /// Ends objects at this size, if that is below the limit: a round takes as long as its largest request.
+    pub fn set_object_bytes(&mut self, bytes: usize) {
+        self.object_bytes = bytes.min(self.limits.tail_object_bytes);
+    }
+
+    /// The size at which an object ends.
+    pub fn object_bytes(&self) -> usize {
+        self.object_bytes
     }
 
     /// Begins the chain behind its stored `anchor`, whose image has these `partitions`.
@@ -193,7 +222,7 @@ impl Tail {
         // Otherwise a change back to the chain's last image would not be uploaded.
         self.image.take_if(|image| *image != cut.metadata.image);
 
-        let start = TailStart { chain: self.chain, next: self.next, is_base };
+        let start = TailStart { chain: self.chain, next: self.next, is_base, window: self.next_window };
         self.checkpoint = Some((start, self.cuts));
         cut.tail = Some(TailCut { start, last_objects: self.last_objects.clone(), stored: self.stored.clone() });
     }
@@ -203,6 +232,10 @@ impl Tail {
     pub fn complete_checkpoint(&mut self, manifest: &Manifest) {
         let Some((start, cut)) = self.checkpoint else { return };
         self.is_anchored = true;
+        if let Some(recorded) = manifest.tail.filter(|recorded| recorded.chain == self.chain) {
+            self.window = self.window.max(recorded.window);
+        }
+
         self.last_objects.retain(|_, last| *last >= start.next);
         for entry in &manifest.partitions {
             self.note_stored(entry.id, entry.leader_epoch, entry.end);
@@ -351,7 +384,7 @@ impl Tail {
         let mut buffer = self.buffers.take();
         let content = &mut buffer.bytes;
         let mut sections = Vec::new();
-        while content.len() < self.limits.tail_object_bytes && round.index < round.cut.partitions.len() {
+        while content.len() < self.object_bytes && round.index < round.cut.partitions.len() {
             if let Some(section) = self.next_section(round, content) {
                 self.last_objects.insert(section.id, self.next);
                 self.note_stored(section.id, section.leader_epoch, section.end);
@@ -359,7 +392,10 @@ impl Tail {
             }
         }
 
-        round.is_over = round.index == round.cut.partitions.len();
+        // The last object is sent alone. Where requests are slow, an empty one ends the round sooner than these records.
+        let is_slow = self.object_bytes < self.limits.tail_object_bytes;
+        let is_sent_with_others = is_slow && self.has_uncounted && !sections.is_empty();
+        round.is_over = round.index == round.cut.partitions.len() && !is_sent_with_others;
         let Cut { time, metadata, is_consistent, partitions, .. } = &round.cut;
 
         // After a failed read the round gets no last object, so a restore does not stop at this incomplete cut.
@@ -391,6 +427,7 @@ impl Tail {
         let object = TailObject {
             time: *time,
             is_last,
+            window: self.window,
             is_consistent: *is_consistent,
             metadata_offset: metadata.offset,
             image,
@@ -474,7 +511,7 @@ impl Tail {
             }
             Pace::CatchingUp if position.base == Base::New => round.share_bytes.max(self.limits.pack_bytes),
             Pace::CatchingUp => round.share_bytes,
-            Pace::InSync => self.limits.tail_object_bytes - content.len(),
+            Pace::InSync => self.object_bytes - content.len(),
         };
 
         // Any offsets between the position and `log.from` are tiered or deleted, so the section then needs no earlier

@@ -14,9 +14,32 @@ use super::keys::{BackupId, Key};
 use super::manifest::{AppendTimes, Blob, Entry, FormatError, Manifest, PartitionId, Piece, decode, encode};
 use crate::buffers::Buffer;
 
-/// From `hanzo.version` 5, so many consecutive objects of a chain may be in flight, but never the last of a round with
-/// another. Readers rely on this to tell an interrupted round from damage, so it is part of the format.
-pub const UPLOADS_MAX: u32 = 4;
+/// So many consecutive objects of a chain may be in flight, but never the last of a round with another. Readers rely
+/// on this to tell an interrupted round from damage, so it is part of the format.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct ChainWindow(u8);
+
+impl ChainWindow {
+    /// Of a chain that records none. From `hanzo.version` 5, a broker uses all of it.
+    pub const NARROW: ChainWindow = ChainWindow(4);
+    /// What a broker records from `hanzo.version` 6.
+    pub const WIDE: ChainWindow = ChainWindow(32);
+
+    /// The number of objects.
+    pub fn objects(self) -> u32 {
+        self.max(ChainWindow::NARROW).0.into()
+    }
+
+    fn is_narrow(&self) -> bool {
+        *self == ChainWindow::NARROW
+    }
+}
+
+impl Default for ChainWindow {
+    fn default() -> ChainWindow {
+        ChainWindow::NARROW
+    }
+}
 
 /// What a restore writes in place of a chain's next object. The broker's create-if-absent then fails, and it stops at once.
 pub const SEAL: &[u8] = b"hanzo-stream restore has ended this chain.\n";
@@ -30,6 +53,9 @@ pub struct TailStart {
     pub next: u32,
     /// Without this checkpoint, the chain cannot restore every partition.
     pub is_base: bool,
+    /// The largest that the chain uses until its next manifest.
+    #[serde(default, skip_serializing_if = "ChainWindow::is_narrow")]
+    pub window: ChainWindow,
 }
 
 /// The objects `from..until` of a chain, as far as they exist.
@@ -65,6 +91,9 @@ pub struct TailObject {
     pub time: WallMillis,
     /// With this object and those before it, every log has reached that cut.
     pub is_last: bool,
+    /// The chain's when this was sent. A reader may have come from a manifest that has a smaller one.
+    #[serde(default, skip_serializing_if = "ChainWindow::is_narrow")]
+    pub window: ChainWindow,
     pub(super) is_consistent: bool,
     pub(super) metadata_offset: i64,
     /// If the metadata has changed.

@@ -7,16 +7,18 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use stream_remote::archive::{ArchiveError, Schedule, Uploaded};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
+use tokio::sync::Semaphore;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::upload::{other, upload};
 use super::{ArchiveHost, Led};
+use crate::link::TRANSFERS_MAX;
 use crate::{Store, StoreError, Task};
 
 /// How often the task looks for records that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Uploads at a time. Each holds one object in memory.
-const UPLOADS_MAX: usize = 2;
+/// Objects that are compressed at a time, or wait for the link. That decides how many more are in flight.
+const PREPARED_MAX: usize = 2;
 
 type Key = (Uuid, PartitionIndex, LeaderEpoch);
 
@@ -41,6 +43,7 @@ struct Archiver<'a, Host> {
 pub async fn run(host: impl ArchiveHost, store: Store) {
     let (host, store) = (&host, &store);
     let mut archiver = Archiver { host, store, tracked: BTreeMap::new(), due: VecDeque::new() };
+    let preparing = &Semaphore::new(PREPARED_MAX);
     let mut uploads = FuturesUnordered::new();
     let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -49,11 +52,11 @@ pub async fn run(host: impl ArchiveHost, store: Store) {
             _ = ticks.tick() => archiver.poll(),
             Some((led, result)) = uploads.next() => archiver.finish(&led, result),
         }
-        while uploads.len() < UPLOADS_MAX
+        while uploads.len() < TRANSFERS_MAX
             && let Some((led, end)) = archiver.due.pop_front()
         {
             uploads.push(async move {
-                let result = upload(host, store, &led, end).await;
+                let result = upload(host, store, preparing, &led, end).await;
                 (led, result)
             });
         }

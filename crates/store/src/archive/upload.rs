@@ -3,8 +3,10 @@
 use stream_remote::archive::{ArchiveError, ObjectLimits, Step, Upload, Uploaded};
 use stream_types::Offset;
 use stream_types::panics::isolated_fn;
+use tokio::sync::Semaphore;
 
 use super::{ArchiveHost, Led};
+use crate::link::Lane;
 use crate::{Created, Store, StoreError};
 
 /// Uploads the next object, with records below `end`. `None` if the metadata has changed or could not be changed: neither is a
@@ -12,9 +14,12 @@ use crate::{Created, Store, StoreError};
 pub(super) async fn upload(
     host: &impl ArchiveHost,
     store: &Store,
+    preparing: &Semaphore,
     led: &Led,
     end: Offset,
 ) -> Result<Option<Uploaded>, StoreError> {
+    let mut permit = Some(preparing.acquire().await);
+
     // First, so that an outage costs no compression.
     store.check_owner().await?;
     let (mut upload, mut step) = Upload::begin(led.partition.clone(), ObjectLimits::BROKER, led.progress, end);
@@ -36,6 +41,10 @@ pub(super) async fn upload(
                 (upload, step)
             }
             Step::Create { key, bytes } => {
+                // The slot bounds the object's memory from here on. The claim is checked after the wait for it.
+                let _slot = store.upload_slot(Lane::Archive, bytes.len()).await;
+                drop(permit.take());
+
                 store.check_write(&key).await?;
                 let existing = match store.create(&key, bytes).await? {
                     Created::Stored => None,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_remote::backup::{
-    Blob, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, UPLOADS_MAX, Writer,
+    Blob, ChainWindow, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, Writer,
 };
 use stream_types::WallMillis;
 
@@ -25,8 +25,8 @@ use crate::{Concurrent, Store, StoreError};
 const CACHE_BYTES_MAX: usize = 128 << 20;
 /// Has the header of an object with several hundred partitions.
 const SUFFIX_BYTES: usize = 64 << 10;
-/// So many objects after a missing one are read to decide whether the chain ends there.
-const PROBES: u32 = 8;
+/// So many objects beyond the window of a missing one are read to decide whether the chain ends there.
+const PROBES_BEYOND_WINDOW: u32 = 4;
 /// A round this much older than the one before it is from a clock that was corrected (milliseconds).
 const CLOCK_STEP_MS: i64 = 2_000;
 
@@ -58,12 +58,12 @@ pub(super) struct Replayed {
 }
 
 /// The headers of a chain's objects.
-pub(super) struct Headers(Reads);
+pub(super) struct Headers(Reads, ChainWindow);
 
 impl Headers {
     /// `None` at the chain's end.
     pub(super) async fn next_intact(&mut self) -> Result<Option<TailObject>, StoreError> {
-        for _ in 0..PROBES {
+        for _ in 0..probes(self.1) {
             match self.0.take().await? {
                 Read::Object(object) => return Ok(Some(object)),
                 Read::Seal => break,
@@ -92,7 +92,7 @@ impl TailCache {
     }
 
     pub(super) fn headers(store: &Store, writer: Writer, start: TailStart) -> Headers {
-        Headers(TailCache::skipping_damaged().read_all(store, writer, start.range()))
+        Headers(TailCache::skipping_damaged().read_all(store, writer, start.range()), start.window)
     }
 
     /// Notes that the object belongs to a tail, and keeps it if it was read whole.
@@ -167,9 +167,12 @@ impl TailCache {
         let mut reads = self.read_all(store, manifest.writer, start.range());
         let mut round = Vec::new();
         let mut unreadable = None;
+        let mut window = start.window;
         for number in start.next.. {
             match reads.take().await? {
                 Read::Object(object) => {
+                    window = window.max(object.window);
+
                     // Not for the first round, which may have begun long before the checkpoint.
                     let is_corrected =
                         replayed.complete_at.is_some_and(|last| object.time.0 < last.0.saturating_sub(CLOCK_STEP_MS));
@@ -193,7 +196,7 @@ impl TailCache {
                     let key = Key::Data(manifest.writer, start.chain, number);
                     let is_vouched = heartbeat.is_some_and(|heartbeat| number < heartbeat.next);
                     let is_missing = matches!(error, StoreError::NotFound { .. }) && !is_vouched;
-                    if is_missing && !was_stored(store, key, &mut reads).await? {
+                    if is_missing && !was_stored(store, key, window, &mut reads).await? {
                         break;
                     }
 
@@ -223,12 +226,16 @@ impl TailCache {
     async fn replay_earlier(&self, store: &Store, manifest: &mut Manifest, range: TailRange) -> Result<(), StoreError> {
         let mut reads = self.read_all(store, manifest.writer, range);
         let mut unreadable = None;
+        let mut window = ChainWindow::NARROW;
         for number in range.from..range.until {
             let key = Key::Data(manifest.writer, range.chain, number);
             match reads.take().await? {
-                Read::Object(object) => manifest.replay_earlier(range, &object, unreadable),
+                Read::Object(object) => {
+                    window = window.max(object.window);
+                    manifest.replay_earlier(range, &object, unreadable);
+                }
                 Read::Damage(StoreError::Damaged { .. }) if self.skips_damaged => unreadable = Some(key),
-                Read::Damage(_) if self.skips_damaged && is_lost(store, key).await? => unreadable = Some(key),
+                Read::Damage(_) if self.skips_damaged && is_lost(store, key, window).await? => unreadable = Some(key),
                 // The entries then keep their older time, which the report names.
                 Read::Damage(_) | Read::Seal => break,
             }
@@ -295,23 +302,39 @@ type Request = std::pin::Pin<Box<dyn Future<Output = Result<Read, StoreError>> +
 type Reads = Concurrent<Box<dyn Iterator<Item = Request> + Send + Sync>, Read>;
 
 /// Whether an object that is missing from a chain has been there.
-pub(super) async fn is_lost(store: &Store, missing: Key) -> Result<bool, StoreError> {
+pub(super) async fn is_lost(store: &Store, missing: Key, window: ChainWindow) -> Result<bool, StoreError> {
     let Key::Data(writer, chain, number) = missing else { unreachable!("a chain consists of data objects") };
-    let Some(until) = number.checked_add(PROBES + 1) else { return Ok(false) };
-
-    let later = TailRange { chain, from: number + 1, until };
-    was_stored(store, missing, &mut TailCache::skipping_damaged().read_all(store, writer, later)).await
+    let later = TailRange { chain, from: number.saturating_add(1), until: u32::MAX };
+    was_stored(store, missing, window, &mut TailCache::skipping_damaged().read_all(store, writer, later)).await
 }
 
 /// The same, with reads of the `later` objects. The proof is one that is sent only when `missing` is stored.
-async fn was_stored(store: &Store, missing: Key, later: &mut Reads) -> Result<bool, StoreError> {
-    for distance in 1..=PROBES {
-        if matches!(later.take().await?, Read::Object(object) if object.is_last || distance >= UPLOADS_MAX) {
-            // A running broker may have written both since the first was read.
-            return Ok(!exists(store, missing).await?);
+///
+/// Each object says how far back its own window reached. `window` only says how far to look, until one has a larger.
+async fn was_stored(
+    store: &Store,
+    missing: Key,
+    mut window: ChainWindow,
+    later: &mut Reads,
+) -> Result<bool, StoreError> {
+    let Key::Data(.., number) = missing else { unreachable!("a chain consists of data objects") };
+
+    let mut distance = 1;
+    while distance <= probes(window) && number.saturating_add(distance) < u32::MAX {
+        if let Read::Object(object) = later.take().await? {
+            if object.is_last || distance >= object.window.objects() {
+                // A running broker may have written both since the first was read.
+                return Ok(!exists(store, missing).await?);
+            }
+            window = window.max(object.window);
         }
+        distance += 1;
     }
     Ok(false)
+}
+
+fn probes(window: ChainWindow) -> u32 {
+    window.objects() + PROBES_BEYOND_WINDOW
 }
 
 pub(super) async fn read_heartbeat(store: &Store, writer: Writer) -> Result<Option<Heartbeat>, StoreError> {

@@ -8,14 +8,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_remote::backup::{Key, KeySet, Request, Response, Writer};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::{BackupStatus, Host};
+use crate::link::{Lane, Slot};
 use crate::{ObjectInfo, Store, StoreError, Task, backoff};
 
-/// Each holds a piece in memory, and the next one is read meanwhile.
-const UPLOADS_MAX: usize = 4;
 /// The subject of failures to delete, which must stay visible while uploads succeed.
 const OLD_OBJECTS: &str = "old objects";
 /// An hour of the tail expires at once, and the next backup waits for its deletion.
@@ -62,13 +61,18 @@ impl<H: Host> Requests<H> {
     }
 
     pub(super) async fn send(&mut self, request: Request) -> Response {
-        if data_bytes(&request).is_some() {
-            self.wait_until_in_flight(UPLOADS_MAX - 1).await;
-            self.uploads.spawn(Arc::clone(&self.sender).upload(request));
+        if let Some(bytes) = data_bytes(&request) {
+            let slot = self.sender.store.upload_slot(Lane::Checkpoint, bytes).await;
+            while let Some(ended) = self.uploads.try_join_next() {
+                assert_stored(ended);
+            }
+            self.uploads.spawn(Arc::clone(&self.sender).upload(request, slot));
             return Response::Done;
         }
 
-        self.wait_until_in_flight(0).await;
+        while let Some(ended) = self.uploads.join_next().await {
+            assert_stored(ended);
+        }
         match request {
             Request::Delete(key) if is_data(&key) => self.delete_data(key).await,
             Request::Delete(_) => self.sender.send(request, OLD_OBJECTS).await,
@@ -83,13 +87,6 @@ impl<H: Host> Requests<H> {
             have_succeeded &= matches!(deleted, Ok(true));
         }
         have_succeeded
-    }
-
-    async fn wait_until_in_flight(&mut self, count: usize) {
-        while self.uploads.len() > count {
-            let ended = self.uploads.join_next().await;
-            assert!(matches!(ended, Some(Ok(()))), "no manifest follows an upload that has panicked");
-        }
     }
 
     /// Data objects are deleted a few at a time, in any order: the manifests that named them are gone.
@@ -123,7 +120,7 @@ impl<H: Host> Sender<H> {
         self.host.writer() == self.writer
     }
 
-    async fn upload(self: Arc<Self>, request: Request) {
+    async fn upload(self: Arc<Self>, request: Request, _slot: Slot) {
         let mut failures = 0u32;
         while self.send(request.clone(), "").await == Response::Failed && self.is_current() {
             failures = failures.saturating_add(1);
@@ -193,6 +190,10 @@ impl<H: Host> Sender<H> {
         (state.uploaded_bytes, state.uploaded_at) = (state.uploaded_bytes + size, Some(Instant::now()));
         Ok(Response::Done)
     }
+}
+
+fn assert_stored(upload: Result<(), JoinError>) {
+    assert!(upload.is_ok(), "no manifest follows an upload that has panicked");
 }
 
 fn is_data(key: &str) -> bool {

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Heartbeat, Key, Latest, SEAL, UPLOADS_MAX, Writer};
+use stream_remote::backup::{BackupId, ChainWindow, Heartbeat, Key, Latest, SEAL, Writer};
 
 use super::find::{manifest_keys, read_latest, read_manifest};
 use super::replay::{is_lost, read_heartbeat};
 use crate::{Created, Store, StoreError};
 
-/// A broker that writes faster than a restore can seal its chain learns of the restore from its next check of the
-/// claim.
-const SEALS_MAX: usize = 64;
+/// Attempts beyond the end that was found. A broker that writes faster than a restore can seal its chain learns of the
+/// restore from its next check of the claim.
+const SEALS_MAX: u32 = 64;
 
 /// Of every broker. They change in every period while one takes backups.
 pub type SignsOfLife = BTreeMap<Writer, SignOfLife>;
@@ -27,8 +27,8 @@ pub struct SignOfLife {
     pub heartbeat: Option<Heartbeat>,
     newest: Option<BackupId>,
     /// For the chains that its newest manifest and its heartbeat name: the last objects, among which there may be
-    /// holes.
-    tail_ends: BTreeMap<BackupId, Range<u32>>,
+    /// holes, and the chain's window.
+    tail_ends: BTreeMap<BackupId, (Range<u32>, ChainWindow)>,
 }
 
 /// Writes nothing.
@@ -60,8 +60,10 @@ pub async fn signs_of_life(store: &Store) -> Result<SignsOfLife, StoreError> {
         let known = start.map(|it| (it.chain, it.next)).into_iter().chain(sign.heartbeat.map(|it| (it.chain, it.next)));
         // Sorted, so that the higher number counts if both name the same chain.
         for (chain, from) in BTreeMap::from_iter(BTreeSet::from_iter(known)) {
+            // A chain stays narrow until one of its manifests is stored.
+            let window = start.filter(|start| start.chain == chain).map_or(ChainWindow::NARROW, |start| start.window);
             let end = find_end(store, *writer, chain, from).await?;
-            sign.tail_ends.insert(chain, from.max(end.saturating_sub(UPLOADS_MAX))..end);
+            sign.tail_ends.insert(chain, (from.max(end.saturating_sub(window.objects()))..end, window));
         }
     }
     Ok(signs)
@@ -98,9 +100,9 @@ pub async fn seal_tails(store: &Store, generation: u64, seen: &SignsOfLife) -> R
     let mut has_changed = signs != *seen;
 
     for (writer, sign) in signs.iter().filter(|(writer, _)| writer.generation >= generation) {
-        for (chain, last) in &sign.tail_ends {
-            for number in (last.start..u32::MAX).take(SEALS_MAX) {
-                if seal(store, Key::Data(*writer, *chain, number)).await? {
+        for (chain, (last, window)) in &sign.tail_ends {
+            for number in last.start..last.end.saturating_add(SEALS_MAX) {
+                if seal(store, Key::Data(*writer, *chain, number), *window).await? {
                     break;
                 }
 
@@ -113,9 +115,9 @@ pub async fn seal_tails(store: &Store, generation: u64, seen: &SignsOfLife) -> R
 }
 
 /// Returns whether the chain now ends with a seal at `key`.
-async fn seal(store: &Store, key: Key) -> Result<bool, StoreError> {
+async fn seal(store: &Store, key: Key, window: ChainWindow) -> Result<bool, StoreError> {
     // A seal in the place of a lost object would hide that damage, and all records behind it.
-    if exists(store, key).await? || is_lost(store, key).await? {
+    if exists(store, key).await? || is_lost(store, key, window).await? {
         return Ok(false);
     }
 

@@ -11,16 +11,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
-use stream_remote::backup::{BackupId, Coverage, Heartbeat, Key, Tail, TailUpload, UPLOADS_MAX, Writer};
+use stream_remote::backup::{BackupId, ChainWindow, Coverage, Heartbeat, Key, Tail, TailUpload, Writer};
 use stream_types::WallMillis;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{BackupStatus, Covered, Host, Scope};
+use crate::link::{Lane, Slot};
 use crate::{Created, Store, StoreError, Task, backoff};
 
 const SUBJECT: &str = "the newest records";
 const HEARTBEAT_SUBJECT: &str = "the heartbeat";
+/// Where requests are slow, an object has what one of them uploads in this time (seconds).
+const OBJECT_SECONDS: f64 = 0.5;
+/// The tail is behind while its rounds take longer.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(5);
+/// Requests cost money.
+const OBJECT_BYTES_MIN: usize = 2 << 20;
 
 /// The chain of one process, in one generation.
 pub(super) struct Chain<'a, H> {
@@ -82,7 +89,10 @@ impl<H: Host> Chain<'_, H> {
                         Coverage::Incomplete { .. } => {}
                     }
                 }
-                Err(reason) => self.store.failed(Task::Backup, SUBJECT, &StoreError::Other(reason)),
+                Err(reason) => {
+                    self.store.root.link.up.set_tail_behind(false);
+                    self.store.failed(Task::Backup, SUBJECT, &StoreError::Other(reason));
+                }
             }
 
             sleep_until(began + period).await;
@@ -91,35 +101,59 @@ impl<H: Host> Chain<'_, H> {
 
     /// Stores the objects of the round. `false` if the chain has ended, and `None` with the runtime.
     async fn upload_round(&self) -> Option<bool> {
-        // Release 0.7.0 takes every hole in a chain for damage.
-        let in_flight_max = if self.host.may_leave_holes() { UPLOADS_MAX as usize } else { 1 };
+        let began = Instant::now();
+        let (window, object_bytes) = self.size_round().await?;
 
         // The read that has not returned one of the round's earlier objects.
         let final_read = Mutex::new(None);
         let earlier = stream::unfold((), |()| async {
+            // Before the read, so that the slots bound the memory.
+            let slot = self.store.upload_slot(Lane::Tail, object_bytes).await;
             match self.with_tail(Tail::next_object).await {
-                Some(Some(upload)) if !upload.is_last => Some((upload, ())),
+                Some(Some(upload)) if !upload.is_last => Some(((upload, slot), ())),
                 read => {
-                    *final_read.lock() = read;
+                    *final_read.lock() = read.map(|last| (last, slot));
                     None
                 }
             }
         });
 
         // The results come in order, so one slow upload holds up the window, and no hole lies far behind the end.
-        let mut results = earlier.map(|upload| self.create(upload)).buffered(in_flight_max).boxed();
+        let mut results = earlier.map(|(upload, slot)| self.create(upload, slot, began)).buffered(window).boxed();
         while let Some(stored) = results.next().await {
             let Some(key) = stored else { return Some(false) };
             self.note_stored(key);
         }
 
         // The last object vouches for all others.
-        let last = final_read.lock().take()?;
+        let (last, slot) = final_read.lock().take()?;
         if let Some(last) = last {
-            let Some(key) = self.create(last).await else { return Some(false) };
+            let Some(key) = self.create(last, slot, began).await else { return Some(false) };
             self.note_stored(key);
         }
+        self.store.root.link.up.set_tail_behind(began.elapsed() > ROUND_TIME_MAX);
         Some(true)
+    }
+
+    /// Decides how many consecutive objects of the round may be in flight, and their size.
+    async fn size_round(&self) -> Option<(usize, usize)> {
+        let root = &self.store.root;
+        let request_speed = if root.is_directory() { None } else { root.link.up.request_bytes_per_second() };
+
+        let size = move |tail: &mut Tail| {
+            // In a narrow window, smaller objects would only lower the throughput.
+            if let Some(speed) = request_speed
+                && tail.window() == ChainWindow::WIDE
+            {
+                tail.set_object_bytes(((speed * OBJECT_SECONDS) as usize).max(OBJECT_BYTES_MIN));
+            }
+            (tail.window(), tail.object_bytes())
+        };
+        let (window, object_bytes) = self.with_tail(size).await?;
+
+        // Release 0.7.0 takes every hole in a chain for damage.
+        let objects = if self.host.may_leave_holes() { window.objects() as usize } else { 1 };
+        Some((objects, object_bytes))
     }
 
     fn note_stored(&self, key: Key) {
@@ -176,7 +210,12 @@ impl<H: Host> Chain<'_, H> {
     }
 
     /// Waits for the end of an outage. `None` if the chain has ended.
-    async fn create(&self, TailUpload { key, bytes, .. }: TailUpload) -> Option<Key> {
+    async fn create(
+        &self,
+        TailUpload { key, bytes, .. }: TailUpload,
+        _slot: Slot,
+        round_began: Instant,
+    ) -> Option<Key> {
         let attempt = || async {
             self.store.check_owner_recently().await?;
             if self.host.writer() != self.writer {
@@ -187,8 +226,16 @@ impl<H: Host> Chain<'_, H> {
             self.store.create(&key.to_string(), bytes.clone()).await.map(Some)
         };
 
+        // A tail that does not get on must not hold the other tasks back.
+        let attempt = || async { attempt().await.inspect_err(|_| self.store.root.link.up.set_tail_behind(false)) };
+
         match Box::pin(self.store.retry(Task::Backup, SUBJECT, attempt)).await {
             Some(Created::Stored) => {
+                // Before the slot is free, or another task would get it.
+                if round_began.elapsed() > ROUND_TIME_MAX {
+                    self.store.root.link.up.set_tail_behind(true);
+                }
+
                 let mut state = self.status.0.lock();
                 state.uploaded_bytes += bytes.len() as u64;
                 state.tail_bytes += bytes.len() as u64;

@@ -76,6 +76,9 @@ pub trait Host: Send + Sync + 'static {
     /// Whether every such release restores a chain with holes in its last, unfinished round.
     fn may_leave_holes(&self) -> bool;
 
+    /// Whether every such release reads the window that a chain records.
+    fn may_widen_chain(&self) -> bool;
+
     /// The partitions in the blob of a stored image. Called on a thread that may block.
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String>;
 
@@ -440,6 +443,9 @@ fn cut(host: &impl Host, tail: Option<&Mutex<Tail>>) -> Result<Cut, String> {
     let mut tail = tail.map(Mutex::lock);
     let mut cut = host.cut(Scope::Checkpoint)?;
     if let Some(tail) = &mut tail {
+        if host.may_widen_chain() {
+            tail.widen();
+        }
         tail.begin_checkpoint(&mut cut);
     }
     Ok(cut)

@@ -180,12 +180,12 @@ impl From<StoreError> for Defect {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::retry::UploadTimes;
+    use crate::link::Progress;
 
     #[test]
     fn a_lost_write_of_any_size_is_sent_again_before_its_probe_ends() {
         for bytes in [0, probes::LARGEST_PUT_BYTES] {
-            let wait = UploadTimes::default().resend_after(bytes, RESEND_WRITES_AFTER);
+            let wait = Progress::first_drain_time(bytes) + RESEND_WRITES_AFTER;
             assert!((RESEND_WRITES_AFTER..PROBE_TIME_MAX).contains(&wait), "{bytes} bytes wait for {wait:?}");
         }
     }

@@ -153,7 +153,8 @@ impl Probes {
     pub(super) async fn abort(&self) -> Seen {
         let key = self.key("aborted");
         let mut upload = Multipart::start(&self.store, &key).await?;
-        let part = upload.put_part(content(0, SMALL_BYTES).into()).join().await;
+        let slot = self.store.upload_slot(self.store.lane, SMALL_BYTES).await;
+        let part = upload.put_part(content(0, SMALL_BYTES).into(), slot).join().await;
         part.map_err(|error| StoreError::Other(error.to_string()))??;
         upload.abort().await?;
 

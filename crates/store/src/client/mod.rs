@@ -6,16 +6,16 @@
 
 mod azure;
 mod google;
+mod http;
 mod s3;
 
 use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
-use object_store::client::{HttpClient, HttpConnector, HttpRequest, HttpRequestBody, ReqwestConnector};
+use object_store::client::{HttpClient, HttpConnector, HttpRequest, HttpRequestBody};
 use object_store::gcp::GcpCredentialProvider;
 use object_store::local::LocalFileSystem;
 use object_store::multipart::MultipartStore;
@@ -26,9 +26,6 @@ use reqwest::{Method, StatusCode};
 
 use crate::config::{Provider, StoreConfig, StoreUrl};
 use crate::error::STATUS_PREFIX;
-
-/// Below the 20 seconds after which S3 closes an idle connection.
-const IDLE_CONNECTION_MAX: Duration = Duration::from_secs(15);
 
 #[derive(Clone)]
 pub(crate) enum Client {
@@ -132,9 +129,8 @@ impl Bucket {
         let options = ClientOptions::new()
             .with_allow_http(is_plain)
             .with_no_system_certificates(is_plain && !config.credentials.is_platform())
-            .with_timeout_disabled()
-            .with_pool_idle_timeout(IDLE_CONNECTION_MAX);
-        let http = ReqwestConnector::default().connect(&options)?;
+            .with_timeout_disabled();
+        let http = http::connect(is_plain)?;
 
         let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         let connection = Connection { options, retry, shared: SharedConnector(http.clone()) };

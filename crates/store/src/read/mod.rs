@@ -38,6 +38,7 @@ use self::failures::Failures;
 use self::indexes::IndexCache;
 use self::rate::Rate;
 use crate::Store;
+use crate::link::Lane;
 use crate::scrub::Scrub;
 use crate::tier::Manifests;
 
@@ -128,6 +129,7 @@ struct State {
 impl RemoteReader {
     /// Does no I/O and starts no task. `scrub` is told of the damaged indexes that readers find.
     pub fn new(store: Store, scrub: Scrub, memory: Arc<dyn ReadMemory>) -> RemoteReader {
+        let store = store.in_lane(Lane::Read);
         let manifests = Manifests::new(store.clone());
         let (state, rate, generation, loaded, requests, bytes, micros) = Default::default();
         RemoteReader(Arc::new(Shared {

@@ -26,6 +26,7 @@ use tokio::sync::Semaphore;
 
 use crate::Store;
 use crate::backup::BackupStatus;
+use crate::link::Lane;
 use crate::read::Source;
 
 pub use pace::{Pace, Progress};
@@ -48,10 +49,8 @@ struct Scrubber {
     store: Store,
     scrub: Scrub,
     backups: BackupStatus,
-    /// One repair at a time: each holds up to three parts of an upload in memory.
+    /// One repair at a time: each fills a part of an upload in memory.
     repairs: Semaphore,
-    /// Limits the downloads of tiered batches.
-    reads: Semaphore,
 }
 
 /// Runs until it is dropped. Without a `pace` it only serves requests. `random` should differ between processes.
@@ -63,9 +62,8 @@ pub async fn run(
     pace: Option<Pace>,
     random: u64,
 ) {
-    let reads = Semaphore::new(segments::READS_MAX);
-    let scrubber =
-        Arc::new(Scrubber { host: Box::new(host), store, scrub, backups, repairs: Semaphore::new(1), reads });
+    let store = store.in_lane(Lane::Scrub);
+    let scrubber = Arc::new(Scrubber { host: Box::new(host), store, scrub, backups, repairs: Semaphore::new(1) });
     let passes = async {
         if let Some(pace) = pace {
             Box::pin(passes::run(&scrubber, pace, random)).await;

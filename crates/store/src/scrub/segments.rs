@@ -20,8 +20,6 @@ pub(super) const SAMPLE_BYTES: u64 = 1 << 20;
 const READ_BYTES: u64 = 4 << 20;
 /// Concurrent requests for one segment. With one, the store's latency would limit a partition's local retention to less than its uploads.
 const SEGMENT_READS_MAX: usize = 4;
-/// Concurrent requests for all segments, which bounds their memory.
-pub(super) const READS_MAX: usize = 16;
 /// A segment has three objects to repair, and is checked again after each.
 const CHECKS_MAX: usize = 4;
 
@@ -94,7 +92,6 @@ impl Scrubber {
     /// Downloads a part of the `.log` object, and checks its batches from `from` on.
     async fn verify_span(&self, log: &str, segment: &RemoteSegment, from: Offset, span: Span) -> Result<(), Failure> {
         let failed = |offset, error| Failure { object: Object::Log, offset, error };
-        let _permit = self.reads.acquire().await;
         let bytes = self.store.get_range(log, span.positions.clone()).await;
         let bytes = bytes.map_err(|error| failed(segment.end.plus(-1), error))?;
         self.scrub.tier().add_bytes(bytes.len() as u64);

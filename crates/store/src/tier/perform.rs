@@ -11,9 +11,10 @@ use tokio::sync::Semaphore;
 
 use super::throttle::{Throttle, upload_rate};
 use super::{CommitError, TierHost, TierStatus};
+use crate::link::Lane;
 use crate::{PART_BYTES, Store, StoreError, backoff};
 
-/// Segments that a broker uploads at a time. Each holds up to three parts in memory.
+/// Segments that a broker reads at a time. Each fills one part in memory; the link decides how many are in flight.
 const COPIES_MAX: usize = 4;
 /// Other requests that tiering has under way at a time.
 const REQUESTS_MAX: usize = 16;
@@ -34,6 +35,7 @@ pub(super) struct Context<H> {
 
 impl<H: TierHost> Context<H> {
     pub(super) fn new(host: H, store: Store, status: TierStatus, interval: Duration) -> Context<H> {
+        let store = store.in_lane(Lane::Tier);
         let copies = Semaphore::new(COPIES_MAX);
         let requests = Semaphore::new(REQUESTS_MAX);
         Context { host, store, status, interval, copies, requests, throttle: Throttle::new() }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
 use stream_metadata::config_def::{BACKUP_KEY, StaticConfig, effective_topic_config};
-use stream_metadata::features::{has_version_4, has_version_5};
+use stream_metadata::features::{has_version_4, has_version_5, has_version_6};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord, PartitionImage, encode_entry};
 use stream_remote::backup::{
@@ -221,6 +221,10 @@ impl Host for BrokerHost {
 
     fn may_leave_holes(&self) -> bool {
         has_version_5(&self.state.context.image())
+    }
+
+    fn may_widen_chain(&self) -> bool {
+        has_version_6(&self.state.context.image())
     }
 
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String> {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use stream_admin::figure::size;
+use stream_admin::figure::{rate, size};
 use stream_admin::time::format_moment;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
+use stream_remote::backup::Contents;
 use stream_types::ProblemKind;
 
 use crate::broker::Broker;
@@ -18,6 +19,8 @@ const OVERDUE_MIN: Duration = Duration::from_secs(600);
 /// A continuous backup is behind after this many of its intervals, and at least after [`BEHIND_MIN`].
 const BEHIND_INTERVALS: u32 = 10;
 const BEHIND_MIN: Duration = Duration::from_secs(60);
+/// From this lag on, a link that is too slow is named. Less may be one burst.
+const SLOW_LINK_LAG_MIN: Duration = Duration::from_secs(10);
 /// Unprotected partitions that a finding names.
 const NAMED_MAX: usize = 3;
 /// A restore is shown for a week (milliseconds).
@@ -34,12 +37,12 @@ pub(super) fn last_restore(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
     vec![Finding::new(ProblemKind::Restored, node.to_string(), message)]
 }
 
-pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
+pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     let age_ms = broker.store.backups.age_ms(broker.clock.wall());
     let Some((interval, age_ms)) = broker.config.backup_interval.zip(age_ms) else { return Vec::new() };
     let node = broker.node_id().get();
     let checkpoint = finding(node, interval, age_ms, broker.store.backups.completed_at().is_some());
-    let continuous = broker.config.backup_tail_interval.map(|interval| lag_finding(broker, interval, age_ms));
+    let continuous = broker.config.backup_tail_interval.map(|interval| lag_finding(broker, image, interval, age_ms));
     // While a continuous backup works, the age of its checkpoint says nothing about what would be lost.
     let checkpoint = Some(checkpoint).filter(|checkpoint| checkpoint.is_problem || continuous.is_none());
     let losses = broker.store.undo_losses().into_iter().enumerate();
@@ -50,17 +53,22 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
 }
 
 /// Without any known lag, `age_ms` decides whether it is a problem: the age of the last backup, or of the process.
-fn lag_finding(broker: &Broker, interval: Duration, age_ms: i64) -> Finding {
+fn lag_finding(broker: &Broker, image: &MetadataImage, interval: Duration, age_ms: i64) -> Finding {
     let (node, mut lag) = (broker.node_id(), broker.store.backup_lag());
     lag.unprotected.sort_by(|one, other| one.id.cmp(&other.id));
     let mut problems = broker.store.client.iter().flat_map(|store| store.problems());
     let has_damage = problems.any(|problem| problem.error.is_damage());
+
+    let behind = lag.of_others.unwrap_or(Duration::from_millis(age_ms.unsigned_abs()));
+    let is_backed_up = |topic: &str| broker.store.contents(image, topic) != Contents::Bounds;
+    let cause = if behind >= SLOW_LINK_LAG_MIN { slow_link(broker, is_backed_up) } else { None };
+
     let message = match lag.known() {
         Some(lag) if lag < BEHIND_MIN && has_damage => format!(
             "broker {node}: objects are missing or damaged, although it has uploaded every record that is older than {:.1} s",
             lag.as_secs_f64()
         ),
-        Some(lag) if lag < BEHIND_MIN => {
+        Some(lag) if lag < BEHIND_MIN && cause.is_none() => {
             format!("broker {node}: the object store has every record that is older than {:.1} s", lag.as_secs_f64())
         }
         Some(lag) => format!(
@@ -83,12 +91,33 @@ fn lag_finding(broker: &Broker, interval: Duration, age_ms: i64) -> Finding {
             )
         }
     };
-    let behind = lag.of_others.unwrap_or(Duration::from_millis(age_ms.unsigned_abs()));
+    let message = message + &cause.unwrap_or_default();
+
     let finding = match behind < interval.saturating_mul(BEHIND_INTERVALS).max(BEHIND_MIN) {
         true => Finding::new(ProblemKind::Backup, node.to_string(), message),
         false => Finding::new(ProblemKind::BackupBehind, node.to_string(), message),
     };
     Finding { lag_ms: lag.known().map(|lag| lag.as_millis() as u64), ..finding }
+}
+
+/// The end of a message, if the topics that are uploaded get more than the link to the store carries.
+pub(super) fn slow_link(broker: &Broker, is_uploaded: impl Fn(&str) -> bool) -> Option<String> {
+    let store = broker.store.client.as_ref()?;
+    // In an outage, the last speed explains nothing.
+    if store.inaccessible_for().is_some() {
+        return None;
+    }
+
+    let uploaded = store.upload_bytes_per_second()?;
+    let topics = broker.metrics.topics().into_iter().filter(|(name, ..)| is_uploaded(name));
+    let produced: f64 = topics.map(|(.., rates)| rates.bytes_in).sum();
+    (produced > uploaded).then(|| {
+        format!(
+            "; the link to the store is slower than the producers: it carries {}, and they write {}",
+            rate(uploaded),
+            rate(produced)
+        )
+    })
 }
 
 fn finding(node: i32, interval: Duration, age_ms: i64, has_backup: bool) -> Finding {

@@ -9,6 +9,7 @@ use stream_remote::tier::{ObjectName, PartitionKey};
 use stream_store::{StoreError, Task};
 use stream_types::ProblemKind;
 
+use super::backup::slow_link;
 use crate::broker::Broker;
 use crate::recovery::tiered_loss::segment_remedy;
 
@@ -43,8 +44,11 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
     for task in Task::WRITERS {
         let lag = store.lag(task, broker.clock.wall());
         if lag >= LAG_MIN {
+            // The backup's own finding has its cause.
+            let cause = if task == Task::Tier { slow_link(broker, |topic| image.is_tiered(topic)) } else { None };
+            let cause = cause.unwrap_or_default();
             let (task, minutes) = (task.name(), lag.as_secs() / 60);
-            let message = format!("broker {node}: {task} uploads to the object store are {minutes} min behind");
+            let message = format!("broker {node}: {task} uploads to the object store are {minutes} min behind{cause}");
             findings.push(Finding::new(ProblemKind::StoreLag, format!("{node}:{task}"), message));
         }
     }

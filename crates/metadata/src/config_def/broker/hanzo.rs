@@ -313,7 +313,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
     long("hanzo.store.request.timeout.ms", "30000")
         .range(100, 3_600_000)
         .honoured()
-        .doc("How long a request to the object store may take for each 8 MiB before it is retried."),
+        .doc("How long a request to the object store may be silent before it fails. In a directory, each 8 MiB get this time."),
     unset("hanzo.store.url", ConfigType::String)
         .honoured()
         .doc("The object store for the archive, tiered storage and backups: s3://, az:// or gs://BUCKET/PREFIX, or file:///DIRECTORY.")
