@@ -86,6 +86,11 @@ pub fn generation_of(key: &str) -> Option<u64> {
     key.strip_prefix(CLAIMS)?.split('/').nth(1)?.parse().ok()
 }
 
+/// The sequence of a claim's object.
+pub fn sequence_of(key: &str) -> Option<u64> {
+    key.rsplit('/').next()?.parse().ok()
+}
+
 /// A claim that metadata with `own` never accounts for. Once it is stored, that cluster writes nothing until it takes the store over.
 pub fn foreign_claim(generation: u64, own: StoreClaim, token: u64) -> (String, Bytes) {
     // Beyond the renewals that may be under way.
@@ -129,7 +134,7 @@ impl Proof {
     }
 
     fn read_newest(&mut self, own: StoreClaim, keys: &[String]) -> Step {
-        let parse = |key: &String| key.rsplit('/').next()?.parse().ok().filter(|sequence| self.key(*sequence) == *key);
+        let parse = |key: &String| sequence_of(key).filter(|sequence| self.key(*sequence) == *key);
         self.listed = keys.iter().filter_map(parse).collect();
         self.listed.sort_unstable();
         match (self.listed.last().copied(), &self.object) {

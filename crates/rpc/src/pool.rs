@@ -32,6 +32,8 @@ pub enum Lane {
     Survey,
     /// Requests for the coordinator of an archive's group.
     ArchiveGroup,
+    /// Requests about another broker's object store, which wait for that.
+    Store,
     /// Requests about the groups that hold retention.
     RetentionGroups,
     /// Audit events, which wait for their commit.

@@ -9,6 +9,7 @@ use stream_types::StoreClaim;
 
 use crate::error::StoreError;
 use crate::owner::{Claim, Owner};
+use crate::peers::{Inspection, PeerViews};
 use crate::store::{Created, Store};
 
 type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
@@ -24,6 +25,13 @@ pub struct ClusterState {
     pub claim: StoreClaim,
     /// False until every node can read claims.
     pub makes_claims: bool,
+}
+
+impl ClusterState {
+    /// Whether the cluster has claimed a store, or comes from one.
+    pub(crate) fn has_had_store(&self) -> bool {
+        self.claim.sequence > 0 || self.owner.generation > 0
+    }
 }
 
 /// The cluster that this process belongs to.
@@ -42,6 +50,9 @@ pub trait Cluster: Debug + Send + Sync + 'static {
 
     /// Whether the metadata can be a later state of the newest backup in the store, if there is one.
     fn follows_backups<'a>(&'a self, store: &'a Store) -> Pending<'a, bool>;
+
+    /// What [`Store::inspect`] returns on every other registered broker.
+    fn inspect_others(&self, inspection: Inspection) -> Pending<'_, PeerViews>;
 }
 
 impl Store {
@@ -99,9 +110,16 @@ impl Store {
 
     /// Gives the store a new generation, which stops every writer. The cluster `own` continues once it has committed that generation.
     pub async fn begin_takeover(&self, own: Owner) -> Result<u64, StoreError> {
-        let (found, Owner { cluster_id, generation }) = (self.read_owner().await?, own);
         let url = self.root.url();
-        let found = found.ok_or_else(|| StoreError::OwnerMissing { url: url.clone() })?;
+        let found = match self.read_owner().await? {
+            Some(found) => found,
+            None => {
+                let cluster = self.cluster()?;
+                self.begin_empty(cluster, &cluster.state()).await?
+            }
+        };
+
+        let Owner { cluster_id, generation } = own;
         if found.cluster_id != cluster_id {
             return Err(StoreError::OtherCluster { url, owner: found.cluster_id, cluster_id });
         }

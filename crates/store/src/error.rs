@@ -159,6 +159,14 @@ pub enum StoreError {
         /// The store.
         url: String,
     },
+    /// The store is empty, and the cluster may have its real one elsewhere.
+    #[error("the object store {url} is empty, and nothing is written to it: {reason}")]
+    Unclaimed {
+        /// The store.
+        url: String,
+        /// Why, and what to do.
+        reason: String,
+    },
     /// A conditional write replaced an object, or is not implemented.
     #[error(
         "the object store {url} does not honour create-if-absent (If-None-Match: *), so nothing is written to it: use a \
@@ -192,9 +200,10 @@ impl StoreError {
             }
             StoreError::Other(_) | StoreError::NoController => ProblemKind::StoreTask,
             StoreError::Denied { .. } => ProblemKind::StoreDenied,
-            StoreError::NoBucket { .. } | StoreError::NoDirectory { .. } | StoreError::OwnerMissing { .. } => {
-                ProblemKind::StoreMissing
-            }
+            StoreError::NoBucket { .. }
+            | StoreError::NoDirectory { .. }
+            | StoreError::OwnerMissing { .. }
+            | StoreError::Unclaimed { .. } => ProblemKind::StoreMissing,
             StoreError::Timeout { .. } | StoreError::Unavailable { .. } => ProblemKind::StoreUnavailable,
             StoreError::OtherCluster { .. } | StoreError::Superseded { .. } | StoreError::NotWriter { .. } => {
                 ProblemKind::StoreOwner
@@ -249,6 +258,7 @@ impl StoreError {
             | StoreError::OtherCluster { url, .. }
             | StoreError::Superseded { url, .. }
             | StoreError::OwnerMissing { url }
+            | StoreError::Unclaimed { url, .. }
             | StoreError::NotWriter { url, .. }
             | StoreError::NoCreateIfAbsent { url } => Some(url),
         }

@@ -15,7 +15,7 @@ use stream_remote::claim::publishes;
 use stream_types::ProblemKind;
 use tokio::time::Instant;
 
-use crate::claim::Cluster;
+use crate::claim::{Cluster, ClusterState};
 use crate::error::{Cause, StoreError};
 use crate::store::{Created, Store};
 
@@ -145,17 +145,38 @@ impl Store {
         result
     }
 
+    pub(crate) fn cluster(&self) -> Result<&dyn Cluster, StoreError> {
+        let cluster = self.shared.ownership.cluster.get().map(|cluster| &**cluster);
+        cluster.ok_or_else(|| StoreError::Other("this process only reads the store".to_owned()))
+    }
+
     async fn verify(&self, is_renewal: bool) -> Result<(), StoreError> {
+        let cluster = self.cluster()?;
+        match Box::pin(self.verify_claim(cluster, is_renewal)).await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(self.explain(error, cluster).await),
+        }
+    }
+
+    async fn verify_claim(&self, cluster: &dyn Cluster, is_renewal: bool) -> Result<(), StoreError> {
         let ownership = &self.shared.ownership;
-        let cluster =
-            ownership.cluster.get().ok_or_else(|| StoreError::Other("this process only reads the store".to_owned()))?;
         let state = cluster.state();
-        self.verify_owner(&**cluster, state.owner.clone(), state.if_unowned).await?;
+        self.verify_owner(cluster, &state).await?;
+
+        // Before the proof, which would store the cluster's newest claim in a copy, and then renew it there.
         let is_first = ownership.renewed.lock().is_none_or(|(generation, _)| generation != state.owner.generation);
+        let has_moved = state.makes_claims && is_first && self.has_moved().await?;
+        if has_moved && state.has_had_store() {
+            Box::pin(self.check_moved(cluster, &state)).await?;
+        }
+
         let renews = state.makes_claims && (is_renewal || is_first);
-        self.prove(&**cluster, &state, renews).await?;
+        self.prove(cluster, &state, renews).await?;
         if renews {
             *ownership.renewed.lock() = Some((state.owner.generation, Instant::now()));
+        }
+        if has_moved {
+            self.record_location().await;
         }
         Ok(())
     }
@@ -178,23 +199,43 @@ impl Store {
         Store::new(Arc::clone(&self.shared), Arc::clone(&self.shared.main), "")
     }
 
-    async fn verify_owner(&self, cluster: &dyn Cluster, own: Owner, claim: Claim) -> Result<(), StoreError> {
+    /// The owner of a store in which none was found: this cluster, if it may claim it.
+    async fn claim_empty(&self, cluster: &dyn Cluster, state: &ClusterState) -> Result<Owner, StoreError> {
+        let allowed = if self.root.marker.get().is_some() {
+            Err(StoreError::OwnerMissing { url: self.root.url() })
+        } else {
+            self.check_empty(cluster, state).await
+        };
+
+        match allowed {
+            Ok(()) => self.begin_empty(cluster, state).await,
+            // Another broker may have claimed the store since the read.
+            Err(refusal) => self.read_owner().await?.ok_or(refusal),
+        }
+    }
+
+    /// Creates the `cluster` object, and returns the owner that it names then.
+    pub(crate) async fn begin_empty(&self, cluster: &dyn Cluster, state: &ClusterState) -> Result<Owner, StoreError> {
+        if state.if_unowned == Claim::Never {
+            return Err(StoreError::OwnerMissing { url: self.root.url() });
+        }
+
+        self.check_backups(cluster).await?;
+        self.check_create().await?;
+        match self.create(OWNER_KEY, encode(&state.owner)).await? {
+            Created::Stored => Ok(state.owner.clone()),
+            Created::Exists(bytes) => decode(&bytes),
+        }
+    }
+
+    async fn verify_owner(&self, cluster: &dyn Cluster, state: &ClusterState) -> Result<(), StoreError> {
         let url = self.root.url();
+        let own = state.owner.clone();
         let found = match self.read_owner().await? {
             Some(found) => found,
-            None if claim == Claim::Never || self.root.marker.get().is_some() => {
-                // Another broker may have claimed the store since the read.
-                self.read_owner().await?.ok_or_else(|| StoreError::OwnerMissing { url: url.clone() })?
-            }
-            None => {
-                self.check_backups(cluster).await?;
-                self.check_create().await?;
-                match self.create(OWNER_KEY, encode(&own)).await? {
-                    Created::Stored => own.clone(),
-                    Created::Exists(bytes) => decode(&bytes)?,
-                }
-            }
+            None => Box::pin(self.claim_empty(cluster, state)).await?,
         };
+
         if found.cluster_id != own.cluster_id {
             return Err(StoreError::OtherCluster { url, owner: found.cluster_id, cluster_id: own.cluster_id });
         }

@@ -180,8 +180,11 @@ impl State {
         if !is_repeated && self.failures.len() >= FAILURES_MAX {
             return None;
         }
-        let is_confirmed =
-            is_repeated || !matches!(error, StoreError::Unavailable { .. } | StoreError::NotWriter { .. });
+        let is_confirmed = is_repeated
+            || !matches!(
+                error,
+                StoreError::Unavailable { .. } | StoreError::NotWriter { .. } | StoreError::Unclaimed { .. }
+            );
         let since = self.failures.get(&key).map_or(now, |earlier| earlier.since);
         let failure = Failure {
             cause: cause.clone(),

@@ -15,7 +15,8 @@ use stream_types::StoreClaim;
 
 use self::own_process::in_own_process;
 use crate::{
-    Claim, Cluster, ClusterState, Created, Credentials, Owner, PART_BYTES, Store, StoreConfig, StoreError, Task,
+    Claim, Cluster, ClusterState, Created, Credentials, Inspection, Owner, PART_BYTES, PeerViews, Store, StoreConfig,
+    StoreError, Task,
 };
 
 /// A cluster below `hanzo.version` 2, without backups.
@@ -41,6 +42,10 @@ impl Cluster for Unclaimed {
 
     fn follows_backups(&self, _: &Store) -> BoxFuture<'_, Result<bool, StoreError>> {
         Box::pin(ok(true))
+    }
+
+    fn inspect_others(&self, _: Inspection) -> BoxFuture<'_, Result<PeerViews, StoreError>> {
+        Box::pin(ok(Vec::new()))
     }
 }
 

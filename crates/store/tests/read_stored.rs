@@ -13,7 +13,7 @@ use stream_log::{Log, LogConfig, LogReader};
 use stream_remote::backup::{self, Backup, Contents, Cut, Leader, Limits, Metadata, PartitionId, Request, Response};
 use stream_remote::tier::{Action, Outcome, PartitionKey, PartitionView, SegmentCopy, TierPolicy, Uploader};
 use stream_store::read::{Charge, ReadMemory, RemoteReader, Stored, StoredIn};
-use stream_store::{Claim, Cluster, ClusterState, Owner, Store, StoreConfig, StoreError};
+use stream_store::{Claim, Cluster, ClusterState, Inspection, Owner, PeerViews, Store, StoreConfig, StoreError};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, StoreClaim, TieredRange, TopicPartition, Uuid};
 
 const KEY: PartitionKey = PartitionKey { topic_id: Uuid([7; 16]), partition: PartitionIndex(0) };
@@ -49,6 +49,10 @@ impl Cluster for Broker {
 
     fn follows_backups(&self, _: &Store) -> BoxFuture<'_, Result<bool, StoreError>> {
         Box::pin(ok(true))
+    }
+
+    fn inspect_others(&self, _: Inspection) -> BoxFuture<'_, Result<PeerViews, StoreError>> {
+        Box::pin(ok(Vec::new()))
     }
 }
 

@@ -187,6 +187,8 @@ kinds! {
     87 TakeOverArchive: Broker, AlterCluster, Apply;
     /// A request of a topic's restore, for leaders and group coordinators.
     88 RestorePeer: Broker, ClusterAction, Exempt;
+    /// What the receiver finds in its object store, for a broker that may have another.
+    89 InspectStore: Broker, ClusterAction, Exempt;
     /// A transactional batch that a leader has rejected, for the transaction's coordinator.
     90 RejectedBatch: Broker, ClusterAction, Exempt;
     /// The open transactions that hold offsets of a group. The request has the group's id.

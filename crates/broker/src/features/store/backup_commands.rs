@@ -110,7 +110,7 @@ impl StoreState {
         }
         let is_changed = match store.renew_claim().await {
             Ok(()) => false,
-            Err(StoreError::NotWriter { .. } | StoreError::Superseded { .. }) => true,
+            Err(StoreError::NotWriter { .. } | StoreError::Superseded { .. } | StoreError::Unclaimed { .. }) => true,
             Err(error) => return Err(error.to_string()),
         };
         if is_changed {

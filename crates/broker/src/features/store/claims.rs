@@ -12,11 +12,12 @@ use stream_metadata::{Command, MetadataImage};
 use stream_remote::backup::select;
 use stream_replica::Phase;
 use stream_store::backup::Backups;
-use stream_store::{Claim, Cluster, ClusterState, Owner, Store, StoreError, Task};
+use stream_store::{Claim, Cluster, ClusterState, Inspection, Owner, PeerViews, Store, StoreError, Task};
 use stream_types::{ErrorCode, StoreClaim};
 
 use super::StoreState;
 use super::backup::{is_only_backed_up, read_image};
+use super::inspection::inspect_others;
 use crate::clock;
 use crate::context::Context;
 use crate::storage::partitions::Partition;
@@ -204,5 +205,9 @@ impl Cluster for OwnCluster {
             self.follows_backups.store(follows, Ordering::Relaxed);
             Ok(follows)
         })
+    }
+
+    fn inspect_others(&self, inspection: Inspection) -> Pending<'_, PeerViews> {
+        Box::pin(async move { Ok(inspect_others(&self.context, inspection).await) })
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod backup;
 pub(crate) mod backup_commands;
 mod claims;
 mod followers;
+mod inspection;
 pub(crate) mod last_restore;
 mod oldest_backup;
 pub(crate) mod read_partition;
@@ -45,6 +46,7 @@ use remote_reads::RemoteReads;
 
 pub(crate) use archive_group::ArchiveGroupRequest;
 pub(crate) use archive_status::ArchiveCounts;
+pub(crate) use inspection::InspectStoreRequest;
 pub(crate) use remote_reads::TieredSize;
 
 /// A buffer of the uploads is freed when it was not needed for so long.

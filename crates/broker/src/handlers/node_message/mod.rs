@@ -35,7 +35,7 @@ use crate::coordinators::transactions::{LastTransactionsRequest, RejectedBatch};
 use crate::features::lag::BacklogsRequest;
 use crate::features::mirror::PeerRequest;
 use crate::features::registry::{ForwardedRequest, ReadRequest};
-use crate::features::store::ArchiveGroupRequest;
+use crate::features::store::{ArchiveGroupRequest, InspectStoreRequest};
 use crate::monitoring::health::{duplicate_broker, known_nodes};
 use crate::net::{Pending, Session};
 use crate::replication::has_room;
@@ -145,7 +145,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     }
 }
 
-/// The kinds about groups, their positions, transactions, mirrors, restored topics and previews.
+/// The kinds about groups, their positions, transactions, mirrors, the store, restored topics and previews.
 fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
     match kind {
         MessageKind::ShareState => share_state::operate(&broker, request, content),
@@ -167,6 +167,9 @@ fn dispatch_for_groups(broker: Arc<Broker>, request: &Request, kind: MessageKind
         MessageKind::PendingOffsets => command_line::pending_offsets(broker, request, &content),
         MessageKind::ArchiveGroup => serve(request, content, |offsets: ArchiveGroupRequest| async move {
             broker.store.serve_archive_group(&offsets).await
+        }),
+        MessageKind::InspectStore => serve(request, content, |inspection: InspectStoreRequest| async move {
+            Ok(broker.store.serve_inspection(inspection).await)
         }),
         MessageKind::RestoreTopic
         | MessageKind::RestoreProgress
