@@ -126,16 +126,43 @@ def test_a_wrong_configuration_is_refused_before_any_request(url, settings, vari
     assert "hidden!" not in done.stderr
 
 
+def check_with_platform(kind: str, behaviour: str, directory: Path) -> dict:
+    command = ["unshare", "--map-root-user", "--net", sys.executable, "-m", "store.platform_identity", kind, behaviour, directory]
+    done = subprocess.run(command, check=False, cwd=REPOSITORY / "tests", capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)
+
+
 @pytest.mark.parametrize(
     ("kind", "issuer"), [("gs", "/computeMetadata/v1/"), ("az-managed", "/managed/token"), ("az-workload", "/tenant/oauth2/v2.0/token")]
 )
 def test_the_platform_issues_the_token(tmp_path: Path, kind, issuer):
-    command = ["unshare", "--map-root-user", "--net", sys.executable, "-m", "store.platform_identity", kind, tmp_path]
-    done = subprocess.run(command, check=False, cwd=REPOSITORY / "tests", capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, done.stderr
-
-    seen = json.loads(done.stdout)
+    seen = check_with_platform(kind, "issues", tmp_path)
     assert "does not exist" in seen["output"]
     assert seen["requests"][0]["path"].startswith(issuer)
     assert ("token-of-the-pod" in seen["requests"][0]["body"]) == (kind == "az-workload")
     assert seen["requests"][-1]["authorization"] == f"Bearer {PLATFORM_TOKEN}"
+
+
+REFUSED_IDENTITIES = {
+    "s3-web": "AWS STS has issued no credentials (HTTP 400 InvalidIdentityToken)",
+    "s3-pod": "the EKS Pod Identity agent has issued no credentials (HTTP 400 AccessDeniedException)",
+    "s3-instance": "the instance metadata service of EC2 has issued no credentials (HTTP 404)",
+    "az-workload": "Microsoft Entra ID has issued no credentials (HTTP 400 invalid_client AADSTS700213)",
+    "az-managed": "the managed identity endpoint of Azure has issued no credentials (HTTP 400 invalid_request)",
+    "gs": "the metadata or OAuth server of Google Cloud has issued no credentials (HTTP 403)",
+}
+
+
+@pytest.mark.parametrize("kind", REFUSED_IDENTITIES)
+def test_a_refused_identity_names_the_service_and_its_code(tmp_path: Path, kind):
+    output = check_with_platform(kind, "refuses", tmp_path)["output"]
+    assert REFUSED_IDENTITIES[kind] in output
+    assert "check the URL" not in output
+    assert "token-of-the-pod" not in output
+
+
+def test_the_last_token_is_used_while_its_renewal_fails(tmp_path: Path):
+    seen = check_with_platform("gs", "fails-later", tmp_path)
+    assert sum(request["path"].startswith("/computeMetadata/") for request in seen["requests"]) > 1
+    assert "a broker can use this store" in seen["output"]

@@ -29,6 +29,8 @@ pub enum Cause {
     NotImplemented,
     /// The same request would be refused again.
     Refused,
+    /// The platform's token service has failed, so the store was not asked. That may pass in a moment.
+    NoToken,
 }
 
 impl Cause {
@@ -80,6 +82,17 @@ pub enum StoreError {
         /// The store.
         url: String,
         /// S3's error code, or the operating system's error.
+        reason: String,
+    },
+    /// The platform's token service has refused this identity, so the store was not asked.
+    #[error(
+        "the object store {url} cannot be used, because {reason}: check the identity of this workload or machine, and \
+         what the role trusts"
+    )]
+    IdentityRefused {
+        /// The store.
+        url: String,
+        /// The service, and its code.
         reason: String,
     },
     /// The bucket does not exist.
@@ -178,6 +191,28 @@ pub enum StoreError {
     },
 }
 
+/// A failure of a token service, on its way through the library.
+#[derive(Debug, thiserror::Error)]
+#[error("{service} has issued no credentials ({reason})")]
+pub(crate) struct TokenError {
+    service: &'static str,
+    reason: String,
+    is_refused: bool,
+}
+
+impl TokenError {
+    pub(crate) fn new(service: &'static str, error: &object_store::Error) -> TokenError {
+        let text = innermost(error).to_string();
+        let status = status_in(&text);
+        let code = xml_code(&text).map(str::to_owned).or_else(|| json_code(&text));
+
+        // STS throttles with the status 400, and has the same for an identity provider that it cannot reach.
+        let may_pass = matches!(code.as_deref(), Some("Throttling" | "IDPCommunicationError"));
+        let is_refused = !may_pass && matches!(status, Some(400..=407));
+        TokenError { service, reason: reason(&text, status, code.as_deref()), is_refused }
+    }
+}
+
 impl StoreError {
     /// The object `key` does not have the expected size or content.
     pub fn damaged(key: impl Display, reason: impl Display) -> StoreError {
@@ -199,7 +234,7 @@ impl StoreError {
                 ProblemKind::StoreObject
             }
             StoreError::Other(_) | StoreError::NoController => ProblemKind::StoreTask,
-            StoreError::Denied { .. } => ProblemKind::StoreDenied,
+            StoreError::Denied { .. } | StoreError::IdentityRefused { .. } => ProblemKind::StoreDenied,
             StoreError::NoBucket { .. }
             | StoreError::NoDirectory { .. }
             | StoreError::OwnerMissing { .. }
@@ -251,6 +286,7 @@ impl StoreError {
             | StoreError::Other(_)
             | StoreError::NoController => None,
             StoreError::Denied { url, .. }
+            | StoreError::IdentityRefused { url, .. }
             | StoreError::NoBucket { url }
             | StoreError::NoDirectory { url }
             | StoreError::Timeout { url, .. }
@@ -267,22 +303,18 @@ impl StoreError {
     /// Classifies an error of the library, which exposes status and code only as text. `key` is the object that was
     /// addressed, if its absence is a possible outcome.
     pub(crate) fn classify(error: &object_store::Error, url: String, key: Option<&str>) -> StoreError {
-        let mut innermost: &(dyn Error + 'static) = error;
-        while let Some(source) = innermost.source() {
-            innermost = source;
+        let innermost = innermost(error);
+        match innermost.downcast_ref::<TokenError>() {
+            Some(token) if token.is_refused => return StoreError::IdentityRefused { url, reason: token.to_string() },
+            Some(token) => return StoreError::Unavailable { url, reason: token.to_string(), cause: Cause::NoToken },
+            None => {}
         }
+
         let text = innermost.to_string();
-        let status = text.split_once(STATUS_PREFIX).and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
-        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
-        let code = code.filter(|code| code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric()));
-        let reason = match (status, code) {
-            (Some(status), Some(code)) => format!("HTTP {status} {code}"),
-            (Some(status), None) => format!("HTTP {status}"),
-            (None, Some(code)) => code.to_owned(),
-            (None, None) => {
-                text.chars().take_while(|c| *c != '<' && !c.is_control()).take(REASON_CHARACTERS_MAX).collect()
-            }
-        };
+        let status = status_in(&text);
+        let code = xml_code(&text);
+        let reason = reason(&text, status, code);
+
         let is_not_found = matches!(error, object_store::Error::NotFound { .. });
         let is_denied = matches!(status, Some(401 | 403))
             || matches!(code, Some("ExpiredToken" | "InvalidToken"))
@@ -309,6 +341,43 @@ impl StoreError {
 
     pub(crate) fn too_short(key: &str) -> StoreError {
         StoreError::damaged(key, "it is shorter than expected")
+    }
+}
+
+fn innermost(error: &object_store::Error) -> &(dyn Error + 'static) {
+    let mut innermost: &(dyn Error + 'static) = error;
+    while let Some(source) = innermost.source() {
+        innermost = source;
+    }
+    innermost
+}
+
+fn status_in(text: &str) -> Option<u16> {
+    text.split_once(STATUS_PREFIX)?.1.get(..3)?.parse().ok()
+}
+
+fn xml_code(text: &str) -> Option<&str> {
+    Some(text.split_once("<Code>")?.1.split_once("</Code>")?.0).filter(|code| is_code(code))
+}
+
+/// OAuth's `error`, with the number that Entra ID adds, or the `code` of a container's endpoint.
+fn json_code(text: &str) -> Option<String> {
+    let body: serde_json::Value = serde_json::from_str(&text[text.find('{')?..]).ok()?;
+    let code = ["error", "code", "Code"].iter().find_map(|field| body[field].as_str()).filter(|code| is_code(code))?;
+    Some(body["error_codes"][0].as_u64().map_or_else(|| code.to_owned(), |number| format!("{code} AADSTS{number}")))
+}
+
+fn is_code(text: &str) -> bool {
+    text.len() <= 64 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+/// The status and the code of a response, or else the beginning of the error's `text`.
+fn reason(text: &str, status: Option<u16>, code: Option<&str>) -> String {
+    match (status, code) {
+        (Some(status), Some(code)) => format!("HTTP {status} {code}"),
+        (Some(status), None) => format!("HTTP {status}"),
+        (None, Some(code)) => code.to_owned(),
+        (None, None) => text.chars().take_while(|c| *c != '<' && !c.is_control()).take(REASON_CHARACTERS_MAX).collect(),
     }
 }
 

@@ -11,7 +11,7 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use self::probes::Probes;
-use crate::{Store, StoreError};
+use crate::{Cause, Store, StoreError};
 
 /// For one probe, for all, and for the deletion of their objects. Together they stay below a minute.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(25);
@@ -151,6 +151,15 @@ impl<F: FnMut(&CheckResult)> Run<F> {
             Some(obstacle) => (Status::Skipped, obstacle.to_owned()),
             None => match timeout(limit, probe).await {
                 Ok(Ok(detail)) => (Status::Ok, detail),
+                Ok(Err(Defect::Error(
+                    StoreError::IdentityRefused { reason, .. }
+                    | StoreError::Unavailable { reason, cause: Cause::NoToken, .. },
+                ))) => {
+                    remedy = Some(
+                        "check the identity of this workload or machine, what the role trusts, and the way to that service",
+                    );
+                    (of_error, reason)
+                }
                 Ok(Err(Defect::Error(StoreError::Unavailable { reason, .. }))) => (of_error, reason),
                 Ok(Err(Defect::Error(error))) => (of_error, error.to_string()),
                 Ok(Err(Defect::Wrong(detail))) => (Status::Failed, detail),

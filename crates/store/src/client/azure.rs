@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 
+use super::tokens::issued_by;
 use super::{Api, Connection, Signer, no_credentials};
 use crate::{Credentials, StoreConfig};
 
@@ -37,7 +38,8 @@ pub(super) fn connect(config: &StoreConfig, container: &str, connection: Connect
         }
     }
 
-    let credentials = Arc::clone(builder.clone().build()?.credentials());
+    let service = key.is_none().then(|| token_service(&builder));
+    let credentials = issued_by(service, Arc::clone(builder.clone().build()?.credentials()));
     let builder = builder.with_credentials(Arc::clone(&credentials)).with_http_connector(connection.shared);
     Ok(Api {
         plain: Arc::new(builder.build()?),
@@ -45,6 +47,16 @@ pub(super) fn connect(config: &StoreConfig, container: &str, connection: Connect
         url: format!("{server}/{container}"),
         signer: Signer::Azure { credentials, account: account.clone() },
     })
+}
+
+/// The one that the library chooses.
+fn token_service(builder: &MicrosoftAzureBuilder) -> &'static str {
+    let workload_identity = [AzureConfigKey::ClientId, AzureConfigKey::AuthorityId, AzureConfigKey::FederatedTokenFile];
+    if workload_identity.iter().all(|key| builder.get_config_value(key).is_some()) {
+        "Microsoft Entra ID"
+    } else {
+        "the managed identity endpoint of Azure"
+    }
 }
 
 /// Azure's clouds have the account in the host name, and its emulator has it in the path.

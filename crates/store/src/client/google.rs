@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use object_store::gcp::GoogleCloudStorageBuilder;
 
+use super::tokens::issued_by;
 use super::{Api, Connection, Signer, no_credentials};
 use crate::{Credentials, StoreConfig};
 
@@ -20,7 +21,9 @@ pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection
         _ => return Err(no_credentials()),
     };
 
-    let credentials = Arc::clone(builder.clone().build()?.credentials());
+    // With a key, the library signs its own tokens.
+    let service = config.credentials.is_platform().then_some("the metadata or OAuth server of Google Cloud");
+    let credentials = issued_by(service, Arc::clone(builder.clone().build()?.credentials()));
     let builder = builder.with_credentials(Arc::clone(&credentials)).with_http_connector(connection.shared);
     Ok(Api {
         plain: Arc::new(builder.build()?),

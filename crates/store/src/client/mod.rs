@@ -8,6 +8,7 @@ mod azure;
 mod google;
 mod http;
 mod s3;
+mod tokens;
 
 use std::error::Error;
 use std::sync::Arc;

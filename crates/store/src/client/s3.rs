@@ -4,18 +4,21 @@ use std::sync::Arc;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 
+use super::tokens::issued_by;
 use super::{Api, Connection, Signer, no_credentials};
 use crate::{Credentials, StoreConfig};
 
 /// The variables that `hanzo.store.credentials=platform` reads. `AmazonS3Builder::from_env` would also take the endpoint,
 /// and options such as disabling conditional writes.
-const PLATFORM_VARIABLES: [(&str, AmazonS3ConfigKey); 6] = [
+const PLATFORM_VARIABLES: [(&str, AmazonS3ConfigKey); 8] = [
     ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
     ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
     ("AWS_ROLE_SESSION_NAME", AmazonS3ConfigKey::RoleSessionName),
     ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", AmazonS3ConfigKey::ContainerCredentialsRelativeUri),
     ("AWS_CONTAINER_CREDENTIALS_FULL_URI", AmazonS3ConfigKey::ContainerCredentialsFullUri),
     ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", AmazonS3ConfigKey::ContainerAuthorizationTokenFile),
+    ("AWS_ENDPOINT_URL_STS", AmazonS3ConfigKey::StsEndpoint),
+    ("AWS_EC2_METADATA_SERVICE_ENDPOINT", AmazonS3ConfigKey::MetadataEndpoint),
 ];
 
 pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection) -> object_store::Result<Api> {
@@ -35,7 +38,9 @@ pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection
         }
     }
 
-    let credentials = Arc::clone(with_credentials(builder.clone(), config)?.build()?.credentials());
+    let identified = with_credentials(builder.clone(), config)?;
+    let service = config.credentials.is_platform().then(|| token_service(&identified));
+    let credentials = issued_by(service, Arc::clone(identified.build()?.credentials()));
     let builder = builder.with_credentials(Arc::clone(&credentials)).with_http_connector(connection.shared);
     let server = config.endpoint.clone().unwrap_or_else(|| format!("https://s3.{}.amazonaws.com", config.region));
     Ok(Api {
@@ -45,6 +50,22 @@ pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection
         url: format!("{server}/{bucket}"),
         signer: Signer::S3 { credentials, region: config.region.clone() },
     })
+}
+
+/// The one that the library chooses.
+fn token_service(builder: &AmazonS3Builder) -> &'static str {
+    let has = |key| builder.get_config_value(&key).is_some();
+    if has(AmazonS3ConfigKey::WebIdentityTokenFile) && has(AmazonS3ConfigKey::RoleArn) {
+        "AWS STS"
+    } else if has(AmazonS3ConfigKey::ContainerCredentialsRelativeUri) {
+        "the credentials endpoint of ECS"
+    } else if has(AmazonS3ConfigKey::ContainerCredentialsFullUri)
+        && has(AmazonS3ConfigKey::ContainerAuthorizationTokenFile)
+    {
+        "the EKS Pod Identity agent"
+    } else {
+        "the instance metadata service of EC2"
+    }
 }
 
 fn with_credentials(mut builder: AmazonS3Builder, config: &StoreConfig) -> object_store::Result<AmazonS3Builder> {
