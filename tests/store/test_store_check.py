@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import threading
+from xml.etree import ElementTree
 
 import pytest
 
@@ -15,6 +16,7 @@ from lib.other_stores import SeaweedFs
 from lib.production import OneNode, deployed
 from lib.rehearsal import read
 from lib.s3_gateway import UNANSWERED, Listings, Profile
+from lib.uploads import HEARTBEAT, heartbeat
 
 pytestmark = pytest.mark.timeout(300)
 DENIED, NOT_IMPLEMENTED = (403, "AccessDenied"), (501, "NotImplemented")
@@ -30,7 +32,10 @@ def test_a_store_that_works_passes_and_stays_empty(store, tmp_path):
     done = store_check.run({}, ENVIRONMENT, "--config", config)
 
     assert (done.returncode, done.stderr) == (0, ""), done.stdout
-    assert re.search(r"one request: [\d.]+ ms of latency, [\d.]+ MB/s up, [\d.]+ MB/s down\na broker can use this store\n$", done.stdout)
+    one, several, verdict = done.stdout.splitlines()[-3:]
+    assert re.fullmatch(r"one request: [\d.]+ ms of latency, [\d.]+ MB/s up, [\d.]+ MB/s down", one)
+    assert re.fullmatch(r"several requests: [\d.]+ MB/s up, enough to back up about [\d.]+ MB/s of records", several)
+    assert verdict == "a broker can use this store"
     assert store.keys() == []
 
 
@@ -38,6 +43,23 @@ def test_minio_passes_with_versioning(bucket):
     versioning = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
     assert bucket.minio.request("PUT", f"/{bucket.name}?versioning", versioning)[0] == 200
     assert store_check.findings(bucket.settings(direct=True), ENVIRONMENT) == {}
+
+
+def test_minio_keeps_no_versions_of_the_key_that_the_manual_exempts(node_on, bucket):
+    [pattern] = re.findall(r'--excluded-prefixes "(.*?)"', (REPOSITORY / "docs/object-storage.md").read_text())
+    excluded = f"<ExcludedPrefixes><Prefix>{pattern}</Prefix></ExcludedPrefixes>"
+    versioning = f"<VersioningConfiguration><Status>Enabled</Status>{excluded}</VersioningConfiguration>"
+    assert bucket.minio.request("PUT", f"/{bucket.name}?versioning", versioning.encode())[0] == 200
+
+    node = node_on(bucket, **CONTINUOUS)
+    archive.send(node, node.create_topic("orders"), [b"one"])
+    wait_for(lambda: HEARTBEAT in bucket.keys() and heartbeat(bucket)["count"] >= 5, 60, "several heartbeats")
+    node.stop()
+
+    listing = ElementTree.fromstring(bucket.minio.request("GET", f"/{bucket.name}?versions")[1])
+    versions = [(entry.findtext("{*}Key"), entry.findtext("{*}VersionId")) for entry in listing.iterfind("{*}Version")]
+    assert [version for version in versions if version[1] == "null" or "heartbeat" in version[0]] == [(f"stream/{HEARTBEAT}", "null")]
+    assert sum("latest" in key for key, _ in versions) > 1
 
 
 def test_the_lifecycle_rules_of_the_manual_give_each_object_one_time():
@@ -119,6 +141,38 @@ def test_a_refused_request_fails_unless_it_has_a_fallback(bucket, is_refused, er
 def test_an_ignored_header_fails(bucket, header, check):
     bucket.drop_headers(lambda _: {header})
     assert findings(bucket) == {check: "failed"}
+
+
+def test_a_cache_that_remembers_a_missing_object_fails(bucket):
+    written, cached = set(), set()
+
+    def cache(request):
+        if request.method == "PUT":
+            written.add(request.path.partition("?")[0])
+        elif request.method == "GET" and "?" not in request.path and request.path not in written:
+            cached.add(request.path)
+        return (404, "NoSuchKey") if request.method == "GET" and request.path in cached else None
+
+    bucket.refuse(cache)
+    assert findings(bucket) == {"overwrite": "failed"}
+
+
+def test_probes_that_have_no_time_left_are_skipped(bucket):
+    bucket.refuse(lambda request: UNANSWERED if request.path.endswith(("/replaced", "/ranges")) else None)
+    report = json.loads(store_check.run(bucket.settings(), ENVIRONMENT, "--output", "json").stdout)
+
+    checks = {check["name"]: check for check in report["checks"]}
+    assert not report["usable"]
+    assert checks["overwrite"]["status"] == "failed"
+    assert checks["multipart"]["status"] == "skipped"
+    assert "not tried" in checks["multipart"]["detail"]
+
+
+def test_requests_together_are_no_faster_than_their_link(bucket):
+    bucket.share_link(8e6)
+    report = json.loads(store_check.run(bucket.settings(), ENVIRONMENT, "--output", "json").stdout)
+    assert 0 < report["parallel_upload_mb_per_second"] < 9
+    assert report["backup_mb_per_second"] == pytest.approx(report["parallel_upload_mb_per_second"] / 2, abs=0.06)
 
 
 def test_a_condition_that_is_checked_before_the_write_fails(bucket):

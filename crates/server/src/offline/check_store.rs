@@ -53,13 +53,18 @@ fn print_result(result: &CheckResult) {
 }
 
 fn print_summary(report: &Report) {
-    let Speed { latency_ms, upload_mb_per_second, download_mb_per_second } = report.speed;
+    let Speed { latency_ms, upload_mb_per_second, download_mb_per_second, .. } = report.speed;
     let figures =
         [(latency_ms, "ms of latency"), (upload_mb_per_second, "MB/s up"), (download_mb_per_second, "MB/s down")];
     let figures: Vec<String> =
         figures.iter().filter_map(|(value, unit)| Some(format!("{} {unit}", (*value)?))).collect();
     if !figures.is_empty() {
         print_line(&format!("one request: {}", figures.join(", ")));
+    }
+
+    if let Some((together, records)) = report.speed.parallel_upload_mb_per_second.zip(report.speed.backup_mb_per_second)
+    {
+        print_line(&format!("several requests: {together} MB/s up, enough to back up about {records} MB/s of records"));
     }
 
     print_line(if report.usable { "a broker can use this store" } else { "a broker would fail on this store" });

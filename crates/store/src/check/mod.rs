@@ -17,6 +17,8 @@ use crate::{Cause, Store, StoreError};
 const PROBE_TIME_MAX: Duration = Duration::from_secs(25);
 const TOTAL_TIME_MAX: Duration = Duration::from_secs(48);
 const CLEANUP_TIME_MAX: Duration = Duration::from_secs(8);
+/// With less time left, a probe is not begun.
+const PROBE_TIME_MIN: Duration = Duration::from_secs(1);
 /// Longer than a broker's: a write that is only slow must end before the next step replaces or deletes its object.
 /// One that is lost is still sent again within [`PROBE_TIME_MAX`].
 const RESEND_WRITES_AFTER: Duration = Duration::from_secs(10);
@@ -53,7 +55,7 @@ pub struct CheckResult {
 pub struct Report {
     /// The store.
     pub url: String,
-    /// No probe has failed.
+    /// No probe has failed, and each that could has been tried.
     pub usable: bool,
     /// In the order in which they ran.
     pub checks: Vec<CheckResult>,
@@ -62,7 +64,7 @@ pub struct Report {
     pub speed: Speed,
 }
 
-/// Of one request at a time.
+/// The first three are of one request at a time.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Speed {
     /// The median of a few small reads.
@@ -71,6 +73,10 @@ pub struct Speed {
     pub upload_mb_per_second: Option<f64>,
     /// Of a read of 8 MiB.
     pub download_mb_per_second: Option<f64>,
+    /// Of several PUTs together.
+    pub parallel_upload_mb_per_second: Option<f64>,
+    /// The rate of stored records that a continuous backup can keep up with at that speed.
+    pub backup_mb_per_second: Option<f64>,
 }
 
 /// Why a probe has not passed.
@@ -86,6 +92,8 @@ struct Run<F> {
     results: Vec<CheckResult>,
     /// Why the remaining probes are skipped.
     obstacle: Option<&'static str>,
+    /// There was no time for a probe that a broker depends on.
+    is_incomplete: bool,
     show: F,
 }
 
@@ -96,7 +104,13 @@ pub async fn run(store: &Store, random: u64, show: impl FnMut(&CheckResult)) -> 
     // Like `check=create-if-absent`, it cannot be the directory of a topic in an archive.
     let directory = store.url().join(&format!("check={random:016x}"));
     let probes = Probes::new(store.at(&directory).resending_writes_after(RESEND_WRITES_AFTER));
-    let mut run = Run { deadline: Instant::now() + TOTAL_TIME_MAX, results: Vec::new(), obstacle: None, show };
+    let mut run = Run {
+        deadline: Instant::now() + TOTAL_TIME_MAX,
+        results: Vec::new(),
+        obstacle: None,
+        is_incomplete: false,
+        show,
+    };
 
     let remedy = "check the URL, the endpoint and the credentials, which must also allow listing the bucket";
     if !run.probe("access", Failed, remedy, Box::pin(probes.access())).await {
@@ -127,12 +141,18 @@ pub async fn run(store: &Store, random: u64, show: impl FnMut(&CheckResult)) -> 
     let remedy = "none is needed with https: brokers upload without the header, and verify what they read";
     run.probe("checksums", Warning, remedy, Box::pin(probes.checksums())).await;
 
+    if probes.speed().upload_mb_per_second.is_none() {
+        run.obstacle.get_or_insert("the large PUT has not succeeded");
+    }
+    let remedy = "let the server, and any proxy in front of it, accept several uploads at once";
+    run.probe("parallel-puts", Warning, remedy, Box::pin(probes.parallel_puts())).await;
+
     run.deadline = Instant::now() + CLEANUP_TIME_MAX;
     run.obstacle = (!probes.has_written()).then_some("nothing was written");
     let remedy = "delete the directory check=... below the URL; no broker uses it";
     run.probe("cleanup", Failed, remedy, Box::pin(probes.clean_up())).await;
 
-    let usable = run.results.iter().all(|result| result.status != Failed);
+    let usable = !run.is_incomplete && run.results.iter().all(|result| result.status != Failed);
     Report { url: store.url().to_string(), usable, checks: run.results, speed: probes.speed() }
 }
 
@@ -149,6 +169,10 @@ impl<F: FnMut(&CheckResult)> Run<F> {
         let mut remedy = Some(remedy);
         let (status, detail) = match self.obstacle {
             Some(obstacle) => (Status::Skipped, obstacle.to_owned()),
+            None if limit < PROBE_TIME_MIN => {
+                self.is_incomplete |= of_error == Status::Failed;
+                (Status::Skipped, "not tried: the earlier probes have used up the time".to_owned())
+            }
             None => match timeout(limit, probe).await {
                 Ok(Ok(detail)) => (Status::Ok, detail),
                 Ok(Err(Defect::Error(

@@ -23,6 +23,11 @@ const SMALL_BYTES: usize = 4096;
 const LATENCY_READS: usize = 5;
 const LISTED: usize = 7;
 const PAGE_SIZE: usize = 2;
+const PARALLEL_PUTS: usize = 8;
+/// Each of them has what one request uploads in this time, so that together they end soon on a slow link too (seconds).
+const PARALLEL_PUT_SECONDS: f64 = 0.5;
+/// A continuous backup uploads a record with the tail, and again with the next checkpoint.
+const UPLOADS_OF_A_RECORD: f64 = 2.0;
 
 type Seen = Result<String, Defect>;
 
@@ -62,8 +67,13 @@ impl Probes {
     }
 
     pub(super) async fn overwrite(&self) -> Seen {
+        // A broker looks for many objects before they exist.
+        require(self.is_missing("replaced").await?, "it returns an object that was never written")?;
+
         for version in 0..2 {
             let key = self.put("replaced", content(version, SMALL_BYTES)).await?;
+            let is_found = !self.is_missing(&key).await?;
+            require(is_found, "an object that was missing before its write is still reported as missing")?;
             require(self.store.get(&key).await? == content(version, SMALL_BYTES), "a read misses the last write")?;
         }
 
@@ -186,6 +196,22 @@ impl Probes {
             }
             _ => Ok("not sent to this kind of store".to_owned()),
         }
+    }
+
+    pub(super) async fn parallel_puts(&self) -> Seen {
+        let of_one = self.speed().upload_mb_per_second.unwrap_or_default() * 1e6 * PARALLEL_PUT_SECONDS;
+        let object = content(0, (of_one as usize).clamp(SMALL_BYTES, PART_BYTES / 2) / 8 * 8);
+        let put = async |number| self.put(&format!("parallel-{number}"), object.clone()).await;
+
+        // All end before any error counts, so that none arrives after the cleanup.
+        let began = Instant::now();
+        join_all((0..PARALLEL_PUTS).map(put)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let together = mb_per_second(PARALLEL_PUTS * object.len(), began);
+
+        let speed = &mut *self.speed.lock();
+        speed.parallel_upload_mb_per_second = Some(together);
+        speed.backup_mb_per_second = Some(rounded(together / UPLOADS_OF_A_RECORD));
+        Ok(format!("{PARALLEL_PUTS} objects were uploaded at once"))
     }
 
     pub(super) async fn clean_up(&self) -> Seen {
