@@ -9,9 +9,11 @@ from confluent_kafka import Consumer, TopicPartition
 
 from lib import old_topic
 from lib.backups import CONTINUOUS, lose_volume, run, wait_for_tail
+from lib.batch import Batch
 from lib.broker import wait_for
 from lib.health import status
 from lib.metrics import samples
+from lib.produce import produce_request, receive_produced
 from lib.production import ProductionCluster, deployed
 
 pytestmark = pytest.mark.timeout(300)
@@ -82,6 +84,23 @@ def test_a_broker_rebuilds_its_manifest(node_on, bucket, fault, count):
     tier(node, 1)
     assert bucket.read(newest) == content
     assert offsets(node) == list(range(4 * SEGMENT))
+
+
+def test_a_manifest_is_rebuilt_although_its_newest_segment_has_no_timestamps(node_on, directory):
+    node = with_segments(node_on(directory, **SETTINGS), 1)
+    with node.connect() as connection:
+        connection.send_raw(produce_request("events", Batch([b"timeless"], timestamp_ms=-1).encode()))
+        assert receive_produced(connection).error_code == 0
+    old_topic.move_to_store(node, "events")
+    node.stop()
+    newest = objects(directory, "/manifest-")[-1]
+    content = directory.read(newest)
+    directory.delete(newest)
+
+    node.start()
+    wait_for(lambda: newest in objects(directory, "/manifest-"), 60, "the manifest is rebuilt")
+    assert directory.read(newest) == content
+    assert offsets(node) == list(range(SEGMENT + 1))
 
 
 @pytest.mark.parametrize("flags", [("--if-empty",), ("--skip-damaged", "--force")], ids=" ".join)

@@ -130,8 +130,10 @@ impl SegmentCopy {
         }
 
         let retention_timestamp = if max_timestamp >= 0 { max_timestamp } else { now.0 };
+        let segment = RemoteSegment { id, end: id.end, size, max_timestamp, last_epoch, retention_timestamp };
+        self.index.describe(&segment);
         Ok(CopiedSegment {
-            segment: RemoteSegment { id, end: id.end, size, max_timestamp, last_epoch, retention_timestamp },
+            segment,
             index: self.index.encode(&id),
             state: SegmentState { epochs: state.epochs, producers: state.producers }.encode(&id),
         })

@@ -1,12 +1,15 @@
 //! `.index` objects: all that a reader needs beside a segment's batches.
+//!
+//! No batch comes before the first entry, and every release takes any negative timestamp there for none. So that field
+//! has room for the segment's retention timestamp T, as -2 - T.
 
 use bytes::{BufMut, Bytes};
 use stream_codec::batch::BatchHeader;
 use stream_log::{AbortedTransaction, EpochStart};
 use stream_types::{Offset, ProducerId};
 
-use super::SegmentId;
 use super::frame::{self, FormatError};
+use super::{RemoteSegment, SegmentId};
 
 const KIND: &[u8; 4] = b"HZTI";
 /// The least distance between two entries. A shorter ranged read would take just as long.
@@ -32,6 +35,8 @@ pub struct SegmentIndex {
     pub aborted: Vec<AbortedTransaction>,
     /// The leader epochs of its batches.
     pub epochs: Vec<EpochStart>,
+    /// The manifest's, if it is not the largest timestamp of the batches. A lost manifest is rebuilt with it.
+    pub retention_timestamp: Option<i64>,
 }
 
 impl SegmentIndex {
@@ -52,7 +57,10 @@ impl SegmentIndex {
             frame::write_list(out, &self.entries, |out, entry| {
                 out.put_i64(entry.offset.0);
                 out.put_u64(entry.position);
-                out.put_i64(entry.max_timestamp_before);
+                match self.retention_timestamp {
+                    Some(time @ 0..) if entry.position == 0 => out.put_i64((-2i64).saturating_sub(time)),
+                    _ => out.put_i64(entry.max_timestamp_before),
+                }
             });
             frame::write_list(out, &self.aborted, |out, aborted| {
                 out.put_i64(aborted.producer_id.0);
@@ -68,7 +76,7 @@ impl SegmentIndex {
     pub fn decode(object: &[u8], id: &SegmentId) -> Result<SegmentIndex, FormatError> {
         let mut decoder = frame::open_of_segment(KIND, object, id)?;
 
-        let entries = frame::read_list(&mut decoder, |decoder| {
+        let mut entries = frame::read_list(&mut decoder, |decoder| {
             let offset = Offset(decoder.i64()?);
             let position = decoder.i64()?.cast_unsigned();
             Ok(IndexEntry { offset, position, max_timestamp_before: decoder.i64()? })
@@ -85,7 +93,16 @@ impl SegmentIndex {
         if !entries.is_sorted_by(|a, b| a.offset < b.offset && a.position < b.position) {
             return Err(FormatError::Malformed("its entries are out of order".to_owned()));
         }
-        Ok(SegmentIndex { entries, aborted, epochs })
+
+        let first = entries.first_mut().filter(|first| first.max_timestamp_before < -1);
+        let retention_timestamp = first.map(|first| -2 - std::mem::replace(&mut first.max_timestamp_before, -1));
+        Ok(SegmentIndex { entries, aborted, epochs, retention_timestamp })
+    }
+
+    /// Takes what the batches do not say of the `segment`.
+    pub(super) fn describe(&mut self, segment: &RemoteSegment) {
+        let is_other = segment.retention_timestamp != segment.max_timestamp;
+        self.retention_timestamp = is_other.then_some(segment.retention_timestamp);
     }
 
     /// Adds the segment's next batch.

@@ -183,14 +183,7 @@ impl Manifest {
                 leader_epoch: naming_epoch(generation, leader_epoch),
                 sequence: lost.manifest.sequence + 1,
             };
-            let mut index = SegmentIndex::default();
-            index.add(header, 0, -1);
-
-            objects.push((key.log(&id), placeholder.bytes().clone()));
-            objects.push((key.index(&id), index.encode(&id)));
-            objects
-                .push((key.state(&id), SegmentState { epochs: state.epochs, producers: state.producers }.encode(&id)));
-            self.push(RemoteSegment {
+            let segment = RemoteSegment {
                 id,
                 end: id.end,
                 size: header.size() as u64,
@@ -198,7 +191,16 @@ impl Manifest {
                 last_epoch: header.partition_leader_epoch,
                 // It expires when the lost records would have.
                 retention_timestamp: if lost.max_timestamp >= 0 { lost.max_timestamp } else { now.0 },
-            });
+            };
+            let mut index = SegmentIndex::default();
+            index.add(header, 0, -1);
+            index.describe(&segment);
+
+            objects.push((key.log(&id), placeholder.bytes().clone()));
+            objects.push((key.index(&id), index.encode(&id)));
+            objects
+                .push((key.state(&id), SegmentState { epochs: state.epochs, producers: state.producers }.encode(&id)));
+            self.push(segment);
         }
 
         objects.extend(self.seal(key, leader_epoch, PAGE_SEGMENTS));

@@ -97,13 +97,15 @@ impl IndexRebuild {
     }
 
     /// The index.
-    pub fn finish(self) -> Result<SegmentIndex, String> {
+    pub fn finish(mut self) -> Result<SegmentIndex, String> {
         if (self.position, self.max_timestamp) != (self.segment.size, self.segment.max_timestamp) {
             return Err("its batches are not those that the manifest describes".to_owned());
         }
         if let Some((producer_id, offset)) = self.open.first_key_value() {
             return Err(format!("no marker ends the transaction of producer {} at offset {offset}", producer_id.0));
         }
+
+        self.index.describe(&self.segment);
         Ok(SegmentIndex { aborted: self.aborted.into_values().collect(), ..self.index })
     }
 

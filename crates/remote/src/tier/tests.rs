@@ -123,6 +123,7 @@ fn names_and_formats_are_stable() {
     let epochs = vec![EpochStart { epoch: EPOCH, start_offset: Offset(5) }];
     let state = SegmentState { epochs: epochs.clone(), producers: Bytes::from_static(b"snapshot") };
     let index = SegmentIndex {
+        retention_timestamp: None,
         entries: vec![IndexEntry { offset: Offset(5), position: 0, max_timestamp_before: -1 }],
         aborted: vec![AbortedTransaction {
             producer_id: ProducerId(7),

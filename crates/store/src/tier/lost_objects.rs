@@ -156,7 +156,7 @@ impl Manifests {
             size,
             max_timestamp,
             last_epoch: epoch.epoch,
-            retention_timestamp: max_timestamp,
+            retention_timestamp: index.retention_timestamp.unwrap_or(max_timestamp),
         })
     }
 
