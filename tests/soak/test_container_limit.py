@@ -6,6 +6,7 @@ CONTAINER_MIB sets the limit, and the loads grow with it.
 import json
 import os
 import ssl
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -108,6 +109,27 @@ def test_a_start_on_the_producers_of_a_larger_broker(limited):
     del limited.settings["hanzo.producer.state.max.bytes"]
     restart_both_ways(limited)
     assert gauge(limited, "hanzo_producer_state_entries") > 0
+
+
+def test_topics_beyond_the_replica_limit_are_refused_and_the_others_survive_a_crash(limited):
+    replicas_max = LIMIT_MIB * 1024 // 48
+    topics = [f"wide-{number}" for number in range(replicas_max // 10_000)]
+    for topic in topics:
+        create_topic(limited, topic, 10_000)
+
+    create = [release_binary(), "topics", "create", "too-wide", "--partitions", "10000", "-b", limited.bootstrap]
+    refused = subprocess.run(create, capture_output=True, text=True, timeout=60, check=False)
+    assert refused.returncode == 1
+    assert "hanzo.replicas.max" in refused.stderr
+    assert f"its limit is {replicas_max}" in refused.stderr
+
+    with Connection(limited.bootstrap, timeout=300) as connection:
+        for topic in topics:
+            wait_for(lambda topic=topic: set(flood_producers(connection, topic, 10_000, range(1))) == {0}, 600, "a record in each")
+    check_peak(limited, f"{len(topics)} topics of 10,000 partitions")
+
+    restart_both_ways(limited)
+    command(limited, "topics", "delete", topics[0], "--yes")
 
 
 def test_thousands_of_tls_connections_that_send_at_once(limited, certificates):
