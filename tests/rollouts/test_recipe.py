@@ -18,9 +18,9 @@ kubectl() {
   runc --root=/run/runc --rootless=true exec "$1" "${@:3}"
 }
 """
-PRODUCE_AS_SERVICE = """
-    kubectl exec -i orders-0 -- sh -c 'cat >/tmp/billing' <~/orders/billing.properties
-    echo invoice | kubectl exec -i orders-0 -- hanzo-stream produce orders --command-config /tmp/billing
+CONSUME_AS_SERVICE = """
+    kubectl exec -i orders-0 -- hanzo-stream consume orders --group billing --from-beginning -n 1 --command-config /dev/stdin \\
+      <~/orders/billing.properties | grep -x hello
 """
 WAIT_FOR_RENEWAL = """
     for pod in 0 1 2; do
@@ -32,7 +32,7 @@ WAIT_FOR_RENEWAL = """
 """
 CHECK_GROWTH = """
     [ "$(admin cluster quorum | tee /dev/stderr | grep -c ' \\(leader\\|follower\\) ')" = 5 ]
-    admin consume orders --from-beginning --exit-at-end | grep -x invoice
+    admin consume orders --from-beginning --exit-at-end | grep -x hello
 """
 # The page grows to five brokers: a node for each, with its zone.
 NODES = {"a": "a", "b": "b", "c": "c", "d": "a", "e": "b"}
@@ -82,7 +82,7 @@ def test_the_page_runs_as_written(cluster):
     after = {
         "topics create": "while [[ $(firing) == *critical* || $(firing) == *KafkaFencedBrokers* ]]; do sleep 1; done",
         "--replicas 2": "wait_for_alert KafkaFencedBrokers; echo hello | admin produce orders --timeout 60s",
-        "production user": PRODUCE_AS_SERVICE,
+        "production user": CONSUME_AS_SERVICE,
         "production renew": WAIT_FOR_RENEWAL,
         "helm upgrade": f"{CHECK_GROWTH} kubectl scale statefulset orders --replicas 0; wait_for_alert KafkaNoBroker",
     }
