@@ -18,6 +18,7 @@ use crate::storage::data_dir::{self, METADATA_DIR};
 /// Why a start would be refused, in one line.
 pub fn check_data(host: &dyn Host, config: &ServerConfig) -> Result<(), String> {
     data_dir::look_for_metadata(host, config).map_err(|error| error.to_string())?;
+    data_dir::verify_ids(host, config).map_err(|error| error.to_string())?;
     super::founding::check_name(host, config)?;
     let dir = config.log_dirs.iter().map(|dir| dir.join(METADATA_DIR)).find(|dir| dir.is_dir());
     let Some(dir) = dir.filter(|_| unsecured::depends_on_metadata(config)) else { return Ok(()) };

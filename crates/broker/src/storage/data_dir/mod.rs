@@ -26,6 +26,7 @@ use stream_host::Host;
 use stream_log::disk::{Disk, DiskLock};
 use stream_partition::KnownDir;
 use stream_partition::dirs::known;
+use stream_quorum::{LogPresence, log_presence};
 use stream_types::{NodeId, Uuid};
 
 use crate::clock;
@@ -234,6 +235,21 @@ pub(crate) fn look_for_metadata(host: &dyn Host, config: &ServerConfig) -> Resul
     if is_copied { Ok(()) } else { locate_metadata(host, config) }
 }
 
+/// Whether the directories of a node that has joined a cluster have the configured ids; needs no lock.
+///
+/// # Errors
+/// When they belong to another node or cluster.
+pub(crate) fn verify_ids(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
+    let disk = &*host.disk();
+    let Ok(Some(holder)) = metadata_log::find(disk, &config.log_dirs) else { return Ok(()) };
+    if log_presence(disk, &config.log_dirs[holder].join(METADATA_DIR)) == LogPresence::Absent {
+        return Ok(());
+    }
+
+    let metas: Vec<_> = config.log_dirs.iter().filter_map(|dir| Some((dir, read_meta(disk, dir).ok()??))).collect();
+    check(config.node_id, config.cluster_id.clone(), metas.iter().map(|(dir, meta)| (*dir, meta))).map(drop)
+}
+
 /// As `look_for_metadata`, also during a restore.
 ///
 /// # Errors
@@ -338,7 +354,8 @@ fn open_on(disk: &dyn Disk, wanted: &Wanted, new_id: &mut dyn FnMut() -> Uuid) -
     if holder.is_ok() {
         unjoined::accept_cluster_id(disk, wanted, &known, &mut candidates)?;
     }
-    let cluster = check(wanted, &candidates)?;
+    let metas = candidates.iter().filter_map(|candidate| Some((&candidate.path, candidate.meta.as_ref()?)));
+    let cluster = check(wanted.node_id, wanted.cluster_id.clone(), metas)?;
     let metadata_index = holder?.unwrap_or(0);
     if let Some(dir) = copy.map(|index| &wanted.dirs[index]) {
         // A crash may have come after it got a new id.
@@ -490,12 +507,14 @@ fn is_partition(name: &str) -> bool {
 }
 
 /// Whether all directories are of this node and of one cluster, which is returned if there is one.
-fn check(wanted: &Wanted, candidates: &[Candidate]) -> Result<Option<String>, DataDirError> {
-    let mut cluster_id = wanted.cluster_id.clone();
+fn check<'a>(
+    node_id: NodeId,
+    mut cluster_id: Option<String>,
+    metas: impl Iterator<Item = (&'a PathBuf, &'a MetaProperties)>,
+) -> Result<Option<String>, DataDirError> {
     let mut directory_ids: Vec<Uuid> = Vec::new();
     let mut formatted = false;
-    for Candidate { path, meta, .. } in candidates {
-        let Some(meta) = meta else { continue };
+    for (path, meta) in metas {
         formatted = true;
         match &cluster_id {
             Some(wanted) if *wanted != meta.cluster_id => {
@@ -504,9 +523,8 @@ fn check(wanted: &Wanted, candidates: &[Candidate]) -> Result<Option<String>, Da
             }
             _ => cluster_id = Some(meta.cluster_id.clone()),
         }
-        if meta.node_id != wanted.node_id {
-            let (found, wanted) = (meta.node_id, wanted.node_id);
-            return Err(DataDirError::OtherNode { dir: path.clone(), found, wanted });
+        if meta.node_id != node_id {
+            return Err(DataDirError::OtherNode { dir: path.clone(), found: meta.node_id, wanted: node_id });
         }
         if let Some(id) = meta.directory_id {
             if directory_ids.contains(&id) {
