@@ -1,6 +1,7 @@
 """`cluster check` on an open cluster, a secured one and a single broker."""
 
 import json
+import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -8,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from lib.broker import release_binary, wait_for
-from lib.certificates import Certificates
+from lib.certificates import Authority, Certificates
 from lib.cluster import Cluster
 from lib.health import http_get
 from lib.object_store import Directory
@@ -92,6 +93,18 @@ def test_a_single_broker_must_fsync_and_keep_its_backup_on_another_disk(own_clus
     assert {"replicas", "backup"} <= having("warning", items)
     assert "hanzo.flush.policy=never" in str(items["replicas"])
     assert "the backup is on the file system of" in str(items["backup"])
+
+
+def test_a_ca_that_expires_before_its_certificates_is_named(own_cluster, tmp_path):
+    authority = Authority(tmp_path / "ca", "ending", days=10)
+    settings = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(authority.issue("node", days=(-1, 90)).pem_file)}
+    settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(authority.pem_file)}
+    cluster = own_cluster(count=1, settings=settings, listeners={"SSL": "SSL"})
+    cluster.start()
+
+    [finding] = check(cluster)["certificates"]["findings"]
+    assert finding["state"] == "warning"
+    assert re.match(r"the certificate of CA .*CN=ending.* expires at", finding["message"])
 
 
 @pytest.fixture

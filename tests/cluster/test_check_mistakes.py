@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import subprocess
 
 import pytest
 
@@ -96,6 +97,28 @@ def test_settings_that_differ_are_named_with_their_brokers(cluster):
     cluster.allow(user, "--cluster", "--operation", "Describe")
     denied = api(cluster, 2, user).get("/cluster/checklist")["findings"]
     assert {row["message"] for row in denied} == {"this needs DescribeConfigs on the cluster"}
+
+
+def test_a_wrong_address_of_a_voter_fails_before_that_voter_must_lead(cluster):
+    last = cluster.brokers[4]
+    follower = min({1, 2, 3} - {cluster.controller()})
+    voters = last.settings["controller.quorum.voters"].split(",")
+    voters[follower - 1] = f"{follower}@{last.host}:{last.controller_port}"
+    relaunch(cluster, {"controller.quorum.voters": ",".join(voters)})
+    wait_for(lambda: f"voter {follower} in controller.quorum.voters is" in failures(cluster).get("settings", ""), 90, last.log_tail)
+
+
+def test_server_check_refuses_the_data_of_another_node_or_cluster(own_broker):
+    broker = own_broker({"hanzo.cluster.id": "orders"})
+    broker.start()
+    for setting, status, text in (
+        ("num.partitions=2", 0, ""),
+        ("node.id=7", 2, "not to node 7"),
+        ("hanzo.cluster.id=other", 2, "not to other"),
+    ):
+        done = subprocess.run([*broker.command(), "--check", "--set", setting], capture_output=True, text=True, timeout=60, check=False)
+        assert done.returncode == status, done.stderr
+        assert text in done.stderr
 
 
 def test_files_with_which_a_broker_would_not_restart_fail_until_they_are_corrected(cluster, tmp_path):

@@ -81,13 +81,13 @@ class Identity:
 class Authority:
     """A certificate authority of its own."""
 
-    def __init__(self, directory: Path, name: str = "authority"):
+    def __init__(self, directory: Path, name: str = "authority", days: int = 365):
         directory.mkdir(parents=True, exist_ok=True)
         self.directory, self.name = directory, name
         self.key = ec.generate_private_key(ec.SECP256R1())
         subject = _distinguished_name(f"CN={name},O=hanzo-stream tests")
         self.certificate = (
-            _builder(subject, subject, self.key, days=(-1, 30))
+            _builder(subject, subject, self.key, days=(-1, days))
             .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
             .add_extension(_key_usage(signs_certificates=True), critical=True)
             .sign(self.key, hashes.SHA256())

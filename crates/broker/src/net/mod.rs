@@ -35,4 +35,4 @@ pub(crate) use service::Service;
 pub(crate) use session::{Closer, ListenerInfo, Session};
 pub(crate) use throttle::ChannelThrottle;
 pub use tls::client_warnings;
-pub(crate) use tls::{CertificateWatch, ListenerTls, RefusedReloads, check as check_tls};
+pub(crate) use tls::{CertificateWatch, ListenerTls, RefusedReloads, check as check_tls, own_authorities};

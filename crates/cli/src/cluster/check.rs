@@ -1,11 +1,12 @@
 //! `cluster check`: the production checklist, on a running cluster. It changes nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
-use stream_admin::checklist::{Checklists, Item, SECTION, Verdict};
+use stream_admin::checklist::{Checklists, Item, SECTION, State, Verdict};
 use stream_admin::problems::Symptoms;
 use stream_client::{Broker, Client, ClientError, Connection, DescribedCluster, NodeIdentity};
 use stream_types::NodeId;
@@ -28,7 +29,7 @@ Examples:
 
 const WAIT_PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_WAIT_MAX: Duration = Duration::from_secs(10);
-const NO_VERDICTS: &str = "this needs hanzo-stream 0.8.0 or later, and Describe and DescribeConfigs on the cluster";
+const NO_VERDICTS: &str = "this needs Describe and DescribeConfigs on the cluster, and hanzo-stream 0.8.0 or later";
 
 /// Arguments of `cluster check`.
 #[derive(Debug, Args)]
@@ -143,7 +144,7 @@ fn reachable(logins: &[Login]) -> Vec<Verdict> {
             ClientError::Authentication { .. } => "give that broker the same users and passwords as the others",
             ClientError::Tls { .. } => "give that broker a certificate of the cluster's CA for that address",
             ClientError::WrongNode { .. } => "correct that broker's advertised.listeners, or the name's address",
-            _ => "start that broker, or check its firewall and its advertised.listeners",
+            _ => "read that broker's log; if it is ready, check its firewall and its advertised.listeners",
         };
         Some(Verdict::warning(format!("broker {}: {}", broker.id, short_reason(error.as_ref()?)), remedy))
     };
@@ -174,12 +175,19 @@ impl Results {
 
     fn as_text(&self) -> String {
         let mut text = String::new();
+        let mut unknown = BTreeSet::new();
         for (item, verdicts) in &self.0 {
             if verdicts.is_empty() {
                 text += &format!("skipped  {}\n", item.name());
             }
             for Verdict { state, message, remedy } in verdicts {
-                text += &format!("{:9}{:15}{}\n", state.name(), item.name(), escaped(message));
+                // A broker without a report is unknown in every item, which would bury the other lines.
+                let is_repeated = *state == State::Unknown && !unknown.insert(message);
+                let message = match message.split_once(": ") {
+                    Some((brokers, _)) if is_repeated => format!("{brokers}: as above"),
+                    _ => escaped(message).to_string(),
+                };
+                text += &format!("{:9}{:15}{message}\n", state.name(), item.name());
                 if let Some(remedy) = remedy {
                     text += &format!("{:24}remedy: {}\n", "", escaped(remedy));
                 }

@@ -7,12 +7,12 @@ use stream_types::ProblemKind;
 use crate::broker::Broker;
 
 pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
-    // Listeners usually share their files, so one reason stands for all. They sort behind outgoing connections.
+    // Listeners and outgoing connections usually share their files, so one reason stands for all.
     let refused = broker.refused_reloads.all();
-    let Some((user, reason)) = refused.last_key_value() else { return Vec::new() };
+    let of_listener = refused.iter().find(|(user, _)| user.starts_with("listener "));
+    let Some((user, reason)) = of_listener.or(refused.first_key_value()) else { return Vec::new() };
 
     let node = broker.node_id();
-    let others = if refused.len() > 1 { format!(" and {} more", refused.len() - 1) } else { String::new() };
-    let message = format!("broker {node} keeps its old certificate for {user}{others}, until it restarts: {reason}");
+    let message = format!("broker {node} keeps its old certificate until it restarts ({user}): {reason}");
     vec![Finding::new(ProblemKind::CertificateNotReloaded, node.to_string(), message)]
 }

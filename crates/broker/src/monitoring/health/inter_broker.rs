@@ -91,9 +91,11 @@ fn finding(broker: &Broker, image: &MetadataImage, other: NodeId, reason: &str) 
     let at =
         address(broker, image, other).map_or_else(|| listener.clone(), |address| format!("{listener}://{address}"));
     let advice = match reason {
-        LACKS_ACL => {
-            "grant it with: hanzo-stream acls add --principal User:NAME --cluster --operation ClusterAction".to_owned()
-        }
+        LACKS_ACL => format!(
+            "the audit log of broker {other} has its name; if that is ANONYMOUS or should be a super user, check \
+             ssl.client.auth and super.users there; otherwise grant it with: hanzo-stream acls add --principal \
+             User:NAME --cluster --operation ClusterAction"
+        ),
         IS_SILENT => format!(
             "check the network between them, and advertised.listeners of broker {other}; acks=all waits until the follower \
              leaves the ISR (replica.lag.time.max.ms)"

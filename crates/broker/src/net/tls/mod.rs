@@ -126,6 +126,21 @@ pub(crate) fn check(settings: &TlsSettings) -> Result<CertificateFacts, ConfigEr
     build::build(settings).map(|built| built.facts)
 }
 
+/// The CAs above a listener's certificate, as far as its key store and trust store have them. Reads their files.
+pub(crate) fn own_authorities(settings: &TlsSettings) -> Vec<CertificateFacts> {
+    let facts = |certificates: Vec<CertificateDer<'_>>| -> Vec<CertificateFacts> {
+        certificates.iter().filter_map(|certificate| stream_security::certificate_facts(certificate)).collect()
+    };
+    let mut chain = facts(build::read_key(settings).map(|key| key.chain).unwrap_or_default());
+    let trusted = facts(settings.trust_store.iter().flat_map(build::read_trusted).flatten().collect());
+
+    // A trust store may hold unrelated CAs, and an old certificate of this one beside its successor.
+    let Some(last) = chain.last() else { return Vec::new() };
+    let roots = trusted.into_iter().filter(|root| root.subject == last.issuer);
+    let root = roots.max_by_key(|root| root.not_after_seconds);
+    chain.split_off(1).into_iter().chain(root).collect()
+}
+
 /// The principal of the client's certificate; anonymous without a certificate or a mapping.
 fn principal(connection: &rustls::ServerConnection, mapping: Option<&PrincipalMapping>) -> Result<Principal, String> {
     let certificate = connection.peer_certificates().and_then(<[_]>::first);

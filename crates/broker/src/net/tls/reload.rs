@@ -92,18 +92,24 @@ impl NameRules {
             return Ok(());
         }
 
+        // Allowing the change would then load a certificate that no client accepts.
+        let is_foreign = is_own(old) && !is_own(new);
+        let advice = |key| match is_foreign {
+            true => "it is not for this node's name, and may be another node's".to_owned(),
+            false => format!("set {key}=true if that is intended"),
+        };
+
         if !self.may_change_name && new.subject != old.subject {
             let (old, new) = (&old.subject, &new.subject);
-            return Err(format!(
-                "the name is {new:?} and was {old:?}; set ssl.allow.dn.changes=true if that is intended"
-            ));
+            return Err(format!("the name is {new:?} and was {old:?}; {}", advice("ssl.allow.dn.changes")));
         }
 
         let lost: Vec<&str> = old.alternative_names.difference(&new.alternative_names).map(String::as_str).collect();
         if !self.may_lose_names && !lost.is_empty() {
             let lost = lost.join(", ");
             return Err(format!(
-                "these subject alternative names are missing: {lost}; set ssl.allow.san.changes=true if that is intended"
+                "these subject alternative names are missing: {lost}; {}",
+                advice("ssl.allow.san.changes")
             ));
         }
         Ok(())

@@ -79,7 +79,7 @@ fn metrics(broker: &Broker) -> Verdict {
     let period = if scraped_at.is_some() { "in the last five minutes" } else { "since the start" };
     Verdict::warning(
         format!("nothing has read /metrics {period}, so no alert can fire"),
-        "let Prometheus scrape every broker, and load the rules (docs/metrics.md#alerts)",
+        "let Prometheus scrape every broker, with a login that it accepts, and load the rules (docs/metrics.md#alerts)",
     )
 }
 

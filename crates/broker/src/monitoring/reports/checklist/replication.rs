@@ -126,7 +126,8 @@ impl Reporter<'_> {
             return Verdict::warning("not every broker names its rack", REMEDY);
         }
         if racks.len() < ADVISED {
-            return Verdict::warning("the brokers are in fewer than three racks", REMEDY);
+            let names = racks.into_iter().flatten().collect::<Vec<_>>().join(", ");
+            return Verdict::warning(format!("the brokers are in fewer than three racks: {names}"), REMEDY);
         }
 
         let shares_racks = |partition: &PartitionImage| {

@@ -12,7 +12,7 @@ use super::or_ok;
 use crate::broker::Broker;
 use crate::load_config;
 
-const REMEDY: &str = "correct that before the broker restarts; 'server --check' as its user repeats this check";
+const REMEDY: &str = "correct the broker's files, and do not restart it before that";
 
 pub(super) fn check(broker: &Broker) -> Vec<Verdict> {
     let running = &broker.config;
@@ -30,9 +30,10 @@ pub(super) fn check(broker: &Broker) -> Vec<Verdict> {
         Err(error) => return vec![Verdict::warning(format!("a start would fail: {error}"), REMEDY)],
     };
 
-    let other_names = warnings.iter().filter(|warning| matches!(warning, Warning::OtherName { .. }));
-    let reasons = other_names.map(ToString::to_string).take(1).chain(identity_changes(running, &config));
-    let found = reasons.map(|reason| Verdict::warning(format!("after a restart, {reason}"), REMEDY));
+    // Its listeners usually share one certificate.
+    let other_name = warnings.iter().find(|warning| matches!(warning, Warning::OtherName { .. }));
+    let reasons = other_name.map(ToString::to_string).into_iter().chain(identity_changes(running, &config));
+    let found = reasons.map(|reason| Verdict::warning(format!("with the files as they are, {reason}"), REMEDY));
     or_ok(found.collect(), "the files that a start reads are valid")
 }
 

@@ -10,6 +10,7 @@ use stream_types::NodeId;
 
 use super::or_ok;
 use crate::broker::Broker;
+use crate::net::own_authorities;
 
 pub(super) fn logins(config: &ServerConfig, image: &MetadataImage) -> Vec<Verdict> {
     const REMEDY: &str =
@@ -81,20 +82,27 @@ pub(super) fn acls(config: &ServerConfig) -> Verdict {
 }
 
 pub(super) fn certificates(broker: &Broker) -> Verdict {
-    let Some(first) = broker.certificates.iter().min_by_key(|tls| tls.not_after_seconds()) else {
+    const RELOAD: &str = "replace its file; the broker reloads it (docs/security.md#tls)";
+    const REISSUE: &str = "reissue it, and give it to the brokers and the clients (docs/security.md#reissue-a-ca)";
+
+    let own = broker
+        .certificates
+        .iter()
+        .map(|tls| (tls.not_after_seconds(), format!("the certificate of listener {}", tls.listener()), RELOAD));
+    let authorities = broker.config.tls.iter().flat_map(own_authorities);
+    let authorities =
+        authorities.map(|it| (it.not_after_seconds, format!("the certificate of CA {}", it.subject), REISSUE));
+    let Some((seconds, name, remedy)) = own.chain(authorities).min_by_key(|(seconds, ..)| *seconds) else {
         return Verdict::ok("there is no certificate");
     };
 
-    let ends = first.not_after_seconds().saturating_mul(1000);
+    let ends = seconds.saturating_mul(1000);
     let verb = match ends.saturating_sub(broker.clock.wall().0) {
         CERTIFICATE_MILLIS.. => return Verdict::ok("no certificate expires within 30 days"),
         1.. => "expires",
         _ => "expired",
     };
-    Verdict::warning(
-        format!("the certificate of listener {} {verb} at {}", first.listener(), minute(ends)),
-        "replace its file; the broker reloads it (docs/security.md#tls)",
-    )
+    Verdict::warning(format!("{name} {verb} at {}", minute(ends)), remedy)
 }
 
 /// A sole voter's controller listener on loopback is left out, because nothing connects to it.

@@ -44,6 +44,14 @@ pub(super) fn values(broker: &Broker, image: &MetadataImage) -> Vec<Verdict> {
     for (key, url) in [("hanzo.store.url", store_url), ("hanzo.archive.url", config.archive_url.as_ref())] {
         values.push(Verdict::setting(key, &url.map(ToString::to_string).unwrap_or_default()));
     }
+
+    // Lists may differ in their members, and a node may name itself otherwise. A wrong address shows only when that
+    // voter must lead.
+    for voter in config.quorum_voters.iter().filter(|voter| voter.node_id != config.node_id) {
+        let key = format!("voter {} in controller.quorum.voters", voter.node_id);
+        values.push(Verdict::setting(&key, &voter.endpoint.to_string()));
+    }
+
     values.push(Verdict::setting("the number of declared users", &config.declared.users.len().to_string()));
     values
 }
