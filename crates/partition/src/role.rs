@@ -249,9 +249,7 @@ impl<Token> ReplicaState<Token> {
         effects.replies.extend(refuse(under_min_isr, &Refusal::NotEnoughReplicasAfterAppend).replies);
         effects.replies.extend(acknowledgements(committed));
         match &mut self.role {
-            Role::Leading(leader) => {
-                reader.set_high_watermark(leader.high_watermark());
-            }
+            Role::Leading(leader) => _ = reader.set_high_watermark(leader.high_watermark()),
             Role::Following(follower) => {
                 let is_adding = self.assignment.adding.contains(&node);
                 follower.set_adding(is_adding);
