@@ -31,7 +31,7 @@ WAIT_FOR_RENEWAL = """
     done
 """
 CHECK_GROWTH = """
-    [ "$(admin cluster quorum | tee /dev/stderr | grep -c ' \\(leader\\|voter\\) ')" = 5 ]
+    [ "$(admin cluster quorum | grep -c ' \\(leader\\|voter\\) ')" = 5 ]
     admin consume orders --from-beginning --exit-at-end | grep -x hello
 """
 # The page grows to five brokers: a node for each, with its zone.
