@@ -56,13 +56,18 @@ def commit_all(connection: Connection, topic: str) -> None:
 
 
 def test_pages_and_scrapes_of_many_offsets_keep_to_the_memory_budget(own_node):
-    node = own_node({"hanzo.memory.bytes": str(32 * MIB), "offsets.topic.num.partitions": "3"})
+    node = own_node({"hanzo.memory.bytes": str(2048 * MIB), "offsets.topic.num.partitions": "3"})
     console, topic = console_of(node), node.create_topic("events", PARTITIONS)
     for index in range(PARTITIONS):
         append(node, topic, index, [b"x"] * GROUPS)
     node.wait_for_coordinator("any")
     with node.connect() as connection:
         commit_all(connection, topic)
+    # This budget would reject so many new groups, but a broker loads all that exist.
+    node.brokers[1].settings["hanzo.memory.bytes"] = str(32 * MIB)
+    node.brokers[1].restart()
+    for number in range(20):
+        node.wait_for_coordinator(f"group-{number:05}")
     vitals = Vitals(node.brokers[1])
     assert console.api().get("/groups/group-00007")["lag"] == (GROUPS - 7) * PARTITIONS
     with ThreadPoolExecutor(4) as tabs:
