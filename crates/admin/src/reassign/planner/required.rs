@@ -65,7 +65,7 @@ fn replace_leaving_if_possible(layout: &mut Layout<'_>, at: usize) {
     }
 }
 
-/// The leader stays, and whoever has every record: first go the replicas that are away, and those that are behind.
+/// Keeps the leader and the in-sync replicas: those that are offline or out of sync are removed first.
 fn least_useful_replica(layout: &Layout<'_>, partition: &Partition<'_>) -> usize {
     let uselessness = |broker: &usize| {
         let id = layout.brokers[*broker].facts.id;

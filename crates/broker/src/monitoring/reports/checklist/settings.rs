@@ -6,7 +6,7 @@ use stream_metadata::config_def::{ConfigType, broker_key};
 
 use crate::broker::Broker;
 
-/// With different values, what happens to a record or a request depends on the broker that gets it. Whoever has
+/// With different values, what happens to a record or a request depends on the broker that gets it. A user with
 /// DescribeConfigs sees the values, so none may be sensitive, as `super.users` is.
 const KEYS: &[&str] = &[
     "allow.everyone.if.no.acl.found",
