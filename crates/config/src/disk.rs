@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::disk_priority::DiskPriority;
 use super::error::ConfigError;
+use super::load::millis;
 use super::reader::Reader;
 
 /// The settings that apply to each log directory.
@@ -30,7 +31,7 @@ impl DiskSettings {
         Ok(DiskSettings {
             set_aside_bytes_max: unsigned("hanzo.set.aside.max.bytes")?,
             scrub_bytes_per_second: NonZeroU64::new(unsigned("hanzo.scrub.bytes.per.second")?),
-            timeout: Duration::from_millis(unsigned("hanzo.disk.timeout.ms")?),
+            timeout: millis(reader, "hanzo.disk.timeout.ms")?,
             journal_bytes_max: unsigned("hanzo.journal.bytes")?,
             reserve_bytes: unsigned("hanzo.disk.reserve.bytes")?,
             priority: DiskPriority::read(reader)?,

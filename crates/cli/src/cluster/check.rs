@@ -140,13 +140,14 @@ async fn log_in_to_all(client: &Client, cluster: &DescribedCluster) -> Vec<Login
 
 fn reachable(logins: &[Login]) -> Vec<Verdict> {
     let failure = |Login { broker, error }: &Login| {
-        let remedy = match error.as_ref()? {
+        let error = error.as_ref()?;
+        let remedy = match error {
             ClientError::Authentication { .. } => "give that broker the same users and passwords as the others",
             ClientError::Tls { .. } => "give that broker a certificate of the cluster's CA for that address",
             ClientError::WrongNode { .. } => "correct that broker's advertised.listeners, or the name's address",
             _ => "read that broker's log; if it is ready, check its firewall and its advertised.listeners",
         };
-        Some(Verdict::warning(format!("broker {}: {}", broker.id, short_reason(error.as_ref()?)), remedy))
+        Some(Verdict::warning(format!("broker {}: {}", broker.id, short_reason(error)), remedy))
     };
     let failures: Vec<Verdict> = logins.iter().filter_map(failure).collect();
     if !failures.is_empty() {

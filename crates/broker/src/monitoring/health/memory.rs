@@ -74,13 +74,17 @@ fn producers(broker: &Broker) -> Option<Finding> {
         return Some(Finding::new(ProblemKind::ProducersRejected, node.to_string(), message));
     }
 
+    if !has_evicted {
+        return None;
+    }
+
     let all = topics.iter().filter(|(_, it)| it.0 > 0).map(|(topic, it)| (*topic, it.0)).collect();
     let message = format!(
         "broker {node} forgets idle producers before they expire, to stay within hanzo.producer.state.max.bytes ({usage} used); \
          the most are in {}",
         fullest(all)
     );
-    has_evicted.then(|| Finding::new(ProblemKind::ProducersEvicted, node.to_string(), message))
+    Some(Finding::new(ProblemKind::ProducersEvicted, node.to_string(), message))
 }
 
 /// Names the topics with the most entries.

@@ -15,8 +15,8 @@ const NEAR_LIMIT_PERCENT: usize = 90;
 const NOTED_SHARE_MIN: usize = 8;
 
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
-    let (node, limit) = (broker.node_id(), broker.config.cluster.replicas_max as usize);
-    let replicas = replica_counts(image).get(&node).copied().unwrap_or(0);
+    let node = broker.node_id();
+    let (replicas, limit) = replicas_and_limit(broker, image);
 
     if replicas * 100 >= limit * NEAR_LIMIT_PERCENT {
         return vec![Finding::new(ProblemKind::ReplicaLimit, node.to_string(), limit_message(node, replicas, limit))];
@@ -35,11 +35,15 @@ pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
 
 /// For the log of a start, which may be all that is left of a broker that runs out of memory.
 pub(crate) fn warn_above_limit(broker: &Broker) {
-    let (node, limit) = (broker.node_id(), broker.config.cluster.replicas_max as usize);
-    let replicas = replica_counts(&broker.image()).get(&node).copied().unwrap_or(0);
+    let (replicas, limit) = replicas_and_limit(broker, &broker.image());
     if replicas > limit {
-        tracing::warn!("{}", limit_message(node, replicas, limit));
+        tracing::warn!("{}", limit_message(broker.node_id(), replicas, limit));
     }
+}
+
+fn replicas_and_limit(broker: &Broker, image: &MetadataImage) -> (usize, usize) {
+    let replicas = replica_counts(image).get(&broker.node_id()).copied().unwrap_or(0);
+    (replicas, broker.config.cluster.replicas_max as usize)
 }
 
 fn limit_message(node: NodeId, replicas: usize, limit: usize) -> String {
