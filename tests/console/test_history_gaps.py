@@ -11,7 +11,10 @@ def test_the_rates_before_a_brokers_restart_are_a_gap(own_production):
     cluster = own_production()
     cluster.start()
     cluster.create_topic("orders", 4)
-    assert cluster.run("produce", "orders", stdin="".join(f"{number}\n" for number in range(100))).returncode == 0
+    # Every leader gets a share. Records without a key would all go to one, and the topic's history with them.
+    for partition in range(4):
+        records = "".join(f"{number}\n" for number in range(25))
+        assert cluster.run("produce", "orders", "--partition", str(partition), stdin=records).returncode == 0
 
     def rates(query: str) -> list[float | None]:
         tracks = api(cluster, 1).get(f"/history{query}")["tracks"]
