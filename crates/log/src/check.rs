@@ -6,8 +6,9 @@
 
 use bytes::Bytes;
 use stream_codec::batch::{
-    Batch, BatchBuilder, BatchError, BatchHeader, BodyFacts, HEADER_BYTES, Marker, OpenedRecords, RecordView,
-    TimestampType, check_body, check_checksum, check_counts, check_small_body,
+    Batch, BatchBuilder, BatchError, BatchHeader, BodyFacts, HEADER_BYTES, Marker, OPENED_WHOLE_BYTES_MAX,
+    OpenedRecords, RecordView, TimestampType, check_body, check_checksum, check_counts, check_records,
+    check_small_body,
 };
 use stream_codec::compression::Compression;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -21,6 +22,8 @@ const NO_TIMESTAMP: i64 = -1;
 const NAMED_MAX: usize = 10_000;
 /// The largest body that is put in another codec by [`CheckedBatch::check_quickly`] (bytes, uncompressed).
 const RECODED_QUICKLY_BYTES_MAX: usize = 16 * 1024;
+/// gzip takes about so many times as long as the other codecs, and uses up as much more of a budget.
+const GZIP_COST: usize = 4;
 
 /// A topic's rules for batches.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -121,6 +124,17 @@ pub struct CheckedBatch {
     pub(crate) buffer_bytes: usize,
     pub(crate) transactional: Transactional,
     pub(crate) ids: Option<Box<BatchIds>>,
+    /// The records, from the check until they are validated against their schema.
+    pub(crate) decompressed: Option<Bytes>,
+}
+
+/// What happens to a batch's records after its check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AfterCheck {
+    /// Nothing reads them.
+    Append,
+    /// [`CheckedBatch::each`] reads them, so they stay decompressed until [`CheckedBatch::drop_decompressed`].
+    Validate,
 }
 
 /// What the log checks a batch against, beside its header.
@@ -149,30 +163,66 @@ impl CheckedBatch {
         CheckedBatch::apply_rules(records, header, facts, rules, now)
     }
 
-    /// As [`CheckedBatch::check`], if that takes well below a millisecond. Compressed records may decompress to `budget` bytes, which
-    /// they use up. Returns `None` if it takes longer: check the batch on a blocking thread then.
+    /// As [`CheckedBatch::check`], with [`AfterCheck::Validate`].
+    pub fn check_to_validate(records: Bytes, rules: &CheckRules, now: WallMillis) -> Result<CheckedBatch, CheckError> {
+        let header = check_header(&records, rules)?;
+
+        // A body that is too large or invalid is left to the stream, which has the limits and the error messages.
+        let opened = OpenedRecords::new(&header, records.slice(HEADER_BYTES..), OPENED_WHOLE_BYTES_MAX);
+        match opened.ok().and_then(OpenedRecords::into_body) {
+            Some(decompressed) => CheckedBatch::check_decompressed(records, header, decompressed, rules, now),
+            None => CheckedBatch::check(records, rules, now),
+        }
+    }
+
+    /// As [`CheckedBatch::check`], if that takes about a millisecond at most. Compressed records may decompress to
+    /// `budget` bytes, which they use up. Returns `None` if it takes longer: check the batch on a blocking thread then.
     pub fn check_quickly(
         records: &Bytes,
         rules: &CheckRules,
         now: WallMillis,
         budget: &mut usize,
+        after: AfterCheck,
     ) -> Result<Option<CheckedBatch>, CheckError> {
         let header = check_header(records, rules)?;
+        let compression = header.attributes.compression()?;
+        let cost = if compression == Compression::Gzip { GZIP_COST } else { 1 };
+        let mut allowed = *budget / cost;
 
         // Compressing is much slower than decompressing, so a batch that needs another codec has a lower limit.
-        let mut allowed = *budget;
-        if rules.compression.is_some_and(|wanted| header.attributes.compression() != Ok(wanted)) {
+        if rules.compression.is_some_and(|wanted| wanted != compression) {
             allowed = allowed.min(RECODED_QUICKLY_BYTES_MAX);
             if header.body_size() > allowed {
                 return Ok(None);
             }
         }
 
+        if after == AfterCheck::Validate && compression != Compression::None {
+            let body = records.slice(HEADER_BYTES..);
+            let Some(decompressed) = compression.open_small(&body, allowed, Bytes::copy_from_slice) else {
+                return Ok(None);
+            };
+            *budget -= decompressed.len() * cost;
+            return CheckedBatch::check_decompressed(records.clone(), header, decompressed, rules, now).map(Some);
+        }
+
         let mut remaining = allowed;
         let Some(facts) = check_small_body(records, &header, &mut remaining)? else { return Ok(None) };
-        *budget -= allowed - remaining;
+        *budget -= (allowed - remaining) * cost;
 
         CheckedBatch::apply_rules(records.clone(), header, facts, rules, now).map(Some)
+    }
+
+    fn check_decompressed(
+        records: Bytes,
+        header: BatchHeader,
+        decompressed: Bytes,
+        rules: &CheckRules,
+        now: WallMillis,
+    ) -> Result<CheckedBatch, CheckError> {
+        let facts = check_records(&decompressed, &header)?;
+        let batch = CheckedBatch::apply_rules(records, header, facts, rules, now)?;
+        Ok(CheckedBatch { decompressed: Some(decompressed), ..batch })
     }
 
     /// Applies the topic's configuration to a well-formed batch.
@@ -191,8 +241,7 @@ impl CheckedBatch {
         }
 
         let body = records.slice(HEADER_BYTES..);
-        let mut batch =
-            CheckedBatch { header, body, buffer_bytes: records.len(), transactional: Transactional::No, ids: None };
+        let mut batch = CheckedBatch::new(header, body, records.len());
         if rules.keys_required && facts.first_keyless.is_some() {
             return Err(CheckError::Keyless { records: batch.invalid_indexes(|record| record.key.is_none())? });
         }
@@ -211,10 +260,11 @@ impl CheckedBatch {
     /// Takes a batch that this process has built itself: only its header is looked at.
     pub fn trusted(records: Bytes) -> Result<CheckedBatch, BatchError> {
         let batch = Batch::parse(&records)?;
-        let header = *batch.header();
-        let body = batch.stored_body();
-        let buffer_bytes = batch.bytes().len();
-        Ok(CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No, ids: None })
+        Ok(CheckedBatch::new(*batch.header(), batch.stored_body(), batch.bytes().len()))
+    }
+
+    fn new(header: BatchHeader, body: Bytes, buffer_bytes: usize) -> CheckedBatch {
+        CheckedBatch { header, body, buffer_bytes, transactional: Transactional::No, ids: None, decompressed: None }
     }
 
     /// A marker that the log rejects if its producer epoch or coordinator epoch is stale. With `bumps_epoch` (transaction version 2)
@@ -255,8 +305,16 @@ impl CheckedBatch {
         HEADER_BYTES + self.body.len()
     }
 
+    /// Frees the records of [`AfterCheck::Validate`]. No memory budget counts them, so a batch must not wait with them.
+    pub fn drop_decompressed(&mut self) {
+        self.decompressed = None;
+    }
+
     pub(crate) fn opened(&self) -> Result<OpenedRecords<'_>, BatchError> {
-        OpenedRecords::new(&self.header, self.body.clone(), DECOMPRESSED_BATCH_BYTES_MAX)
+        match &self.decompressed {
+            Some(records) => Ok(OpenedRecords::of_decompressed(&self.header, records.clone())),
+            None => OpenedRecords::new(&self.header, self.body.clone(), DECOMPRESSED_BATCH_BYTES_MAX),
+        }
     }
 
     /// The indexes of the first records that are invalid, for the error response (KIP-467).

@@ -28,7 +28,7 @@ impl Log {
     /// [`SyncWork::run_together`] and nothing else. Only after that the ends may be written to the recovery point checkpoint.
     pub fn close_unsynced(mut self) -> Result<(Offset, Option<SyncWork>), LogError> {
         let end = self.prepare_close()?;
-        let work = self.take_sync().map(SyncWork::without_files);
+        let work = self.take_unsynced();
         self.check_online()?;
         self.remove_stray_snapshots(end)?;
         Ok((end, work))
@@ -37,6 +37,7 @@ impl Log {
     /// As [`Log::take_sync`], for many logs at once that were just opened or created; for [`SyncWork::run_together`] and nothing
     /// else.
     pub fn take_unsynced(&mut self) -> Option<SyncWork> {
+        self.dirty.include_closed();
         self.take_sync().map(SyncWork::without_files)
     }
 
@@ -45,13 +46,14 @@ impl Log {
         if self.dirty.in_flight {
             return Err(LogError::SyncUnderWay { dir: self.dir().to_path_buf() });
         }
+        self.finish_closed_sync()?;
         let end = self.log_end();
         self.dirty.save_epochs();
         self.save_ids();
         if self.is_changed && self.active.segment.size() > 0 {
-            let files = self.finish_active().map_err(|error| self.storage_failed(error))?;
+            let finished = self.finish_active().map_err(|error| self.storage_failed(error))?;
             let snapshot = self.write_snapshot(end, &Undo::new()).map_err(|error| self.storage_failed(error))?;
-            self.dirty.files.extend(files);
+            self.dirty.files.extend(finished.batches.into_iter().chain(finished.derived));
             self.dirty.files.extend(snapshot);
             self.dirty.active = false;
             self.dirty.name_changed();

@@ -306,7 +306,9 @@ impl Log {
             let segments = view.segments.iter().map(moved).collect();
             view.dir = Arc::clone(&dir);
             view.health = Some(Arc::clone(health));
+            view.batches_synced = view.end.offset;
             view.synced = view.end.offset;
+            view.synced_limit = crate::name::OFFSET_MAX;
             std::mem::replace(&mut view.segments, segments)
         };
         before.iter().for_each(|segment| segment.retire());

@@ -16,6 +16,7 @@ pub mod set_aside;
 mod append;
 mod check;
 mod close;
+mod closed_files;
 mod compact;
 mod config;
 mod copy;
@@ -68,7 +69,8 @@ mod verify;
 mod write;
 
 pub use append::{AppendOrigin, Appended};
-pub use check::{CheckError, CheckRules, CheckedBatch};
+pub use check::{AfterCheck, CheckError, CheckRules, CheckedBatch};
+pub use closed_files::ClosedSync;
 pub use compact::{Compacted, CompactionError, CompactionPlan, Replacement};
 pub use config::LogConfig;
 pub use copy::{CopyProgress, LogCopy, moves};

@@ -71,7 +71,12 @@ pub(crate) struct View {
     pub(crate) end: Place,
     pub(crate) high_watermark: Mark,
     pub(crate) transactions: Transactions,
+    /// The batches below survive a crash.
+    pub(crate) batches_synced: Offset,
+    /// So do the files that are derived from them.
     pub(crate) synced: Offset,
+    /// Holds `synced` back while the files of a closed segment are synced (`closed_files.rs`).
+    pub(crate) synced_limit: Offset,
     /// See [`LogReader::generation`].
     pub(crate) generation: u64,
     /// See [`LogReader::compactions`].
@@ -177,6 +182,12 @@ pub struct LogReader {
 }
 
 impl View {
+    /// The offsets from `end` on are no longer known to be durable.
+    pub(crate) fn lower_synced(&mut self, end: Offset) {
+        self.batches_synced = self.batches_synced.min(end);
+        self.synced = self.synced.min(end);
+    }
+
     /// Index of the segment that holds `offset`, or would.
     pub(crate) fn segment_index(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base_offset <= offset).saturating_sub(1)
@@ -321,10 +332,16 @@ impl LogReader {
         self.view.read().synced
     }
 
+    /// The offset up to which the batches survive a crash. Just after a roll it is ahead of the synced offset.
+    pub fn batches_synced_offset(&self) -> Offset {
+        self.view.read().batches_synced
+    }
+
     /// Says that everything below `up_to` is durable: of a log that was closed with others, nobody else can.
     pub fn note_synced(&self, up_to: Offset) {
         let mut view = self.view.write();
-        view.synced = view.synced.max(up_to.min(view.end.offset));
+        view.batches_synced = view.batches_synced.max(up_to.min(view.end.offset));
+        view.synced = view.synced.max(view.batches_synced.min(view.synced_limit));
     }
 
     /// Moves the high watermark, within local start and log end; returns where it is now.

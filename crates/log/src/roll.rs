@@ -16,6 +16,14 @@ use crate::reader::Place;
 use crate::segment::Segment;
 use crate::transaction::{IndexEntry, save_index};
 
+/// The files of a segment that takes no more batches, none of them synced.
+pub(crate) struct Finished {
+    /// The segment's own, if it can be opened.
+    pub(crate) batches: Option<Arc<dyn DiskFile>>,
+    /// Those that recovery can derive from it.
+    pub(crate) derived: Vec<Arc<dyn DiskFile>>,
+}
+
 impl Log {
     /// Whether `group` needs a new segment, if the log ends at `log_end`.
     pub(crate) fn must_roll(&self, group: &Group, log_end: Offset, now: WallMillis) -> bool {
@@ -111,14 +119,15 @@ impl Log {
         self.begin_segment(base_offset, finished, undo, now)
     }
 
-    /// The second half of a roll. `finished` are the old segment's files that have to be synced.
+    /// The second half of a roll.
     pub(crate) fn begin_segment(
         &mut self,
         base_offset: Offset,
-        finished: Vec<Arc<dyn DiskFile>>,
+        finished: Finished,
         undo: &Undo,
         now: WallMillis,
     ) -> Result<(), DiskError> {
+        let old_end = self.log_end();
         let snapshot = self.write_snapshot(base_offset, undo)?;
         let dir = Arc::clone(self.dir());
         let path = name::path(&dir, base_offset, name::LOG);
@@ -128,16 +137,29 @@ impl Log {
             view.segments.push(Arc::clone(&segment));
             view.end = Place { offset: base_offset, segment: base_offset, position: 0 };
         }
-        self.dirty.save_epochs();
+
         if !planted::is("closed-segments-are-not-synced") {
-            self.dirty.files.extend(finished);
+            self.mark_finished(old_end, finished);
         }
-        self.dirty.files.extend(snapshot);
+        self.add_closed_files(old_end, snapshot);
+        self.dirty.save_epochs();
         self.dirty.name_changed();
         self.dirty.active = false;
         self.is_changed = true;
         self.active = Active::new(segment, now);
         Ok(())
+    }
+
+    /// Notes which of the old segment's files the next acknowledgement has to wait for.
+    fn mark_finished(&mut self, end: Offset, Finished { batches, derived }: Finished) {
+        // Recovery ends the log at a torn tail, so the new segment counts only behind a durable old one. What earlier
+        // syncs have taken is durable, perhaps only in the journal.
+        if self.dirty.active || self.sync_before_write {
+            self.dirty.files.extend(batches);
+        } else {
+            self.add_closed_files(end, batches);
+        }
+        self.add_closed_files(end, derived);
     }
 
     /// Makes the names of the segments that there are durable, if they are not: a segment must not
@@ -155,16 +177,17 @@ impl Log {
         Ok(())
     }
 
-    /// Completes the active segment's indexes and gives back space that older versions reserved beyond its end. Returns the
-    /// files that have to be synced.
-    pub(crate) fn finish_active(&mut self) -> Result<Vec<Arc<dyn DiskFile>>, DiskError> {
+    /// Completes the active segment's indexes and gives back space that older versions reserved beyond its end.
+    pub(crate) fn finish_active(&mut self) -> Result<Finished, DiskError> {
         let file = self.activate()?;
         self.active.index_time();
         let segment = Arc::clone(&self.active.segment);
         let offset_index = segment.offset_index.finish().context("write", segment.offset_index.path())?;
         let time_index = segment.time_index.finish().context("write", segment.time_index.path())?;
         crate::delete::trim(&*file, segment.size()).context("trim", &segment.log_path())?;
-        Ok([file, offset_index, time_index].into_iter().chain(self.save_txn_index()?).collect())
+
+        let derived = [offset_index, time_index].into_iter().chain(self.save_txn_index()?).collect();
+        Ok(Finished { batches: Some(file), derived })
     }
 
     /// Writes the active segment's `.txnindex`, or removes one that a truncation has outdated.

@@ -4,7 +4,8 @@
 //! 2. Another thread passes that to [`Journal::commit`], or syncs the files themselves with [`SyncWork::run`].
 //! 3. [`Log::synced`] advances the synced offset, and allows the next sync.
 //!
-//! A log has at most one sync in flight. So everything before the bytes of a sync is already durable.
+//! A log has at most one sync in flight. So everything before the bytes of a sync is already durable. Only what a
+//! roll has closed may be synced beside it (`closed_files.rs`).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use stream_types::{Offset, PartitionIndex};
 
+use crate::closed_files::{ClosedFiles, ClosedSync};
 use crate::disk::throttle::DiskThrottle;
 use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{Context, DiskError, LogError, is_no_space};
@@ -36,6 +38,10 @@ pub const LOGS_WORTH_A_VOLUME_SYNC: usize = 64;
 pub(crate) struct Dirty {
     /// Files that are complete: closed segments, indexes, snapshots.
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
+    /// More of them, which an acknowledgement does not need.
+    pub(crate) closed: Option<ClosedFiles>,
+    /// The sync that has taken such files, until its success is reported.
+    pub(crate) closed_sync: Option<Arc<ClosedSync>>,
     /// The active segment's file.
     pub(crate) active: bool,
     /// Where its unsynced part begins, if only appends have changed it.
@@ -90,12 +96,24 @@ impl Dirty {
         if self.epochs_waiting.load(Ordering::Relaxed) {
             return Offset::ZERO;
         }
-        if self.is_rest_clean() && !self.in_flight { synced } else { synced.plus(-1) }
+        let is_settled = self.is_rest_clean() && !self.in_flight && self.closed_sync.is_none();
+        if is_settled { synced } else { synced.plus(-1) }
+    }
+
+    /// Makes the closed files a part of the next sync like any other.
+    pub(crate) fn include_closed(&mut self) {
+        if let Some(closed) = self.closed.take() {
+            self.files.extend(closed.files);
+        }
+    }
+
+    fn open_files(&self) -> usize {
+        self.files.len() + self.closed.as_ref().map_or(0, |closed| closed.files.len())
     }
 
     /// Clears the marks once a [`SyncWork`] has taken everything over. Later changes belong to the next sync.
     fn start_sync(&mut self) {
-        assert!(self.files.is_empty(), "the sync has taken the files");
+        assert!(self.open_files() == 0, "the sync has taken the files");
         self.in_flight = true;
 
         self.active = false;
@@ -112,7 +130,7 @@ impl Dirty {
 
     /// Whether nothing but the active segment needs a sync.
     fn is_rest_clean(&self) -> bool {
-        self.files.is_empty() && !(self.metadata || self.epochs || self.dir || self.parent_dir)
+        self.files.is_empty() && self.closed.is_none() && !(self.metadata || self.epochs || self.dir || self.parent_dir)
     }
 }
 
@@ -131,6 +149,7 @@ pub struct SyncWork {
     /// The partition's directory, if names in it or its epoch checkpoint have changed.
     held_dir: Option<HeldDir>,
     files: Vec<Arc<dyn DiskFile>>,
+    closed: Option<Arc<ClosedSync>>,
     /// The segment instead of its file, so that a queued sync holds no file descriptor.
     active: Option<Arc<Segment>>,
     /// The new content of the epoch checkpoint.
@@ -167,6 +186,12 @@ impl SyncWork {
         self.try_run().map_err(io::Error::from)
     }
 
+    /// Syncs what the batches need to survive a crash. Returns the rest, which the caller has to run too.
+    pub fn run_for_batches(&self) -> io::Result<Option<Arc<ClosedSync>>> {
+        self.sync_batches()?;
+        Ok(self.closed.clone())
+    }
+
     /// Whether the log is still in the directory that it was in when the work was taken.
     pub fn is_where(&self, reader: &LogReader) -> bool {
         self.dir == reader.dir()
@@ -174,6 +199,7 @@ impl SyncWork {
 
     /// Closes the files and the directory: the whole volume will be synced, while no partition comes or goes.
     pub(crate) fn without_files(mut self) -> SyncWork {
+        assert!(self.closed.is_none(), "the closed files are among the others");
         self.files.clear();
         self.active = None;
         self.journal = None;
@@ -225,6 +251,13 @@ impl SyncWork {
     }
 
     fn try_run(&self) -> Result<(), DiskError> {
+        if let Some(closed) = &self.closed {
+            closed.try_run()?;
+        }
+        self.sync_batches()
+    }
+
+    fn sync_batches(&self) -> Result<(), DiskError> {
         assert!(!self.needs_volume, "what has no files is synced with its volume");
 
         for file in &self.files {
@@ -286,10 +319,12 @@ impl Log {
         self.dirty.files.extend(metadata);
         self.dirty.epochs |= self.dirty.epochs_waiting.swap(false, Ordering::Relaxed);
 
-        let view = self.reader.view.read();
-        let mut work = self.directory_work(view.end.offset, held_dir);
         // Decide this before the files are taken. Without them, the appends would seem to be all that is unsynced.
-        work.journal = self.journal_work();
+        let journal = self.journal_work();
+        let closed = self.take_closed_sync();
+
+        let view = self.reader.view.read();
+        let mut work = SyncWork { journal, closed, ..self.directory_work(view.end.offset, held_dir) };
         work.files = std::mem::take(&mut self.dirty.files);
         if self.dirty.active {
             work.active = Some(Arc::clone(&self.active.segment));
@@ -369,7 +404,7 @@ impl Log {
 
         // If this fails, the next roll syncs the directory itself.
         let held_dir = HeldDir::open(&**self.disk(), self.dir()).ok()?;
-        let work = self.directory_work(self.reader.synced_offset(), Some(held_dir));
+        let work = self.directory_work(self.reader.batches_synced_offset(), Some(held_dir));
 
         self.dirty.in_flight = true;
         self.dirty.dir = false;
@@ -385,6 +420,7 @@ impl Log {
             dir: Arc::clone(&self.dir),
             held_dir,
             files: Vec::new(),
+            closed: None,
             active: None,
             epochs: None,
             epochs_waiting: Arc::clone(&self.dirty.epochs_waiting),
@@ -413,17 +449,17 @@ impl Log {
     /// Lowers the synced offset before the log is truncated to `offset`.
     pub fn forget_synced(&mut self, offset: Offset) {
         let mut view = self.reader.view.write();
-        view.synced = view.synced.min(offset);
+        view.lower_synced(offset);
     }
 
     /// Whether so many unsynced files are open that the log needs a sync, whatever its flush policy.
     pub fn holds_many_files(&self) -> bool {
-        self.dirty.files.len() >= UNSYNCED_FILES_MAX
+        self.dirty.open_files() >= UNSYNCED_FILES_MAX
     }
 
     /// Whether any file is open only because it is unsynced.
     pub fn holds_files(&self) -> bool {
-        !self.dirty.files.is_empty()
+        self.dirty.open_files() > 0
     }
 
     /// Records that the sync in flight has succeeded. `up_to` is [`SyncWork::up_to`].
@@ -432,10 +468,12 @@ impl Log {
         // A segment that was created during the sync is not covered by it.
         self.dirty.is_dir_synced = !self.dirty.dir;
         self.reader.note_synced(up_to);
+        self.closed_synced();
     }
 
     /// Syncs everything now, on this thread.
     pub fn sync_now(&mut self) -> Result<(), DiskError> {
+        self.finish_closed_sync()?;
         while let Some(work) = self.take_sync() {
             if let Err(error) = work.try_run() {
                 self.set_offline(&error.to_string());

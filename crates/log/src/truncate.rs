@@ -314,6 +314,7 @@ impl Log {
         self.remove_segments(deletion, 0, writer)?;
         self.remove_start_file()?;
         self.dirty.files.clear();
+        self.dirty.closed = None;
         files.replace(&name::file(offset, name::LOG), &[])?;
         let segment = Arc::new(Segment::without_indexes(self.disk(), self.dir(), offset, 0));
         self.active = Active::new(Arc::clone(&segment), now);
@@ -500,7 +501,7 @@ impl Log {
             view.end =
                 Place { offset: end, segment: self.active.segment.base_offset, position: self.active.segment.size() };
             view.log_start = view.log_start.min(end);
-            view.synced = view.synced.min(end);
+            view.lower_synced(end);
             view.generation += u64::from(end < view.high_watermark.offset());
             let high_watermark = view.high_watermark.offset().clamp(view.local_start(), end);
             view.high_watermark = Mark::Offset(high_watermark);

@@ -299,7 +299,7 @@ impl<Token> Writer<'_, Token> {
         log.set_promotion_offset(state.assignment.promotion_offset());
         log.set_restore_point(state.assignment.restore_point);
         let reader = log.reader();
-        let synced = reader.synced_offset();
+        let synced = reader.batches_synced_offset();
         let effects = state.apply_role(now, &reader, synced, &mut self.replica.gaps.lock());
         self.replica.note_role(&state);
         effects

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use stream_log::{Log, SyncWork};
+use stream_log::{ClosedSync, Log, LogReader, SyncWork};
 use stream_replica::SyncNeed;
 use stream_types::{Offset, planted};
 
@@ -23,16 +23,12 @@ impl<Token> Replica<Token> {
 
     /// The sync of `work` has ended. What was written meanwhile is synced next, if a request waits for it.
     pub fn sync_ended(&self, work: &SyncWork, result: io::Result<()>) -> Effects<Token> {
-        match result {
-            Ok(()) => {}
-            Err(error) => match self.reader() {
-                // Its topic is deleted, and its files are gone.
-                None => return Effects::default(),
-                // It has moved to another log directory meanwhile, where everything was synced.
-                Some(reader) if !work.is_where(reader) => {}
-                Some(_) => return self.fail(&format!("sync of {} failed: {error}", self.id)),
-            },
+        if let Err(error) = result
+            && let Some(effects) = self.sync_failed(&error, |reader| work.is_where(reader))
+        {
+            return effects;
         }
+
         let written_meanwhile = self.reader().filter(|_| planted::is("written-during-a-sync"));
         let up_to = written_meanwhile.map_or(work.up_to, |reader| reader.log_end());
         let mut effects = self.with_state(|state| state.synced(up_to));
@@ -41,6 +37,21 @@ impl<Token> Replica<Token> {
             None => effects.synced_meanwhile = Some(up_to),
         }
         effects
+    }
+
+    /// The files of a closed segment could not be synced.
+    pub fn closed_sync_failed(&self, sync: &ClosedSync, error: &io::Error) -> Effects<Token> {
+        self.sync_failed(error, |reader| sync.is_where(reader)).unwrap_or_default()
+    }
+
+    /// Returns `None` if the log has moved to another log directory meanwhile, where everything was synced.
+    fn sync_failed(&self, error: &io::Error, is_where: impl FnOnce(&LogReader) -> bool) -> Option<Effects<Token>> {
+        match self.reader() {
+            // Its topic is deleted, and its files are gone.
+            None => Some(Effects::default()),
+            Some(reader) if !is_where(reader) => None,
+            Some(_) => Some(self.fail(&format!("sync of {} failed: {error}", self.id))),
+        }
     }
 }
 

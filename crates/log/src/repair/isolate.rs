@@ -22,6 +22,7 @@ use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
 use crate::name;
 use crate::placed::{IntactBatch, IntactBatches};
+use crate::roll::Finished;
 use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAside, SetAsideReason, SetAsideWriter};
 use crate::transaction::{AbortedIndex, IndexEntry, encode, read_index, save_index};
@@ -269,8 +270,8 @@ impl Log {
             return Ok(());
         }
         self.sync_names()?;
-        let unsynced = self.active.segment.file().ok().into_iter().chain(self.save_txn_index()?).collect();
-        self.begin_segment(end, unsynced, &Undo::new(), now)
+        let derived = self.save_txn_index()?.into_iter().collect();
+        self.begin_segment(end, Finished { batches: self.active.segment.file().ok(), derived }, &Undo::new(), now)
     }
 
     fn split(&mut self, plan: &RepairPlan, base: Offset) -> Result<(), LogError> {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, BatchError, BatchHeader, HEADER_BYTES, TimestampType};
 use stream_codec::compression::Compression;
 use stream_log::disk::file::FileDisk;
-use stream_log::{AppendOrigin, CheckError, CheckRules, CheckedBatch, Log, MemoryBudget, ReadBound};
+use stream_log::{AfterCheck, AppendOrigin, CheckError, CheckRules, CheckedBatch, Log, MemoryBudget, ReadBound};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
 use crate::support::*;
@@ -199,21 +199,57 @@ fn a_compressed_body_that_is_not_what_its_header_says_is_refused() {
 
 #[test]
 fn what_takes_long_is_left_to_others() {
-    let quickly = |bytes: &Bytes, rules: &CheckRules, budget: &mut usize| {
-        CheckedBatch::check_quickly(bytes, rules, NOW, budget).expect("valid").map(|batch| *batch.header())
+    for after in [AfterCheck::Append, AfterCheck::Validate] {
+        let quickly = |bytes: &Bytes, rules: &CheckRules, budget: &mut usize| {
+            CheckedBatch::check_quickly(bytes, rules, NOW, budget, after).expect("valid").map(|batch| *batch.header())
+        };
+        for codec in Compression::ALL {
+            let batch = records_with("value", 2000, 1000, codec);
+            let header = BatchHeader::parse(&batch).expect("header");
+            let is_slow = codec == Compression::Gzip;
+            assert_eq!(quickly(&batch, &rules(), &mut 60_000).is_none(), is_slow, "{codec}");
+
+            let whole_budget = if is_slow { 240_000 } else { 60_000 };
+            let mut budget = whole_budget;
+            assert_eq!(quickly(&batch, &rules(), &mut budget), Some(header), "{codec}");
+            let is_plain = codec == Compression::None;
+            assert_eq!(budget == whole_budget, is_plain, "{codec}");
+            assert_eq!(quickly(&batch, &rules(), &mut budget).is_some(), is_plain, "{codec}: the budget is used up");
+
+            let other = if is_slow { Compression::Zstd } else { Compression::Gzip };
+            let recoding = CheckRules { compression: Some(other), ..rules() };
+            assert_eq!(quickly(&batch, &recoding, &mut 240_000), None, "{codec}");
+            assert!(quickly(&records_with("value", 20, 1000, codec), &recoding, &mut 60_000).is_some(), "{codec}");
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_is_validated_is_decompressed_once() {
+    // Records share the buffer that they were decompressed into, and the first walk's stays allocated.
+    let first_value = |batch: &CheckedBatch| {
+        let mut value = None;
+        let walked = batch.each(|record| {
+            value = record.value;
+            Ok(false)
+        });
+        walked.expect("valid");
+        value.expect("a value")
     };
-    for codec in Compression::ALL {
-        let batch = records_with("value", 2000, 1000, codec);
-        let header = BatchHeader::parse(&batch).expect("header");
-        let mut budget = 60_000;
-        assert_eq!(quickly(&batch, &rules(), &mut budget), Some(header), "{codec}");
-        let is_plain = codec == Compression::None;
-        assert_eq!(budget == 60_000, is_plain, "{codec}");
-        assert_eq!(quickly(&batch, &rules(), &mut budget).is_some(), is_plain, "{codec}: the budget is used up");
-        let other = if codec == Compression::Gzip { Compression::Zstd } else { Compression::Gzip };
-        let recoding = CheckRules { compression: Some(other), ..rules() };
-        assert_eq!(quickly(&batch, &recoding, &mut 60_000), None, "{codec}");
-        assert!(quickly(&records_with("value", 20, 1000, codec), &recoding, &mut 60_000).is_some(), "{codec}");
+
+    for codec in Compression::ALL.into_iter().filter(|codec| *codec != Compression::None) {
+        let bytes = records_with("value", 200, 1000, codec);
+        let inline = CheckedBatch::check_quickly(&bytes, &rules(), NOW, &mut 60_000, AfterCheck::Validate);
+        let deferred = CheckedBatch::check_to_validate(bytes, &rules(), NOW);
+        for mut batch in [inline.expect("valid").expect("small"), deferred.expect("valid")] {
+            let value = first_value(&batch);
+            assert_eq!(first_value(&batch).as_ptr(), value.as_ptr(), "{codec}");
+
+            batch.drop_decompressed();
+            let again = first_value(&batch);
+            assert_eq!(again, value, "{codec}");
+            assert_ne!(again.as_ptr(), value.as_ptr(), "{codec}");
+        }
     }
 }
 

@@ -27,6 +27,8 @@ enum Step {
     Round(usize),
     Maintain,
     // The others act on the first log.
+    /// Without a commit.
+    Append,
     Truncate(usize),
     Roll,
     Close,
@@ -37,11 +39,13 @@ use crate::support::*;
 
 const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
-const WORKLOADS: [&[Step]; 3] = [
+const WORKLOADS: [&[Step]; 4] = [
     // The ring wraps inside a frame, and later is full.
     &[Maintain, Round(2500), Round(2500), Maintain, Round(2500), Round(9), Round(2500), Round(9), Maintain, Round(9)],
     &[Maintain, Round(50), Round(60), Truncate(1), Round(70), Round(9), Truncate(0), Round(80), Round(9)],
     &[Round(9), Maintain, Round(9), Roll, Round(9), Round(9), Close],
+    // The old segment ends with a record that no sync has taken, and then the log rolls faster than its files are synced.
+    &[Maintain, Round(9), Append, Roll, Round(9), Round(9), Roll, Round(9), Maintain, Round(9)],
 ];
 
 struct Node {
@@ -103,6 +107,11 @@ impl Node {
             match *step {
                 Round(bytes) => self.round(bytes)?,
                 Maintain => self.journal.maintain().err().is_none_or(|error| error.is_no_space()).then_some(())?,
+                Append => {
+                    self.appended[0].push("unsynced-0".to_owned());
+                    let batch = checked(records("unsynced", 1, 0));
+                    self.logs[0].append_one(now(0), EPOCH, batch, AppendOrigin::Client).ok()?;
+                }
                 Truncate(end) => {
                     self.acknowledged[0] = end;
                     self.logs[0].truncate_to(Offset(end as i64), WallMillis(0)).ok()?;
@@ -127,7 +136,8 @@ impl Node {
         assert_eq!(taken.is_err(), self.health.failure().is_some(), "a failed round takes the directory offline");
         for (index, (work, is_taken)) in works.iter().zip(taken.ok()?).enumerate() {
             if !is_taken {
-                work.run().ok()?;
+                // The files that a roll has closed stay unsynced, as behind a busy flusher.
+                work.run_for_batches().ok()?;
             }
             self.logs[index].synced(work.up_to);
             self.acknowledged[index] = work.up_to.0 as usize;

@@ -70,6 +70,8 @@ impl Case {
             Step::Truncate(share) => self.truncate(share),
             Step::Roll => self.attempt(|replica| Ok(replica.log().roll_now(NOW)?)),
             Step::Sync => self.attempt(|replica| Ok(replica.log().sync_now()?)),
+            Step::Acknowledge => self.attempt(Replica::acknowledge),
+            Step::SyncClosed => self.attempt(Replica::sync_closed),
             Step::Checkpoint => self.attempt(Replica::write_checkpoint),
             Step::SegmentCheckpoint => self.attempt(Replica::write_segment_checkpoint),
             Step::DeleteRecords(share) => {
@@ -268,7 +270,7 @@ impl Case {
         let may_have_gaps = self.twin.has_had_gaps || self.replica.compactions > 0 || self.replica.config.compact;
         self.replica.damage(&damage, &reader, may_have_gaps);
         let is_damaged = damage.iter().any(|damage| damage.may_shorten_log());
-        let durable = if is_damaged { self.replica.checkpoint.recovery_point } else { reader.synced_offset() };
+        let durable = if is_damaged { self.replica.checkpoint.recovery_point } else { reader.batches_synced_offset() };
 
         self.trace(&"start");
         self.start();

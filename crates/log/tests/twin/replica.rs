@@ -9,9 +9,9 @@ use stream_log::disk::Disk;
 use stream_log::disk::memory::{Loss, MemoryDisk};
 use stream_log::disk::watched::WatchedDisk;
 use stream_log::{
-    AppendError, CompactionError, DedupConfig, DirHealth, DiskError, EventId, Extent, FillError, IdHasher, IdSource,
-    LocalRetention, Log, LogConfig, LogCopy, LogError, LogReader, LogState, MemoryBudget, ProducerLimits, ReadError,
-    Recovery, RemoteRange, SetAsideReason,
+    AppendError, ClosedSync, CompactionError, DedupConfig, DirHealth, DiskError, EventId, Extent, FillError, IdHasher,
+    IdSource, LocalRetention, Log, LogConfig, LogCopy, LogError, LogReader, LogState, MemoryBudget, ProducerLimits,
+    ReadError, Recovery, RemoteRange, SetAsideReason,
 };
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
@@ -46,6 +46,8 @@ pub struct Replica {
     pub are_epochs_in_extent: bool,
     /// The last start had no space to replace a file.
     pub has_unrestored_files: bool,
+    /// Waits in the flusher's queue.
+    closed_sync: Option<Arc<ClosedSync>>,
     deduplicates: bool,
     moves: u32,
 }
@@ -84,6 +86,7 @@ impl Replica {
             compactions: 0,
             are_epochs_in_extent: false,
             has_unrestored_files: false,
+            closed_sync: None,
             deduplicates: settings.deduplicates,
             moves: 0,
         };
@@ -132,6 +135,7 @@ impl Replica {
     /// Ends the process, which takes its memory of failed fsyncs with it.
     pub fn crash(&mut self, loss: Loss) {
         self.log = None;
+        self.closed_sync = None;
         self.memory.crash(loss);
         self.disk = WatchedDisk::over(self.memory.clone());
     }
@@ -142,6 +146,24 @@ impl Replica {
         log.close()?;
         self.record_checkpoint(&reader);
         self.checkpoint.clean = true;
+        Ok(())
+    }
+
+    pub fn acknowledge(&mut self) -> Result<(), Failure> {
+        if let Some(work) = self.log().take_sync() {
+            let closed = work.run_for_batches().map_err(|error| Failure::Disk(error.to_string()))?;
+            self.closed_sync = closed.or(self.closed_sync.take());
+            self.log().synced(work.up_to);
+        }
+        self.record_checkpoint(&self.reader());
+        Ok(())
+    }
+
+    pub fn sync_closed(&mut self) -> Result<(), Failure> {
+        let Some(sync) = self.closed_sync.take() else { return Ok(()) };
+        sync.run().map_err(|error| Failure::Disk(error.to_string()))?;
+        self.log().closed_synced();
+        self.record_checkpoint(&self.reader());
         Ok(())
     }
 

@@ -51,6 +51,10 @@ pub enum Step {
     Truncate(Share),
     Roll,
     Sync,
+    /// Syncs only what an acknowledgement waits for, and writes the recovery point. Closed files wait.
+    Acknowledge,
+    /// Syncs the closed files that wait, and writes the recovery point.
+    SyncClosed,
     Checkpoint,
     SegmentCheckpoint,
     DeleteRecords(Share),
@@ -96,6 +100,9 @@ const OPERATIONS: &[Draw] = &[
     |_| Step::Elect,
     |random| Step::Truncate(Share(50 + random.below(50) as usize)),
     |_| Step::Sync,
+    |_| Step::Acknowledge,
+    |_| Step::Acknowledge,
+    |_| Step::SyncClosed,
     |_| Step::Checkpoint,
     |_| Step::SegmentCheckpoint,
     |random| Step::DeleteRecords(share(random)),

@@ -33,6 +33,7 @@ mod refill;
 mod repair;
 mod replication;
 mod restored;
+mod rolls;
 mod scrub;
 mod sessions;
 mod short_recovery;

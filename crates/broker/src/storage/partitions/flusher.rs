@@ -2,7 +2,7 @@
 //!
 //! Small appends go to the journal of their log directory, which has its own thread. Other work syncs its own files on
 //! a pool of threads, because a device completes several syncs at once in hardly more time than one. Threads start
-//! when they are first needed.
+//! when they are first needed. The files that rolls have closed are synced one log at a time, behind the other work.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use std::{io, mem};
 
 use parking_lot::{Condvar, Mutex};
 use stream_host::{Host, spawn_thread};
-use stream_log::SyncWork;
 use stream_log::disk::throttle::{Bulk, Permit};
 use stream_log::journal::Journal;
+use stream_log::{ClosedSync, SyncWork};
 use stream_types::Monotonic;
 
 use super::journal_writer::{JournalWriter, Maintenance};
@@ -24,6 +24,8 @@ use crate::clock::Clock;
 use crate::telemetry::metrics::Latency;
 
 const SYNC_THREADS_MAX: usize = 8;
+/// Each holds up to five files open. With more of them waiting, a roll's acknowledgement waits for its closed files.
+const CLOSED_SYNCS_MAX: usize = 128;
 
 /// A partition, and what has to be synced of its log.
 pub(super) type PendingSync = (Arc<Partition>, SyncWork);
@@ -32,12 +34,19 @@ pub(super) type PendingSync = (Arc<Partition>, SyncWork);
 #[derive(Debug)]
 pub(super) enum Job {
     Sync(Arc<Partition>, Box<SyncWork>),
-    Maintain { writer: Arc<JournalWriter>, kind: Maintenance },
+    /// Runs the first of [`Queue::closed`].
+    SyncClosed,
+    Maintain {
+        writer: Arc<JournalWriter>,
+        kind: Maintenance,
+    },
 }
 
 #[derive(Debug, Default)]
 struct Queue {
     jobs: VecDeque<Job>,
+    /// The first has a job, and stays here until it has ended.
+    closed: VecDeque<(Arc<Partition>, Arc<ClosedSync>)>,
     idle_threads: usize,
     threads: Vec<JoinHandle<()>>,
     stopping: bool,
@@ -138,7 +147,7 @@ impl Flusher {
         let mut queue = self.shared.queue.lock();
         for job in jobs {
             match job {
-                Job::Sync(..) => queue.jobs.push_back(job),
+                Job::Sync(..) | Job::SyncClosed => queue.jobs.push_back(job),
                 // Maintenance goes first: the syncs that wait may be those that a full journal has declined.
                 Job::Maintain { .. } => queue.jobs.push_front(job),
             }
@@ -155,13 +164,48 @@ impl Flusher {
 
     /// Syncs a log's own files on the caller's thread.
     pub(crate) fn sync_here(&self, partition: Arc<Partition>, work: SyncWork, permit: Option<Permit>) {
-        let start = self.now();
-        let result = work.run();
-        drop(permit);
-        self.record_sync(self.now().since(start), partition.awaits_syncs().then_some(&work));
+        let is_awaited = partition.awaits_syncs();
+        let defers_closed = is_awaited && self.shared.queue.lock().closed.len() < CLOSED_SYNCS_MAX;
 
+        let start = self.now();
+        let result = if defers_closed { work.run_for_batches() } else { work.run().map(|()| None) };
+        drop(permit);
+        self.record_sync(self.now().since(start), is_awaited.then_some(&work));
+
+        let result = result.map(|closed| {
+            if let Some(closed) = closed {
+                self.defer(Arc::clone(&partition), closed);
+            }
+        });
         if let Some(next_work) = partition.next_sync(&work, result) {
             self.submit([(partition, next_work)]);
+        }
+    }
+
+    /// Partitions often roll together. Syncing all their closed files at once would fill the disk's queue, and the
+    /// journal's rounds would wait behind it.
+    fn defer(&self, partition: Arc<Partition>, closed: Arc<ClosedSync>) {
+        let mut queue = self.shared.queue.lock();
+        queue.closed.push_back((partition, closed));
+        let is_first = queue.closed.len() == 1;
+        drop(queue);
+
+        if is_first {
+            self.queue(vec![Job::SyncClosed]);
+        }
+    }
+
+    fn sync_closed(&self) {
+        let (partition, closed) = self.shared.queue.lock().closed.front().cloned().expect("the job is for the first");
+        partition.closed_sync_ended(&closed, closed.run());
+
+        let mut queue = self.shared.queue.lock();
+        queue.closed.pop_front();
+        let has_more = !queue.closed.is_empty();
+        drop(queue);
+
+        if has_more {
+            self.queue(vec![Job::SyncClosed]);
         }
     }
 
@@ -231,6 +275,7 @@ impl Flusher {
                     let permit = wait_for_permit(&partition, &work);
                     self.sync_here(partition, *work, permit);
                 }
+                Job::SyncClosed => self.sync_closed(),
                 Job::Maintain { writer, kind } => writer.maintain(self, kind),
             }
         }

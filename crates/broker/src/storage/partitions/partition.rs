@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering as Memory};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
-use stream_log::{CheckRules, Cut, Log, LogError, LogReader, SyncWork};
+use stream_log::{CheckRules, ClosedSync, Cut, Log, LogError, LogReader, SyncWork};
 use stream_partition::{
     Assignment, Effects, FetchedPartition, FollowError, NextFetch, OpenPlan, Relocation, RemoteStart, Replica, Unsynced,
 };
@@ -458,5 +458,20 @@ impl Partition {
     /// The sync of `work` has ended; what is to be synced next.
     pub(crate) fn next_sync(self: &Arc<Self>, work: &SyncWork, result: io::Result<()>) -> Option<SyncWork> {
         self.carry_out(self.sync_ended(work, result))
+    }
+
+    /// The sync of the files that a roll has closed has ended.
+    pub(super) fn closed_sync_ended(self: &Arc<Self>, sync: &ClosedSync, result: io::Result<()>) {
+        if let Err(error) = result {
+            self.carry_out(self.closed_sync_failed(sync, &error));
+            return;
+        }
+
+        // If the worker has stopped, closing the log finds the result.
+        self.with_log(|_, log| {
+            if let Some(log) = log {
+                log.closed_synced();
+            }
+        });
     }
 }
