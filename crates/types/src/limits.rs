@@ -84,12 +84,14 @@ pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
 pub const TOKEN_RENEWERS_MAX: usize = 1000;
 /// Delegation tokens of a cluster, where a token counts once more for each KiB of its principals' names.
 pub const DELEGATION_TOKENS_MAX: usize = 20_000;
+/// Replica fetchers of one follower for each leader, and so its fetch sessions there.
+pub const REPLICA_FETCHERS_MAX: usize = 8;
 /// Largest size that one record batch may have once it is decompressed (bytes).
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Compressed records of one Produce request that are opened on the connection's thread (bytes, decompressed).
-pub const OPENED_AT_ONCE_BYTES_MAX: usize = 256 * 1024;
-/// Records of one Produce request that simple schemas judge on the connection's thread (bytes, decompressed).
-pub const VALIDATED_AT_ONCE_BYTES_MAX: usize = 32 * 1024;
+pub const OPENED_AT_ONCE_BYTES_MAX: usize = 1024 * 1024;
+/// Records of one Produce request that simple schemas validate on the connection's thread (bytes, decompressed).
+pub const VALIDATED_AT_ONCE_BYTES_MAX: usize = 512 * 1024;
 /// Lookups by time that may be under way at the same time, broker-wide: each may open a batch.
 pub const TIME_LOOKUPS_MAX: usize = 2;
 /// Fetches that may wait for a disk at the same time, broker-wide; each has a thread meanwhile.

@@ -91,7 +91,7 @@ fn stored_body<'a>(batch: &'a [u8], header: &BatchHeader) -> Result<&'a [u8], Ba
 }
 
 /// As [`check_body`], of records that are not compressed or have been decompressed.
-fn check_records(body: &[u8], header: &BatchHeader) -> Result<BodyFacts, BatchError> {
+pub fn check_records(body: &[u8], header: &BatchHeader) -> Result<BodyFacts, BatchError> {
     let mut cursor = Cursor::new(body);
     let mut facts = BodyFacts::default();
     for index in 0..header.record_count {

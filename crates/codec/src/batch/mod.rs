@@ -23,7 +23,9 @@ mod varint;
 mod walk;
 
 pub use build::{BatchBuilder, RecordHeader};
-pub use check::{BodyFacts, check_body, check_checksum, check_counts, check_small_body, crc32c, crc32c_append};
+pub use check::{
+    BodyFacts, check_body, check_checksum, check_counts, check_records, check_small_body, crc32c, crc32c_append,
+};
 pub use error::BatchError;
 pub use find::RecordPlace;
 pub use header::{

@@ -14,7 +14,7 @@ pub const OPENED_WHOLE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Largest record of such a body (bytes).
 const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A compressed body up to this size is expected to fit the buffer of [`Compression::open_small`] (bytes).
-const SMALL_BODY_BYTES_MAX: usize = 16 * 1024;
+const SMALL_BODY_BYTES_MAX: usize = 64 * 1024;
 /// Decompressed at a time (bytes).
 const PIECE_BYTES: usize = 16 * 1024;
 
@@ -56,6 +56,16 @@ impl<'a> OpenedRecords<'a> {
             Err(error) => return Err(error.into()),
         };
         Ok(OpenedRecords { header, stored, body, limit })
+    }
+
+    /// For a body that is `decompressed` already.
+    pub fn of_decompressed(header: &'a BatchHeader, decompressed: Bytes) -> OpenedRecords<'a> {
+        OpenedRecords { header, stored: Bytes::new(), limit: decompressed.len(), body: Some(decompressed) }
+    }
+
+    /// The decompressed body, unless it is too large to be in memory.
+    pub fn into_body(self) -> Option<Bytes> {
+        self.body
     }
 
     /// Shows `visit` each record until it says false.

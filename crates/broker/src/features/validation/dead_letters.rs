@@ -80,7 +80,7 @@ impl Validation {
 
     fn is_valid(&self, rules: &TopicValidation, batch: Bytes) -> bool {
         CheckedBatch::trusted(batch).is_ok_and(|batch| {
-            validate(&self.schemas, rules, &batch, Pace::InItsTime, &mut None).is_ok_and(|faults| faults.is_empty())
+            validate(&self.schemas, rules, &batch, Pace::Blocking, &mut None).is_ok_and(|faults| faults.is_empty())
         })
     }
 

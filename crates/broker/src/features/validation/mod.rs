@@ -16,7 +16,8 @@ use std::sync::Arc;
 use stream_codec::batch::BatchBuilder;
 use stream_log::{BatchIds, CheckedBatch};
 use stream_metadata::image::SCHEMAS_TOPIC;
-use stream_types::{ErrorCode, PartitionIndex, WallMillis};
+use stream_schema::Named;
+use stream_types::{ErrorCode, Monotonic, PartitionIndex, WallMillis};
 
 use crate::context::Context;
 use crate::features::registry::{Freshness, Replayed, Schemas};
@@ -68,14 +69,24 @@ impl Validation {
         Validation { context, schemas, invalid_records: InvalidRecords::default() }
     }
 
-    /// Whether a small batch may be appended as it is, as far as simple schemas say so; else [`Validation::check`] decides.
-    pub(crate) fn fits_at_once(
+    /// Whether the subject's newest schema is compiled, and simple enough for [`Validation::is_valid_by`].
+    pub(crate) fn is_quick(&self, rules: &TopicValidation) -> bool {
+        let registry = self.schemas.registry();
+        let newest = registry.payload_schema(&rules.subject, Named::No);
+        let known = newest.and_then(|id| self.schemas.known(&registry, &rules.subject, id));
+        known.is_some_and(|(_, validator)| validator.quick_bytes_max() > 0)
+    }
+
+    /// Whether simple schemas show before the `deadline` that the batch is valid. Else [`Validation::check`] decides.
+    pub(crate) fn is_valid_by(
         &self,
+        deadline: Monotonic,
         partition: &Partition,
         rules: &TopicValidation,
         batch: &mut CheckedBatch,
     ) -> bool {
-        self.faults(partition, rules, batch, Pace::AtOnce).is_ok_and(|faults| faults.is_empty())
+        let pace = Pace::Inline { clock: self.context.clock, deadline };
+        self.faults(partition, rules, batch, pace).is_ok_and(|faults| faults.is_empty())
     }
 
     /// Also attaches the event ids to the batch, if its partition deduplicates.
@@ -87,7 +98,10 @@ impl Validation {
         pace: Pace,
     ) -> Result<Vec<Fault>, Unvalidated> {
         let mut ids = partition.id_hasher(batch).map(BatchIds::new);
-        let faults = validate(&self.schemas, rules, batch, pace, &mut ids)?;
+        let faults = validate(&self.schemas, rules, batch, pace, &mut ids);
+        batch.drop_decompressed();
+
+        let faults = faults?;
         if let Some(ids) = ids {
             batch.set_ids(ids);
         }
@@ -103,7 +117,7 @@ impl Validation {
     ) -> Validated {
         // Read first: the validation knows at least as much.
         let replayed = self.schemas.replayed();
-        let faults = self.faults(partition, &rules, &mut batch, Pace::InItsTime);
+        let faults = self.faults(partition, &rules, &mut batch, Pace::Blocking);
         Validated { batch, rules, faults, replayed }
     }
 

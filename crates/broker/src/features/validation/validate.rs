@@ -7,9 +7,14 @@ use stream_codec::batch::RecordView;
 use stream_log::{BatchIds, CheckedBatch};
 use stream_schema::registry::Registry;
 use stream_schema::{KeyField, Named, VALUE_SCHEMA_HEADER, Validator, unframe};
+use stream_types::Monotonic;
 
+use crate::clock::Clock;
 use crate::features::registry::Schemas;
 use crate::storage::partitions::TopicValidation;
+
+/// A smaller value takes as long as one of this size.
+const RECORD_BYTES_MIN: usize = 64;
 
 /// A record that does not fit.
 #[derive(Debug)]
@@ -46,9 +51,28 @@ struct Last {
 /// Whether validation may block its thread.
 #[derive(Clone, Copy)]
 pub(super) enum Pace {
-    /// Only schemas that are at hand and quick are used: others leave the batch unvalidated.
-    AtOnce,
-    InItsTime,
+    /// On a connection's thread. A schema that is not compiled, a record that could take long, and the deadline all
+    /// leave the batch unvalidated.
+    Inline {
+        clock: Clock,
+        deadline: Monotonic,
+    },
+    Blocking,
+}
+
+impl Pace {
+    /// Whether there is time for a value of this size. `untimed_bytes` counts since the clock was last read.
+    fn allows(self, validator: &Validator, bytes: usize, untimed_bytes: &mut usize) -> bool {
+        let Pace::Inline { clock, deadline } = self else { return true };
+        let bytes_max = validator.quick_bytes_max();
+
+        *untimed_bytes += bytes.max(RECORD_BYTES_MIN);
+        if *untimed_bytes < bytes_max / 2 {
+            return true;
+        }
+        *untimed_bytes = 0;
+        bytes < bytes_max && clock.monotonic() < deadline
+    }
 }
 
 /// The records that do not fit, in their order. `ids` gets the others in the same pass.
@@ -63,6 +87,7 @@ pub(super) fn validate(
     let field = validation.key.as_deref().map(KeyField::new);
     let mut last: Option<Last> = None;
     let (mut faults, mut unvalidated) = (Vec::new(), None);
+    let mut untimed_bytes = 0;
     let walked = batch.each(|record| {
         let Some(value) = &record.value else {
             ids.iter_mut().for_each(|ids| ids.push(&record));
@@ -83,6 +108,10 @@ pub(super) fn validate(
                     return Ok(false);
                 }
             }
+        }
+        if last.as_ref().is_some_and(|last| !pace.allows(&last.validator, value.len(), &mut untimed_bytes)) {
+            unvalidated = Some(String::new());
+            return Ok(false);
         }
         if let Some(last) = &last
             && let Some(fault) =
@@ -118,10 +147,8 @@ fn find(
         return Ok(None);
     };
     let found = match pace {
-        Pace::AtOnce => {
-            schemas.known(registry, subject, id).filter(|(_, validator)| validator.is_quick()).ok_or_else(String::new)
-        }
-        Pace::InItsTime => schemas.validator(registry, subject, id),
+        Pace::Inline { .. } => schemas.known(registry, subject, id).ok_or_else(String::new),
+        Pace::Blocking => schemas.validator(registry, subject, id),
     };
     let (_, validator) =
         found.map_err(|error| format!("the schema {id} of {subject} cannot be used for validation: {error}"))?;

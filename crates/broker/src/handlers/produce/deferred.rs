@@ -61,8 +61,10 @@ impl Submission {
     fn check_large(&mut self) {
         for Large { slot, partition, records } in std::mem::take(&mut self.large) {
             let header = BatchHeader::parse(&records).ok();
-            let checked = CheckedBatch::check(records, &partition.rules(), self.broker.clock.wall());
-            match (checked, partition.validation()) {
+            let validation = partition.validation();
+            let check = if validation.is_some() { CheckedBatch::check_to_validate } else { CheckedBatch::check };
+
+            match (check(records, &partition.rules(), self.broker.clock.wall()), validation) {
                 (Err(error), _) => self.reject(slot, &partition, header, error_map::check_error(&error)),
                 (Ok(batch), None) => self.push(slot, Arc::clone(&partition), partition.with_ids(batch)),
                 (Ok(batch), Some(rules)) => match self.broker.validation.check(&partition, rules, batch) {

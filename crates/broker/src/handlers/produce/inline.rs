@@ -1,9 +1,11 @@
-//! The checks that run on the connection's thread: authorization, the partition's state, and the validation of small batches.
+//! The checks that run on the connection's thread: authorization, the partition's state, and the validation of small and
+//! medium requests. Handing a request to another thread and back costs as much as decompressing 100 KB.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use stream_log::CheckedBatch;
+use stream_log::{AfterCheck, CheckError, CheckedBatch};
 use stream_partition::TopicRef;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Monotonic, PartitionIndex, Uuid, limits};
@@ -14,23 +16,20 @@ use super::submission::{Large, Submission};
 use crate::broker::Broker;
 use crate::coordinators::internal_topics::{InternalTopic, Writers};
 use crate::handlers::request::Request;
-use crate::storage::partitions::{AppendOutcome, Partition, error_map};
+use crate::storage::partitions::{AppendOutcome, Partition, TopicValidation, error_map};
 
 /// The first version that may carry zstd.
 const ZSTD_VERSION: i16 = 7;
 /// The first version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 13;
+/// Ordinary records use up the budget of bytes sooner. This limit is for those that are slow to validate.
+const VALIDATION_TIME_MAX: Duration = Duration::from_millis(2);
 
 /// How many bytes of a request's batches may still be decompressed, and validated, on the connection's thread.
 struct InlineBudget {
     decompressed: usize,
     validated: usize,
-}
-
-/// The result of validation on the connection's thread.
-enum InlineValidation {
-    Checked(CheckedBatch),
-    Deferred(Bytes),
+    validation_deadline: Monotonic,
 }
 
 impl Submission {
@@ -42,6 +41,7 @@ impl Submission {
         let mut budget = InlineBudget {
             decompressed: limits::OPENED_AT_ONCE_BYTES_MAX,
             validated: limits::VALIDATED_AT_ONCE_BYTES_MAX,
+            validation_deadline: now.plus(VALIDATION_TIME_MAX),
         };
 
         let mut slot = 0;
@@ -109,47 +109,69 @@ impl Submission {
             return;
         }
 
-        match self.validate_inline(&partition, records, budget) {
-            Ok(InlineValidation::Checked(batch)) => self.push(slot, partition, batch),
-            Ok(InlineValidation::Deferred(records)) => self.large.push(Large { slot, partition, records }),
+        match self.check_inline(&partition, &records, budget) {
+            Ok(Some(batch)) => self.push(slot, partition, batch),
+            Ok(None) => self.large.push(Large { slot, partition, records }),
             Err(outcome) => self.reject(slot, &partition, header, outcome),
         }
     }
 
-    /// Checks that the partition accepts the records, and validates them if the `budget` allows it.
-    fn validate_inline(
+    /// Checks that the partition accepts the records, and validates them. Returns `None` if that has to be deferred.
+    fn check_inline(
         &self,
         partition: &Partition,
-        records: Bytes,
+        records: &Bytes,
         budget: &mut InlineBudget,
-    ) -> Result<InlineValidation, AppendOutcome> {
+    ) -> Result<Option<CheckedBatch>, AppendOutcome> {
         may_append(&self.broker, partition, records.len())?;
 
         // In a corrupt batch the codec bits mean nothing, so that is left to the checksum below.
-        if self.version < ZSTD_VERSION && is_zstd(&records) && is_intact(&records) {
+        if self.version < ZSTD_VERSION && is_zstd(records) && is_intact(records) {
             let message = format!("zstd needs Produce version {ZSTD_VERSION} or above");
             return Err(AppendOutcome::refused(ErrorCode::UnsupportedCompressionType, message));
         }
 
-        let now = self.broker.clock.wall();
-        let decompressed_before = budget.decompressed;
-        let checked = CheckedBatch::check_quickly(&records, &partition.rules(), now, &mut budget.decompressed);
-        let Some(mut batch) = checked.map_err(|error| error_map::check_error(&error))? else {
-            return Ok(InlineValidation::Deferred(records));
-        };
-
-        let Some(rules) = partition.validation() else { return Ok(InlineValidation::Checked(batch)) };
-        let bytes = batch.size().max(decompressed_before - budget.decompressed);
-        if bytes > budget.validated {
-            return Ok(InlineValidation::Deferred(records));
+        // The request goes to another thread anyway. A failed attempt uses up no budget, so there must be only one.
+        if !self.large.is_empty() {
+            return Ok(None);
         }
-        budget.validated -= bytes;
+
+        let checked = match partition.validation() {
+            Some(rules) => self.check_and_validate(partition, &rules, records, budget),
+            None => {
+                let (rules, now) = (partition.rules(), self.broker.clock.wall());
+                CheckedBatch::check_quickly(records, &rules, now, &mut budget.decompressed, AfterCheck::Append)
+            }
+        };
+        checked.map_err(|error| error_map::check_error(&error))
+    }
+
+    fn check_and_validate(
+        &self,
+        partition: &Partition,
+        rules: &TopicValidation,
+        records: &Bytes,
+        budget: &mut InlineBudget,
+    ) -> Result<Option<CheckedBatch>, CheckError> {
+        // Decided first, so that a batch which the other thread has to validate is not decompressed here too.
+        let allowed = budget.validated.min(budget.decompressed);
+        if records.len() > allowed / 2 || !self.broker.validation.is_quick(rules) {
+            return Ok(None);
+        }
+
+        let now = self.broker.clock.wall();
+        let mut remaining = allowed;
+        let checked =
+            CheckedBatch::check_quickly(records, &partition.rules(), now, &mut remaining, AfterCheck::Validate);
+        let Some(mut batch) = checked? else { return Ok(None) };
+
+        let used = (allowed - remaining).max(records.len());
+        budget.validated -= used;
+        budget.decompressed -= used;
 
         // A batch that fails here is not rejected yet: this broker may lack its schema, and catching up has to wait.
-        if !self.broker.validation.fits_at_once(partition, &rules, &mut batch) {
-            return Ok(InlineValidation::Deferred(records));
-        }
-        Ok(InlineValidation::Checked(batch))
+        let is_valid = self.broker.validation.is_valid_by(budget.validation_deadline, partition, rules, &mut batch);
+        Ok(is_valid.then_some(batch))
     }
 }
 

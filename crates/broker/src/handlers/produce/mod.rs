@@ -1,8 +1,8 @@
 //! Produce (key 0), versions 3–13.
 //!
 //! - Stage 1, in request order: batches are checked and handed to their partitions' workers; then the connection may begin its
-//!   next Produce. Every record is validated, on the connection's thread. A batch that decompresses to too much, or needs another codec, is
-//!   validated on one of a few other threads, while earlier requests are written and synced.
+//!   next Produce. Every record is validated, on the connection's thread. From the first batch that decompresses to too much, or needs
+//!   another codec, the request is validated on one of a few other threads, while earlier requests are written and synced.
 //! - Stage 2: the response is sent when every partition is appended (acks=1) or committed (acks=all), or when other in-sync replicas took longer
 //!   than `timeout_ms`.
 //! - Needs Write on each topic, and on the transactional id of transactional records.
