@@ -123,9 +123,9 @@ impl Validator {
         }
     }
 
-    /// Whether every payload of a few kilobytes is validated in well below a millisecond.
-    pub fn is_quick(&self) -> bool {
-        matches!(&self.compiled, Compiled::Json(validator) if validator.is_quick())
+    /// Every payload below this size is validated in well below a millisecond. It is 0 for a schema that can be slow.
+    pub fn quick_bytes_max(&self) -> usize {
+        if let Compiled::Json(validator) = &self.compiled { validator.quick_bytes_max() } else { 0 }
     }
 
     fn check_with(&self, payload: &[u8], key: Option<KeyCheck<'_>>) -> Result<(), Vec<Violation>> {

@@ -5,6 +5,7 @@ mod compatibility;
 mod extent;
 mod field;
 mod narrower;
+mod one_pass;
 mod outline;
 mod references;
 mod scalar;
@@ -14,6 +15,7 @@ use jsonschema::Draft;
 use serde_json::Value;
 
 use self::extent::Extent;
+use self::validate::library_validator;
 use crate::document::Document;
 use crate::error::SchemaError;
 use crate::schema::Dependency;
@@ -50,10 +52,10 @@ impl JsonSchema {
         let extent = Extent::of(&whole)?;
         let linear = backtracking::without_backtracking(&whole);
         let mut schema = JsonSchema { document, whole, draft, schemas, extent };
-        if let Err(error) = JsonValidator::new(&linear, draft, extent) {
+        if let Err(error) = library_validator(&linear, &linear, draft) {
             // Who names no draft may write as people did before the newest one.
             schema.draft = Draft::Draft7;
-            if named.is_some() || JsonValidator::new(&linear, schema.draft, extent).is_err() {
+            if named.is_some() || library_validator(&linear, &linear, schema.draft).is_err() {
                 return Err(error);
             }
         }

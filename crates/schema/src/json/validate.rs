@@ -8,6 +8,7 @@ use stream_types::limits::VIOLATIONS_MAX;
 
 use super::extent::Extent;
 use super::field::KeyCheck;
+use super::one_pass::OnePass;
 use crate::error::SchemaError;
 use crate::surrogates;
 use crate::validator::Violation;
@@ -23,9 +24,11 @@ const FEW: usize = 100;
 const ROWS_MAX: usize = 2500;
 /// Values times the schemas that each can meet: some ten million are looked at in a second.
 const VISITS_MAX: usize = 50_000_000;
-/// Schemas that judge one value, everything that a schema holds, and characters of all patterns, with which a few kilobytes are judged in
-/// well below a millisecond.
-const QUICK_MET_MAX: usize = 3;
+/// A payload's bytes times the subschemas that one value can meet. So much is validated in well below a millisecond.
+const QUICK_WORK_MAX: usize = 96 * 1024;
+const QUICK_BYTES_MAX: usize = 32 * 1024;
+/// The most subschemas for one value, values in the schema, and characters of all patterns that a quick schema has.
+const QUICK_MET_MAX: usize = 12;
 const QUICK_VALUES_MAX: usize = 500;
 const QUICK_PATTERNS_MAX: usize = 500;
 /// What one reason takes, without the way to its value (bytes).
@@ -36,31 +39,36 @@ const REASONS_BYTES_MAX: usize = 32 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct JsonValidator {
     rules: jsonschema::Validator<JsonText>,
+    one_pass: Option<OnePass>,
     extent: Extent,
-    is_quick: bool,
+    quick_bytes_max: usize,
 }
 
 impl JsonValidator {
-    /// Formats are rules, whatever the draft says. Patterns take linear time: those that could not are refused.
     pub(super) fn new(schema: &Value, draft: Draft, extent: Extent) -> Result<JsonValidator, SchemaError> {
-        let rules = jsonschema::options_for::<JsonText>()
-            .with_draft(draft)
-            .with_pattern_options(patterns(schema))
-            .should_validate_formats(true)
-            .offline()
-            .build(schema)
-            .map_err(|error| SchemaError::part(error.instance_path().as_str(), problem(&error)))?;
-        let is_quick = extent.met.all <= QUICK_MET_MAX && count(schema) <= QUICK_VALUES_MAX && are_quick(schema);
-        Ok(JsonValidator { rules, extent, is_quick })
+        let rules = library_validator(schema, schema, draft)?;
+
+        let met = extent.met.all;
+        let is_quick = met <= QUICK_MET_MAX && count(schema) <= QUICK_VALUES_MAX && are_quick(schema);
+        let quick_bytes_max = if is_quick { QUICK_BYTES_MAX.min(QUICK_WORK_MAX / met.max(1)) } else { 0 };
+
+        Ok(JsonValidator { rules, one_pass: OnePass::new(schema, draft), extent, quick_bytes_max })
     }
 
-    /// Whether no payload of a few kilobytes takes long.
-    pub(crate) fn is_quick(&self) -> bool {
-        self.is_quick
+    /// No payload below this size takes long.
+    pub(crate) fn quick_bytes_max(&self) -> usize {
+        self.quick_bytes_max
     }
 
-    /// Judges a payload, and if there is a field that the record's key has to be equal to, that key.
+    /// Validates a payload, and if there is a field that the record's key has to be equal to, that key.
     pub(crate) fn check(&self, payload: &[u8], key: Option<KeyCheck<'_>>) -> Result<(), Vec<Violation>> {
+        if let Some(one_pass) = &self.one_pass
+            && !self.is_too_much(payload)
+            && one_pass.accepts(payload, key)
+        {
+            return Ok(());
+        }
+
         let document = match JsonText::parse(payload) {
             Ok(document) => document,
             Err(error) => {
@@ -152,6 +160,22 @@ impl Measure {
     }
 }
 
+/// Compiles a `part` of the `whole` schema, whose patterns share one limit. Formats are rules, whatever the draft says.
+/// Patterns take linear time: those that could not are refused.
+pub(super) fn library_validator(
+    part: &Value,
+    whole: &Value,
+    draft: Draft,
+) -> Result<jsonschema::Validator<JsonText>, SchemaError> {
+    jsonschema::options_for::<JsonText>()
+        .with_draft(draft)
+        .with_pattern_options(patterns(whole))
+        .should_validate_formats(true)
+        .offline()
+        .build(part)
+        .map_err(|error| SchemaError::part(error.instance_path().as_str(), problem(&error)))
+}
+
 /// The engine whose time grows with the text alone.
 pub(super) fn patterns(schema: &Value) -> PatternOptions<jsonschema::Regex> {
     let mut count = 0;
@@ -232,10 +256,11 @@ mod tests {
 
     #[test]
     fn schemas_that_may_take_long_are_not_quick() {
-        let is_quick = |schema: Value| {
+        let quick_bytes_max = |schema: Value| {
             let extent = Extent::of(&schema).expect("it has an end");
-            JsonValidator::new(&schema, Draft::Draft202012, extent).expect("a schema").is_quick()
+            JsonValidator::new(&schema, Draft::Draft202012, extent).expect("a schema").quick_bytes_max()
         };
+        let is_quick = |schema: Value| quick_bytes_max(schema) > 0;
         let with_pattern = |pattern: &str| json!({"properties": {"a": {"type": "string", "pattern": pattern}}});
         assert!(is_quick(json!({"type": "object", "required": ["a"], "properties": {"a": {"minimum": 0}}})));
         assert!(is_quick(with_pattern(r"^[a-z0-9_]+(\.[a-z0-9_]+)+$")));
@@ -244,6 +269,8 @@ mod tests {
             assert!(!is_quick(json!({"patternProperties": {slow: {"type": "string"}}})), "{slow}");
         }
         assert!(!is_quick(json!({"items": {"enum": (0..1000).collect::<Vec<_>>()}})));
-        assert!(!is_quick(json!({"anyOf": [{"type": "string"}, {"minLength": 1}, {"maxLength": 9}, {"const": 1}]})));
+
+        let alternatives = |count: u32| json!({"anyOf": (0..count).map(|it| json!({"const": it})).collect::<Vec<_>>()});
+        assert_eq!([2, 5, 12].map(|count| quick_bytes_max(alternatives(count))), [32 * 1024, 16 * 1024, 0]);
     }
 }
