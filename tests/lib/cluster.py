@@ -42,6 +42,9 @@ class Cluster:
         name = f"cluster-of-the-tests-{next(_clusters)}"
         for number in range(1, count + 1):
             own = {"node.id": str(number), "hanzo.cluster.id": name, **(settings or {})}
+            if number > 1:
+                # A large machine has several fetchers for each leader, and a small one has one. A cluster here has both.
+                own.setdefault("num.replica.fetchers", str(min(number, 3)))
             self.brokers[number] = broker = kind(number)(directory / f"node-{number}", own, listeners=listeners)
             broker.seconds_to_start = max(broker.seconds_to_start, 60)
             if hosts:

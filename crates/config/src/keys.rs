@@ -125,6 +125,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "metadata.log.max.snapshot.interval.ms",
     "node.id",
     "num.partitions",
+    "num.replica.fetchers",
     "offset.metadata.max.bytes",
     "offsets.retention.check.interval.ms",
     "offsets.retention.minutes",

@@ -39,6 +39,7 @@ pub use error::{Cause, StoreError};
 pub use owner::{Claim, Owner};
 pub use peers::{Inspection, PeerViews, StoreView};
 pub use retry::backoff;
+pub use runtime::set_threads;
 pub use status::{StoreProblem, Task};
 pub use store::{Created, OBJECT_BYTES_MAX, ObjectInfo, PART_BYTES, Store};
 pub use upload::Upload;

@@ -2,7 +2,7 @@
 //!
 //! It is created on first use and never shut down, so a hung request or file system cannot delay the end of the process.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinError, JoinHandle};
@@ -12,10 +12,17 @@ const WORKERS_MAX: usize = 4;
 /// Also bounds the threads that a hung `file://` store can block.
 const BLOCKING_THREADS_MAX: usize = 64;
 
+static THREADS: OnceLock<usize> = OnceLock::new();
+
+/// Sizes the runtime, if it has not been used yet. Without this, as in the command line, it has two to four threads.
+pub fn set_threads(threads: usize) {
+    THREADS.get_or_init(|| threads);
+}
+
 pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(WORKERS_MIN, usize::from);
     Builder::new_multi_thread()
-        .worker_threads(cores.clamp(WORKERS_MIN, WORKERS_MAX))
+        .worker_threads(*THREADS.get_or_init(|| cores.clamp(WORKERS_MIN, WORKERS_MAX)))
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .thread_name("store")
         .enable_all()

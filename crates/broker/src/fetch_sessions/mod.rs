@@ -8,7 +8,7 @@
 //! - Partitions that returned records go to the end, so that none starves behind a busy one.
 //! - The cache limits the number of sessions and their total of partitions. A full cache evicts sessions that were idle for
 //!   [`IDLE_BEFORE_EVICTION`], and for a follower any consumer's. Who finds no room fetches without a session.
-//! - A follower has one session: a new one replaces the one that it left behind when it reconnected.
+//! - A follower has a session for each of its fetchers. A new one replaces those that it left behind when it reconnected.
 //! - A follower's Fetch skips the partitions in which nothing has happened (`idle`).
 
 mod idle;
@@ -155,6 +155,27 @@ impl Slots {
         }
     }
 
+    /// Makes way for a follower's new session. Its fetchers share no partition, so a session that has one of the
+    /// `requested` is abandoned. Of the rest, the least recently used go if there are more than it can have fetchers.
+    fn remove_abandoned(&mut self, follower: NodeId, requested: &[RequestedPartition]) {
+        let mut abandoned = Vec::new();
+        let mut others = Vec::new();
+        for (id, slot) in self.by_id.iter().filter(|(_, slot)| slot.follower == Some(follower)) {
+            let session = slot.session.lock();
+            if requested.iter().any(|requested| session.contains(requested)) {
+                abandoned.push(*id);
+            } else {
+                others.push((slot.last_used, *id));
+            }
+        }
+
+        others.sort_unstable();
+        abandoned.extend(others.iter().rev().skip(limits::REPLICA_FETCHERS_MAX - 1).map(|(_, id)| *id));
+        for id in abandoned {
+            self.remove(id);
+        }
+    }
+
     /// Evicts the least recently used session that has to give way; whether there was one.
     fn evict(&mut self, now: Monotonic, is_for_follower: bool) -> bool {
         let gives_way = |slot: &Slot| {
@@ -277,9 +298,8 @@ impl FetchSessions {
         requested: &[RequestedPartition],
     ) -> Option<SharedSession> {
         let mut slots = self.slots.lock();
-        while let Some((&id, _)) = follower.and_then(|_| slots.by_id.iter().find(|(_, slot)| slot.follower == follower))
-        {
-            slots.remove(id);
+        if let Some(follower) = follower {
+            slots.remove_abandoned(follower, requested);
         }
         while slots.by_id.len() >= self.slots_max || slots.partitions + requested.len() > self.partitions_max {
             if !slots.evict(now, follower.is_some()) {
@@ -334,6 +354,10 @@ impl FetchSession {
             self.cache(&requested);
         }
         Ok(self.order.values().map(CachedPartition::requested).collect())
+    }
+
+    fn contains(&self, requested: &RequestedPartition) -> bool {
+        self.places.get(&topic(requested)).is_some_and(|places| places.contains_key(&requested.partition.partition))
     }
 
     fn forget(&mut self, topic: &Topic, partitions: &[i32]) {
@@ -558,6 +582,25 @@ mod tests {
         assert!(matches!(follow(9, 21), SessionContext::Sessionless), "no follower evicts another");
         assert!(matches!(begin(&sessions, NOW, 3), SessionContext::Sessionless));
         assert_eq!(sessions.stats().rejections, 2);
+    }
+
+    #[test]
+    fn a_follower_has_a_session_for_each_fetcher() {
+        let sessions = FetchSessions::new(100);
+        let follow = |id: i32, index| {
+            let now = NOW.plus(Duration::from_millis(id.unsigned_abs().into()));
+            sessions.open(now, 12, Some(NodeId(7)), || id, request(0, 0, &[(index, 5)])).unwrap();
+        };
+        let exists = |id| sessions.has_more_than(0, id);
+
+        follow(1, 0);
+        follow(2, 1);
+        follow(3, 0);
+        assert_eq!([1, 2, 3].map(exists), [false, true, true], "a reconnect replaces only that fetcher's session");
+
+        (10..30).for_each(|id| follow(id, id));
+        assert_eq!(sessions.stats().followers, limits::REPLICA_FETCHERS_MAX);
+        assert_eq!([2, 21, 22, 29].map(exists), [false, false, true, true]);
     }
 
     #[test]

@@ -46,6 +46,7 @@ pub(super) fn replication(
     config: &ServerConfig,
     cluster_id: &str,
     clock: Clock,
+    fetchers_min: usize,
     log_dirs: &Arc<LogDirs>,
     disk_space: &Arc<DiskSpace>,
 ) -> (Replication, mpsc::Receiver<Arc<Partition>>) {
@@ -55,6 +56,7 @@ pub(super) fn replication(
         broker_epoch: Arc::new(AtomicI64::new(-1)),
         listener: config.inter_broker_listener_name.clone(),
         security: config.cluster.broker_security.clone(),
+        fetchers_min,
         wait: config.cluster.fetch_wait,
         partition_bytes_max: config.cluster.partition_bytes_max,
         response_bytes_max: config.cluster.response_bytes_max,

@@ -18,6 +18,7 @@ mod membership;
 mod notify;
 mod open_logs;
 mod owned_store;
+mod pools;
 mod publish;
 mod reassigned;
 mod recovery_progress;

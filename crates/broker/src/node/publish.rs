@@ -228,7 +228,7 @@ impl Publisher {
             crate::http::capture::update_tokens(broker);
         }
 
-        broker.replication.follow(&broker.partitions, image, changes);
+        broker.replication.follow(&broker.static_config, &broker.partitions, image, changes);
         crate::recovery::follow(broker, changes);
 
         // A follower can catch up while it is still fenced, but may join the ISR only now.

@@ -20,6 +20,7 @@ use stream_types::{Uuid, limits};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::pools::PoolSizes;
 use super::publish::Publisher;
 use super::serve::Unserved;
 use super::startup_retry::StartupRetry;
@@ -65,7 +66,6 @@ use crate::telemetry::metrics::Metrics;
 
 /// Committed images that may wait for this broker to work with them.
 const PUBLISHED_MAX: usize = 1024;
-const WORKERS_MAX: usize = 4;
 
 impl Node {
     /// Binds the ports, opens the data directories and starts the node's part of the metadata quorum. Does not wait for other nodes.
@@ -90,6 +90,8 @@ type Prepare = fn(&ServerConfig) -> Result<Option<String>, NodeError>;
 
 async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) -> Result<Node, NodeError> {
     let cores = host.cpus();
+    let pools = PoolSizes::of(cores, config.memory_limit_bytes);
+    stream_store::set_threads(pools.store_threads);
     let clock = Clock::start();
     let startup_retry = StartupRetry::new(clock, config.start_wait);
     let bearer_keys = BearerKeys::load(&config).map_err(NodeError::configuration)?;
@@ -122,7 +124,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
         disk_space,
         suspension_cause,
     });
-    let resources = Resources { cores, disk, disk_watch, certificates, bearer_keys };
+    let resources = Resources { cores, pools, disk, disk_watch, certificates, bearer_keys };
     let (broker, to_review) = assemble(&context, resources, &data_dir)?;
     let publishing = follow(&broker, images);
     load_acls::start(&broker);
@@ -137,6 +139,7 @@ async fn start(mut config: ServerConfig, host: Arc<dyn Host>, prepare: Prepare) 
 /// What a start has opened for the broker's features.
 struct Resources {
     cores: usize,
+    pools: PoolSizes,
     disk: Arc<dyn Disk>,
     disk_watch: Arc<DiskWatch>,
     certificates: Vec<Arc<ListenerTls>>,
@@ -146,14 +149,20 @@ struct Resources {
 /// Builds every feature on the context. Also returns the partitions whose ISR is to be reviewed.
 fn assemble(
     context: &Arc<Context>,
-    Resources { cores, disk, disk_watch, certificates, bearer_keys }: Resources,
+    Resources { cores, pools, disk, disk_watch, certificates, bearer_keys }: Resources,
     data_dir: &DataDir,
 ) -> Result<(Arc<Broker>, mpsc::Receiver<Arc<Partition>>), NodeError> {
     let (config, clock, shared) = (&context.config, context.clock, || Arc::clone(context));
-    let (replication, to_review) =
-        cluster::replication(config, &data_dir.cluster_id, clock, &context.log_dirs, &context.disk_space);
+    let (replication, to_review) = cluster::replication(
+        config,
+        &data_dir.cluster_id,
+        clock,
+        pools.fetchers,
+        &context.log_dirs,
+        &context.disk_space,
+    );
     let (metrics, memory) = (Metrics::new(), memory(config));
-    let workers = start_workers(context, data_dir, Arc::clone(&disk), &metrics, memory.budget(), cores)?;
+    let workers = start_workers(context, data_dir, Arc::clone(&disk), &metrics, memory.budget(), pools.append_threads)?;
     let tokens = Arc::new(DelegationTokens::new(config.tokens.secret_key.clone()));
     let group_metadata = Arc::new(GroupMetadata::new(&context.static_config, &memory));
     let groups = Arc::new(GroupCoordinator::start(clock, memory.budget(), config, &group_metadata, cores));
@@ -239,7 +248,7 @@ fn start_workers(
     disk: Arc<dyn Disk>,
     metrics: &Metrics,
     memory: &Arc<MemoryBudget>,
-    cores: usize,
+    threads: usize,
 ) -> Result<Workers, NodeError> {
     let (host, config, clock) = (&context.host, &context.config, context.clock);
     let context = WorkerContext {
@@ -254,7 +263,7 @@ fn start_workers(
             memory: Arc::clone(memory),
         },
     };
-    Workers::start(host, cores.min(WORKERS_MAX), context)
+    Workers::start(host, threads, context)
         .map_err(|error| NodeError::storage(format!("cannot start the log writers: {error}")))
 }
 

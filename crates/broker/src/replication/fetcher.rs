@@ -1,4 +1,4 @@
-//! The replica fetcher: replicates all partitions that one broker leads, with one connection and one Fetch in flight.
+//! The replica fetcher: replicates partitions that one broker leads, with one connection and one Fetch in flight.
 //!
 //! A leader that gets no Fetch steps aside (`node/unserved`). So a follower that cannot replicate for reasons of its own sends empty ones.
 
@@ -58,7 +58,7 @@ struct FetcherState {
     is_stopped: bool,
 }
 
-/// The replica fetcher for one leader.
+/// One replica fetcher of a leader.
 #[derive(Debug)]
 pub(super) struct Fetcher {
     leader: NodeId,
@@ -87,6 +87,10 @@ impl Fetcher {
         let mut state = self.state.lock();
         state.version += 1;
         Arc::make_mut(&mut state.partitions).remove(&key);
+    }
+
+    pub(super) fn partition_count(&self) -> usize {
+        self.state.lock().partitions.len()
     }
 
     pub(super) fn set_address(&self, address: Option<String>) {

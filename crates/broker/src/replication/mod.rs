@@ -1,4 +1,4 @@
-//! Following the partitions that other brokers lead: one task for each of those brokers fetches from all that it leads.
+//! Following the partitions that other brokers lead: one or a few tasks for each of those brokers fetch all that it leads.
 //!
 //! `stream_partition` interprets the responses. Each partition applies its part on its log's own thread.
 
@@ -10,7 +10,7 @@ pub(crate) mod log_ranges;
 mod remote_starts;
 mod throttle;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -18,10 +18,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_client::Security;
 use stream_metadata::config_def::StaticConfig;
+use stream_metadata::features::has_version_6;
 use stream_metadata::{MetadataImage, TopicChanges};
 use stream_replica::FetchWatch;
 use stream_rpc::address_of;
-use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
+use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid, limits};
 use tokio::sync::{Notify, mpsc};
 
 use crate::clock::Clock;
@@ -43,6 +44,9 @@ type Key = (Uuid, PartitionIndex);
 /// A leader, and what follows it.
 type Following = (NodeId, Arc<Partition>);
 
+/// A leader, and the number of one of its fetchers.
+type FetcherId = (NodeId, usize);
+
 /// What every fetch goes by.
 #[derive(Debug, Clone)]
 pub(crate) struct FetchSettings {
@@ -56,6 +60,8 @@ pub(crate) struct FetchSettings {
     pub(crate) broker_epoch: Arc<AtomicI64>,
     /// How to log in there.
     pub(crate) security: Security,
+    /// The fetchers for each leader that suit this machine.
+    pub(crate) fetchers_min: usize,
     /// `replica.fetch.wait.max.ms`
     pub(crate) wait: Duration,
     /// `replica.fetch.max.bytes`
@@ -71,6 +77,15 @@ pub(crate) struct FetchSettings {
 }
 
 impl FetchSettings {
+    fn fetchers_per_leader(&self, config: &StaticConfig, image: &MetadataImage) -> usize {
+        // An older leader keeps one fetch session for each follower, so two fetchers would end each other's.
+        if !has_version_6(image) {
+            return 1;
+        }
+        let configured = config.effective_number(image, "num.replica.fetchers").and_then(|count| count.try_into().ok());
+        self.fetchers_min.max(configured.unwrap_or(1)).min(limits::REPLICA_FETCHERS_MAX)
+    }
+
     /// How long nothing is to be copied to this partition, if so.
     fn must_wait(&self, partition: &Partition, now: Monotonic) -> Option<Duration> {
         if partition.is_offline() || partition.pauses_fetch() || self.disk_space.is_full_for(partition) {
@@ -107,9 +122,18 @@ pub(crate) struct Replication {
 
 #[derive(Debug, Default)]
 struct State {
-    fetchers: BTreeMap<NodeId, Arc<Fetcher>>,
-    /// Whom each partition follows.
-    leaders: HashMap<Key, NodeId>,
+    fetchers: BTreeMap<FetcherId, Arc<Fetcher>>,
+    fetchers_per_leader: usize,
+    /// Which fetcher replicates each partition.
+    assigned: BTreeMap<Key, FetcherId>,
+}
+
+impl State {
+    /// A hash would not do: a leader often has every third partition, and one of three fetchers would get them all.
+    fn least_used_fetcher(&self, leader: NodeId) -> FetcherId {
+        let partitions = |id: &FetcherId| self.fetchers.get(id).map_or(0, |fetcher| fetcher.partition_count());
+        (0..self.fetchers_per_leader).map(|number| (leader, number)).min_by_key(partitions).unwrap_or((leader, 0))
+    }
 }
 
 impl Replication {
@@ -150,49 +174,77 @@ impl Replication {
 
     /// Takes over what has changed with this image. Its partitions are in the table, and know their leaders. Called by the metadata
     /// publisher only.
-    pub(crate) fn follow(&self, partitions: &PartitionTable, image: &MetadataImage, changes: &TopicChanges<'_>) {
-        let mut state = self.state.lock();
-        let state = &mut *state;
-        let mut moves: Vec<(Key, Option<Following>)> = Vec::new();
+    pub(crate) fn follow(
+        &self,
+        config: &StaticConfig,
+        partitions: &PartitionTable,
+        image: &MetadataImage,
+        changes: &TopicChanges<'_>,
+    ) {
+        let state = &mut *self.state.lock();
+        self.resize(state, self.settings.fetchers_per_leader(config, image), partitions);
+
         for topic in &changes.gone {
-            moves.extend(topic.partitions.keys().map(|index| ((topic.id, *index), None)));
+            for index in topic.partitions.keys() {
+                self.assign(state, (topic.id, *index), None);
+            }
         }
         for topic in &changes.changed {
             for (index, assigned) in &topic.partitions {
                 let leader = assigned.leader.filter(|leader| *leader != self.settings.node_id);
                 let follows = leader.and_then(|leader| Some((leader, partitions.get(topic.id, *index)?)));
-                moves.push(((topic.id, *index), follows));
+                self.assign(state, (topic.id, *index), follows);
+
                 if let Some((preferred, others)) = assigned.replicas.split_first()
                     && assigned.leader != Some(*preferred)
                     && assigned.isr.contains(preferred)
                     && others.contains(&self.settings.node_id)
                 {
                     // It may have stepped aside, and then waits for a Fetch before it leads again.
-                    state.fetchers.entry(*preferred).or_insert_with(|| self.start(*preferred)).set_probing(true);
+                    self.fetcher(state, (*preferred, 0)).set_probing(true);
                 }
             }
         }
-        for (key, follows) in moves {
-            let before = state.leaders.get(&key).copied();
-            if let Some(before) = before.filter(|before| follows.as_ref().is_none_or(|(leader, _)| leader != before)) {
-                state.leaders.remove(&key);
-                if let Some(fetcher) = state.fetchers.get(&before) {
-                    fetcher.remove_partition(key);
-                }
-            }
-            if let Some((leader, partition)) = follows {
-                state.leaders.insert(key, leader);
-                let fetcher = state.fetchers.entry(leader).or_insert_with(|| self.start(leader));
-                fetcher.add_partition(key, partition);
-            }
-        }
-        for (leader, fetcher) in &state.fetchers {
+
+        for ((leader, _), fetcher) in &state.fetchers {
             fetcher.set_address(address_of(image, *leader, &self.settings.listener).ok());
             if !image.broker(*leader).is_some_and(|broker| broker.is_active()) {
                 fetcher.set_probing(false);
             }
             fetcher.wake();
         }
+    }
+
+    /// Spreads all partitions again if the number of fetchers has changed. One that is left without any disconnects.
+    fn resize(&self, state: &mut State, fetchers_per_leader: usize, partitions: &PartitionTable) {
+        if std::mem::replace(&mut state.fetchers_per_leader, fetchers_per_leader) == fetchers_per_leader {
+            return;
+        }
+
+        // A partition ignores a response that its former fetcher still gets: it is for an outdated offset.
+        let before = std::mem::take(&mut state.assigned);
+        for (key, id) in &before {
+            self.fetcher(state, *id).remove_partition(*key);
+        }
+        for (key, (leader, _)) in before {
+            self.assign(state, key, partitions.get(key.0, key.1).map(|partition| (leader, partition)));
+        }
+    }
+
+    /// Lets the partition follow this leader, or none. It keeps its fetcher for as long as it keeps the leader.
+    fn assign(&self, state: &mut State, key: Key, follows: Option<Following>) {
+        let leader = follows.as_ref().map(|(leader, _)| *leader);
+        if let Some(before) = state.assigned.get(&key).copied()
+            && leader != Some(before.0)
+        {
+            state.assigned.remove(&key);
+            self.fetcher(state, before).remove_partition(key);
+        }
+
+        let Some((leader, partition)) = follows else { return };
+        let id = state.assigned.get(&key).copied().unwrap_or_else(|| state.least_used_fetcher(leader));
+        state.assigned.insert(key, id);
+        self.fetcher(state, id).add_partition(key, partition);
     }
 
     /// Takes over how fast replicas are copied that are throttled.
@@ -214,11 +266,14 @@ impl Replication {
         self.reconnect();
     }
 
-    fn start(&self, leader: NodeId) -> Arc<Fetcher> {
-        let (settings, log_dirs) = (Arc::clone(&self.settings), Arc::clone(&self.log_dirs));
-        let fetcher = Arc::new(Fetcher::new(leader, self.clock, settings, log_dirs));
-        tasks::spawn_draining("replica fetcher", Arc::clone(&fetcher).run());
-        fetcher
+    /// Starts it at its first use.
+    fn fetcher<'a>(&self, state: &'a mut State, id: FetcherId) -> &'a Fetcher {
+        state.fetchers.entry(id).or_insert_with(|| {
+            let (settings, log_dirs) = (Arc::clone(&self.settings), Arc::clone(&self.log_dirs));
+            let fetcher = Arc::new(Fetcher::new(id.0, self.clock, settings, log_dirs));
+            tasks::spawn_draining("replica fetcher", Arc::clone(&fetcher).run());
+            fetcher
+        })
     }
 
     /// Ends all fetching: the broker stops.

@@ -163,6 +163,7 @@ fn drawn_settings(plan: &Plan) -> String {
         ("replica.lag.time.max.ms", 2_000),
         ("replica.fetch.max.bytes", settings.replica_fetch_bytes),
         ("replica.fetch.wait.max.ms", settings.replica_fetch_wait_ms),
+        ("num.replica.fetchers", 1 + plan.seed % 3),
         ("hanzo.journal.bytes", settings.journal_bytes),
         ("log.index.interval.bytes", settings.index_interval_bytes),
         ("log.flush.offset.checkpoint.interval.ms", settings.recovery_point_interval_ms),

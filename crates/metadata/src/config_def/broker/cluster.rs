@@ -163,7 +163,9 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .cluster_wide()
         .high()
-        .doc("How many threads fetch from each other broker."),
+        .live()
+        .doc("How many connections replicate from each other broker, at least.")
+        .note("The broker takes one for every eight cores, up to 4, if that is more. Above 8 counts as 8. Needs `hanzo.version` 6."),
     unset("process.roles", ConfigType::List)
         .check(Check::SomeOf(&["broker", "controller"]))
         .high()
