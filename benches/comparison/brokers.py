@@ -55,7 +55,7 @@ def touch_memory(size: int = 640 << 20) -> None:
 
 @dataclass(frozen=True)
 class Setup:
-    """`settings`, `has_registry` and `has_metrics` apply to hanzo-stream only.
+    """`settings`, `has_registry` and `has_metrics` apply to hanzo-stream only. The metrics are those of the first node.
 
     `has_tls` adds a listener, which requires SASL if there are `users`. `launcher` is a command that execs the broker's command.
     `has_hosts` gives each node a network namespace, which needs root. `volume` holds the log directories, and nothing else.
@@ -236,7 +236,7 @@ class Brokers:
         if is_cluster:
             lines += ["default.replication.factor=3", "min.insync.replicas=2"]
         if self.binary:
-            lines += [f"hanzo.http.listener={self.http}", f"hanzo.registry.listener={self.registry}", *setup.settings]
+            lines += [f"hanzo.http.listener={'' if node else self.http}", f"hanzo.registry.listener={self.registry}", *setup.settings]
             lines += ["hanzo.cluster.id=compare"] if is_cluster else []
         else:
             lines += [f"offsets.topic.replication.factor={setup.nodes}", "log.segment.delete.delay.ms=500", *setup.kafka_settings]

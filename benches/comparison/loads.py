@@ -122,6 +122,19 @@ def round_trip(target: Target) -> Run:
     return lambda seconds: {"": target.brokers.measure(partial(client.run, seconds, UNLIMITED))}
 
 
+def beside_java(target: Target) -> Run:
+    """A quiet client shares the connections' threads with requests that are checked there."""
+    java, topic, quiet = target.java(), target.brokers.topic(16), round_trip(target)
+
+    def run(seconds: float) -> Rows:
+        java.begin("produce", target.brokers.bootstrap, topic, 0, seconds)
+        rows = quiet(seconds)
+        java.result()
+        return rows
+
+    return run
+
+
 def handshake(target: Target) -> Run:
     client = target.rdkafka("connect,-,0,0")
     return lambda seconds: {"": target.brokers.measure(partial(client.run, seconds, UNLIMITED))}
@@ -196,6 +209,7 @@ LOADS = {
     "paced-tls-new-nagle": unpublished(Load("latency", "The same, new librdkafka", PACED, client=NEW_TLS_NAGLE)),
     "ping": Load("latency", "One record to a consumer, TLS", round_trip, client=TLS),
     "ping-nagle": Load("latency", "The same with Nagle's algorithm on", round_trip, client=TLS_NAGLE),
+    "ping-java": unpublished(Load("latency", "One record to a consumer, beside a Java producer flat out", beside_java)),
     "hello": unpublished(Load("latency", "Connect to first Metadata response, TLS", handshake, client=TLS)),
     "hello-nagle": unpublished(Load("latency", "The same, Nagle on", handshake, client=NEW_TLS_NAGLE)),
     "topology": unpublished(Load("latency", "Six topics to their groups", standard.topology, cpus=standard.ONE_CPU)),

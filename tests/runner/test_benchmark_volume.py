@@ -15,6 +15,7 @@ FIGURES = ["p50_ms", "p99_ms", "mb_per_second", "background_mb_per_second", "iop
 VALUES = {"hanzo": [40, 30, 36], "kafka": [80, 75, 60], "kafka-sync": [4, 5, 3]}
 POD_BEGIN = "<!-- written by benches/compare --volume --pod -->\n"
 POD_FIGURES = {"mb_per_second": 48, "p50_ms": 9, "p99_ms": 20, "cpu_percent": 70, "peak_mib": 90, "consumer_lag": 3, "idle_percent": 10}
+POD_FIGURES |= {"cpu_ms_per_mb": 15}
 POD_UPLOADS = {"stored_mb": 100, "backup_mb": 200, "backup_lag_seconds": 2, "checkpoint_age_seconds": 3, "store_errors": 0}
 
 
@@ -86,7 +87,7 @@ def test_results_of_two_binaries_are_not_mixed(checkout):
 
 @pytest.fixture
 def with_pod(checkout):
-    for load in ("5", "25", "50", "flat"):
+    for load in ("5", "25", "50", "flat", "batched"):
         for contestant in ("hanzo", "kafka", "shipped", "light"):
             checkout.save_pod(load, contestant)
     return checkout
@@ -106,8 +107,9 @@ def test_the_pod_leads_the_page_and_shows_what_fell_behind(with_pod):
     assert PAGE.endswith(END + after)
 
     brokers, uploads, conditions = block.split("\n\n")
-    assert "| 50 MB/s | hanzo-stream | 48 | 9 | 20 | 70 | 90 | 3 | 10 |\n|  | Kafka | 48 | falls behind | falls behind |" in brokers
+    assert "| 50 MB/s | hanzo-stream | 48 | 9 | 20 | 70 | 15 | 90 | 3 | 10 |\n|  | Kafka | 48 | falls behind | falls behind |" in brokers
     assert "| Flat out | hanzo-stream | 48 | – | – | 70 |" in brokers
+    assert "| Flat out, 128 KiB batches | hanzo-stream | 48 | – | – | 70 |" in brokers
     assert "| 50 MB/s | hanzo-stream, backup | 100 | 200 | unknown | 3 | – | – | 0 |" in uploads
     assert conditions == "Measured on 2026-01-03, one round.\n"
 

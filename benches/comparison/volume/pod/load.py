@@ -15,8 +15,23 @@ from ..contestant import Contestant
 from . import uploads
 from .cgroup import PERIOD_US, Cgroup
 
-# Events a second, and 0 is flat out.
-LOADS = {"5": 5000, "25": 25_000, "50": 50_000, "flat": 0}
+
+@dataclass(frozen=True)
+class Offer:
+    title: str
+    # Events a second, and 0 is flat out.
+    rate: int
+    settings: tuple[str, ...] = ()
+
+
+LOADS = {
+    "5": Offer("5 MB/s", 5000),
+    "25": Offer("25 MB/s", 25_000),
+    "50": Offer("50 MB/s", 50_000),
+    "flat": Offer("Flat out", 0),
+    # librdkafka keeps five requests in flight, so 16 KiB batches limit every broker.
+    "batched": Offer("Flat out, 128 KiB batches", 0, ("batch.size=131072",)),
+}
 # The volume and the bucket are in memory, and have room for so many MB of events for each second of a round.
 ROOM_MB_PER_SECOND, BUCKET_ROOM_MB_PER_SECOND = 150, 80
 UNMEASURED_SHARE = 0.05
@@ -52,17 +67,17 @@ class Pod:
     has_backup: bool = False
     has_tiering: bool = False
 
-    def clients(self, rate: int) -> closing[Generator]:
+    def clients(self, offer: Offer) -> closing[Generator]:
         brokers = self.contestant.brokers
         bootstrap = brokers.bootstrap
-        arguments = ["--abandon", "socket.nagle.disable=true", "log_level=2"]
+        arguments = ["--abandon", "socket.nagle.disable=true", "log_level=2", *offer.settings]
         if brokers.setup.has_tls:
             bootstrap = brokers.tls_bootstrap
             arguments += security.client_settings(brokers.directory)
 
         for stream, topic in zip(STREAMS, self.topics, strict=True):
             arguments.append(f"@{standard.envelopes_file(standard.TOPICS[stream.name].event_type)}")
-            arguments.append(f"produce,{topic},{stream.partitions},{rate * stream.percent // 100}")
+            arguments.append(f"produce,{topic},{stream.partitions},{offer.rate * stream.percent // 100}")
         return closing(Generator.rdkafka(bootstrap, *arguments, f"group,{self.topics[0]},1,1", is_old=True))
 
     def events_max(self, seconds: float) -> int:
@@ -70,10 +85,10 @@ class Pod:
         room = BUCKET_ROOM_MB_PER_SECOND if self.has_backup else ROOM_MB_PER_SECOND
         return int(seconds * room * 1e6 / EVENT_BYTES / len(STREAMS))
 
-    def measure(self, rate: int, seconds: float) -> Figures:
+    def measure(self, offer: Offer, seconds: float) -> Figures:
         brokers = self.contestant.brokers
         process = Path(f"/proc/{brokers.processes[0].pid}")
-        with self.clients(rate) as clients:
+        with self.clients(offer) as clients:
             if self.has_backup:
                 uploads.await_phase(seconds)
             clients.run(seconds * UNMEASURED_SHARE, self.events_max(seconds * UNMEASURED_SHARE))

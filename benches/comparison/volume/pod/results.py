@@ -28,6 +28,7 @@ BROKER_HEADINGS = {
     "p50_ms": "p50 ms",
     "p99_ms": "p99 ms",
     "cpu_percent": "CPU %",
+    "cpu_ms_per_mb": "CPU ms/MB",
     "peak_mib": "Peak MiB",
     "consumer_lag": "Consumer lag, events",
     "idle_percent": "Machine idle %",
@@ -61,7 +62,7 @@ def details(figures: Figures) -> str:
 
 def cell(result: Result, load: str, contestant: str, figure: str) -> str:
     # Flat out, latency is only the length of the producers' queues.
-    if figure not in result.rounds[contestant][0] or (figure in LATENCY and not LOADS[load]):
+    if figure not in result.rounds[contestant][0] or (figure in LATENCY and not LOADS[load].rate):
         return "–"
     if math.inf in result.values(contestant, figure):
         return "unknown"
@@ -72,7 +73,7 @@ def table(results: Results, headings: dict[str, str]) -> str:
     rows = []
     previous = None
     for (load, contestant), result in results.items():
-        title = f"{load} MB/s" if LOADS[load] else "Flat out"
+        title = LOADS[load].title
         rows.append(["" if load == previous else title, TITLES[contestant], *(cell(result, load, contestant, name) for name in headings)])
         previous = load
     return markdown(["Offered", "Broker", *headings.values()], rows)
