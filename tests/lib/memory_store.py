@@ -1,6 +1,11 @@
-"""The part of S3 that a broker uses, in memory. It verifies no signature or checksum, so it takes little CPU from a benchmark."""
+"""The part of S3 that a broker uses, in memory. It takes little CPU from a benchmark.
 
+It verifies no signature, and of all checksums only the CRC64NVME of small bodies. That is enough for a broker to choose it, as with S3.
+"""
+
+import base64
 import itertools
+import ssl
 import threading
 import time
 from contextlib import suppress
@@ -12,6 +17,7 @@ from xml.sax.saxutils import escape
 
 from lib.object_store import Minio
 
+VERIFIED_BYTES_MAX = 128
 _numbers = itertools.count(1)
 
 
@@ -33,6 +39,16 @@ class Stored:
 
 def xml(root: str, *children: str, **texts: object) -> str:
     return f"<{root}>{''.join(f'<{name}>{escape(str(text))}</{name}>' for name, text in texts.items())}{''.join(children)}</{root}>"
+
+
+def crc64nvme(body: bytes) -> str:
+    """As in S3's header."""
+    crc = ones = (1 << 64) - 1
+    for byte in body:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x9A6C9329AC4BC9B5 if crc & 1 else 0)
+    return base64.b64encode((crc ^ ones).to_bytes(8, "big")).decode()
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -61,7 +77,10 @@ class Handler(BaseHTTPRequestHandler):
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = serve
 
     def route(self) -> None:
-        if self.command == "PUT" and not self.key:
+        crc = self.headers.get("x-amz-checksum-crc64nvme")
+        if crc and len(self.body) <= VERIFIED_BYTES_MAX and crc != crc64nvme(self.body):
+            self.refuse(400, "BadDigest")
+        elif self.command == "PUT" and not self.key:
             self.server.buckets[self.bucket] = {}
             self.respond(200)
         elif self.objects is None:
@@ -163,6 +182,10 @@ class MemoryStore(Minio):
 
     def start(self) -> None:
         self.server = _Server(("127.0.0.1", self.port), self.handler)
+        if self.pem:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(self.pem)
+            self.server.socket = context.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
         self.server.buckets = {}
         self.server.uploads = {}
         threading.Thread(target=self.server.serve_forever, args=(0.02,), daemon=True).start()

@@ -22,12 +22,16 @@ ACCESS_KEY, SECRET_KEY, ENVIRONMENT = STORE_ACCESS_KEY, STORE_SECRET_KEY, STORE_
 
 
 class Minio:
-    """`with Minio(directory) as minio:` runs the server. Its data and port stay the same over restarts."""
+    """`with Minio(directory) as minio:` runs the server. Its data and port stay the same over restarts.
 
-    def __init__(self, directory: Path):
+    With `pem`, a file with a key and its chain up to the CA, it speaks HTTPS, and brokers reach it only directly.
+    """
+
+    def __init__(self, directory: Path, pem: Path | None = None):
         directory.mkdir(parents=True, exist_ok=True)
-        self.directory, self.port = directory, free_port()
-        self.endpoint = f"http://127.0.0.1:{self.port}"
+        self.directory, self.port, self.pem = directory, free_port(), pem
+        self.endpoint = f"{'https' if pem else 'http'}://127.0.0.1:{self.port}"
+        self._tls = ssl.create_default_context(cafile=pem) if pem else None
         self.process: Process | None = None
         self._buckets: list[Bucket] = []
         self._numbers = itertools.count(1)
@@ -46,6 +50,11 @@ class Minio:
             "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY, "MINIO_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off",
             "MINIO_BROWSER": "off", "HOME": str(self.directory),
         }  # fmt: skip
+        if self.pem:
+            key, begin, chain = self.pem.read_text().partition("-----BEGIN CERTIFICATE-----")
+            (self.directory / "certs").mkdir(exist_ok=True)
+            (self.directory / "certs/private.key").write_text(key)
+            (self.directory / "certs/public.crt").write_text(begin + chain)
         flags = ["--quiet", "--certs-dir", self.directory / "certs", "--address", f"127.0.0.1:{self.port}", self.directory / "data"]
         self.process = Process([TOOLS / "minio/bin/minio", "server", *flags], self.directory / "minio.log", environment)
         try:
@@ -61,11 +70,11 @@ class Minio:
     def _serves(self) -> bool:
         with suppress(OSError, http.client.HTTPException):
             # The health check also covers the subsystems that MinIO loads in the background.
-            return self.request("GET", "/")[0] == exchange(self.port, "GET", "/minio/health/cluster", {}, b"")[0].status == 200
+            return self.request("GET", "/")[0] == exchange(self.port, "GET", "/minio/health/cluster", {}, b"", self._tls)[0].status == 200
         return False
 
-    def request(self, method: str, target: str, body: bytes = b"") -> tuple[int, bytes]:
-        response, content = exchange(self.port, method, target, signed_headers(method, self.port, target), body)
+    def request(self, method: str, target: str, body: bytes = b"", headers: dict[str, str] | None = None) -> tuple[int, bytes]:
+        response, content = exchange(self.port, method, target, signed_headers(method, self.port, target, headers), body, self._tls)
         return response.status, content
 
     def bucket(self, prefix: str = "stream", create: bool = True, tls: ssl.SSLContext | None = None) -> "Bucket":

@@ -124,8 +124,13 @@ def signed_headers(method: str, port: int, target: str, more: dict[str, str] | N
     return headers | {"authorization": f"AWS4-HMAC-SHA256 {credential}"}
 
 
-def exchange(port: int, method: str, target: str, headers: dict[str, str], body: bytes) -> tuple[http.client.HTTPResponse, bytes]:
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
+def exchange(
+    port: int, method: str, target: str, headers: dict[str, str], body: bytes, tls: ssl.SSLContext | None = None
+) -> tuple[http.client.HTTPResponse, bytes]:
+    if tls:
+        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=120, context=tls)
+    else:
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
     try:
         connection.request(method, target, body, headers)
         response = connection.getresponse()

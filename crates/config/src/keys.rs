@@ -98,6 +98,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.scrub.bytes.per.second",
     "hanzo.set.aside.max.bytes",
     "hanzo.start.wait.ms",
+    "hanzo.store.checksum",
     "hanzo.store.credentials",
     "hanzo.store.encryption",
     "hanzo.store.encryption.kms.key.id",

@@ -55,7 +55,9 @@ pub(super) fn resolve(
     let credentials = provider.map_or(Ok(Credentials::None), |provider| credentials(reader, provider, outside))?;
     let request_timeout = Duration::from_millis(reader.size("hanzo.store.request.timeout.ms")? as u64);
     let (region, encryption) = (region.to_owned(), encryption(reader, provider)?);
-    Ok(Some((StoreConfig { url, endpoint, region, credentials, request_timeout, encryption }, archive_url)))
+    let forces_sha256 = reader.text_or_default("hanzo.store.checksum") == "sha256";
+    let config = StoreConfig { url, endpoint, region, credentials, request_timeout, encryption, forces_sha256 };
+    Ok(Some((config, archive_url)))
 }
 
 fn encryption(reader: Reader<'_>, provider: Option<Provider>) -> Result<Option<Encryption>, ConfigError> {

@@ -22,6 +22,8 @@ pub struct StoreConfig {
     pub request_timeout: Duration,
     /// None leaves it to the bucket's default.
     pub encryption: Option<Encryption>,
+    /// `hanzo.store.checksum=sha256`
+    pub forces_sha256: bool,
 }
 
 /// The server-side encryption that each write requests.
@@ -43,7 +45,12 @@ impl StoreConfig {
             credentials: Credentials::None,
             request_timeout: Duration::from_secs(30),
             encryption: None,
+            forces_sha256: false,
         }
+    }
+
+    pub(crate) fn is_plain_http(&self) -> bool {
+        self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"))
     }
 }
 

@@ -268,6 +268,16 @@ impl StoreError {
         matches!(self.cause(), Some(Cause::BadRequest | Cause::NotImplemented))
     }
 
+    /// The store's status and code, if it would refuse the same request again.
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        match self {
+            StoreError::Denied { reason, .. } | StoreError::Unavailable { reason, .. } if !self.is_transient() => {
+                Some(reason)
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) fn cause(&self) -> Option<Cause> {
         if let StoreError::Unavailable { cause, .. } = self { Some(*cause) } else { None }
     }

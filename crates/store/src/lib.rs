@@ -8,6 +8,7 @@ pub mod scrub;
 pub mod tier;
 
 mod archive_owner;
+mod checksum;
 mod claim;
 mod client;
 mod concurrent;

@@ -9,6 +9,7 @@ use object_store::multipart::PartId;
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStoreExt, PutPayload};
 
+use crate::checksum::Checksum;
 use crate::client::{Bucket, Client, Objects};
 use crate::error::StoreError;
 use crate::link::Slot;
@@ -38,7 +39,7 @@ struct Object {
     root: Arc<Root>,
     bucket: Arc<Bucket>,
     path: Path,
-    has_checksum: bool,
+    checksum: Checksum,
     resend_parts_after: Duration,
 }
 
@@ -49,22 +50,44 @@ impl Multipart {
         root.check_directory().await?;
         store.restrict_modes(key).await?;
 
-        let target = match root.client().await? {
+        match root.client().await? {
             Client::Directory(files) => {
                 // The library creates the file on the calling thread.
                 let task = Scoped::spawn_blocking(async move { files.put_multipart(&path).await });
-                Target::File(root.wait(0, task).await?.map_err(|error| root.classify(&error, None))?)
+                let upload = root.wait(0, task).await?.map_err(|error| root.classify(&error, None))?;
+                Ok(Multipart { root, target: Some(Target::File(upload)), parts: 0 })
             }
             Client::Bucket(bucket) => {
-                let has_checksum = bucket.parts_have_checksum.load(Ordering::Relaxed);
-                let resend_parts_after = store.resend_writes_after;
-                let object = Object { root: Arc::clone(&root), bucket, path, has_checksum, resend_parts_after };
-                let id =
-                    object.request((), |client, path, ()| async move { client.create_multipart(&path).await }).await?;
-                Target::Object(object, id)
+                let checksum = bucket.checksum_of_parts();
+                Multipart::start_with(store, bucket, key, checksum).await
             }
-        };
-        Ok(Multipart { root, target: Some(target), parts: 0 })
+        }
+    }
+
+    /// In a bucket, with this checksum.
+    pub(crate) async fn start_with(
+        store: &Store,
+        bucket: Arc<Bucket>,
+        key: &str,
+        checksum: Checksum,
+    ) -> Result<Multipart, StoreError> {
+        let root = Arc::clone(&store.root);
+        let path = store.path(key)?;
+        let resend_parts_after = store.resend_writes_after;
+        let object = Object { root: Arc::clone(&root), bucket, path, checksum, resend_parts_after };
+
+        let id = object.request((), |client, path, ()| async move { client.create_multipart(&path).await }).await?;
+        Ok(Multipart { root, target: Some(Target::Object(object, id)), parts: 0 })
+    }
+
+    /// Sends a part of a probe, and waits for it.
+    pub(crate) async fn put_small_part(
+        &mut self,
+        store: &Store,
+        payload: PutPayload,
+    ) -> Result<Option<PartId>, StoreError> {
+        let slot = store.upload_slot(store.lane, payload.content_length()).await;
+        self.put_part(payload, slot).join().await.map_err(|error| StoreError::Other(error.to_string()))?
     }
 
     pub(crate) fn put_part(&mut self, payload: PutPayload, slot: Slot) -> Part {
@@ -142,18 +165,22 @@ impl Object {
         arguments: A,
         send: impl Fn(Arc<dyn Objects>, Path, A) -> F,
     ) -> Result<T, StoreError> {
-        let request = send(self.bucket.objects(self.has_checksum), self.path.clone(), arguments);
+        let request = send(self.bucket.objects(self.checksum), self.path.clone(), arguments);
         self.root.run(0, request).await?.map_err(|error| self.root.classify(&error, None))
     }
 
-    /// After a bad request, the next upload tries the other checksum setting.
+    /// After a refusal that may be about the checksum, the next upload has another.
     async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
         &self,
         attempt: impl Fn() -> F,
     ) -> Result<T, StoreError> {
         let result = Box::pin(self.root.retry_transient(Attempts::MANY, attempt)).await;
-        if result.as_ref().is_err_and(StoreError::is_bad_request) {
-            self.bucket.parts_have_checksum.store(!self.has_checksum, Ordering::Relaxed);
+        match (&result, self.checksum) {
+            (Err(error), Checksum::Crc64) => _ = self.bucket.crc.note_failure(error),
+            (Err(error), Checksum::None | Checksum::Sha256) if error.is_bad_request() => {
+                self.bucket.parts_have_checksum.store(self.checksum == Checksum::None, Ordering::Relaxed);
+            }
+            _ => {}
         }
         result
     }
@@ -175,7 +202,12 @@ impl Target {
                 root.run(0, async move { upload.abort().await }).await?.map_err(|error| root.classify(&error, None))
             }
             Target::Object(object, id) => {
-                object.request(id, |client, path, id| async move { client.abort_multipart(&path, &id).await }).await
+                // It is signed, because a policy against unsigned payloads may be what has ended the upload. Its failure
+                // says nothing about checksums.
+                let object = Object { checksum: Checksum::None, ..object };
+                let abort =
+                    |client: Arc<dyn Objects>, path, id| async move { client.abort_multipart(&path, &id).await };
+                Box::pin(root.retry_transient(Attempts::MANY, || object.attempt(id.clone(), abort))).await
             }
         }
     }

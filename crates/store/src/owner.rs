@@ -119,6 +119,8 @@ impl Store {
             self.check_create().await?;
             self.root.marker.get_or_init(|| CREATE_CHECK_KEY);
         }
+
+        self.start_crc_probe().await;
         Ok(())
     }
 

@@ -14,7 +14,8 @@ use stream_remote::tier::{Manifest, PartitionKey};
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 
-use crate::client::Client;
+use crate::checksum::Checksum;
+use crate::client::{Bucket, Client};
 use crate::config::{StoreConfig, StoreUrl, join};
 use crate::error::{Cause, StoreError};
 use crate::link::{Lane, SMALL_BYTES_MAX, Slot};
@@ -267,19 +268,40 @@ impl Store {
             Client::Directory(files) => return Box::pin(self.write_once(files, key, payload, mode)).await,
             Client::Bucket(bucket) => bucket,
         };
-        let once = |has_checksum| self.write_once(bucket.objects(has_checksum), key, payload.clone(), mode.clone());
-        let attempt = |has_checksum| self.root.resend_if_silent(self.resend_writes_after, move || once(has_checksum));
+        let write = |checksum| Box::pin(self.write_with(&bucket, checksum, key, &payload, &mode));
+
+        if bucket.crc.is_on() {
+            match write(Checksum::Crc64).await {
+                Err(error) if bucket.crc.note_failure(&error) => {}
+                written => return written,
+            }
+        }
+
         let has_checksum = bucket.puts_have_checksum.load(Ordering::Relaxed);
-        match self.request(|| attempt(has_checksum)).await {
+        match write(Checksum::sha256_if(has_checksum)).await {
             Err(error) if error.is_bad_request() && bucket.can_send_checksums() => {}
             written => return written,
         }
-        let is_written = self.request(|| attempt(!has_checksum)).await?;
+
+        let is_written = write(Checksum::sha256_if(!has_checksum)).await?;
         bucket.parts_have_checksum.store(!has_checksum, Ordering::Relaxed);
         if bucket.puts_have_checksum.swap(!has_checksum, Ordering::Relaxed) && has_checksum {
             tracing::info!("the object store {} rejects checksum headers, so writes have none", self.root.url());
         }
         Ok(is_written)
+    }
+
+    /// As [`Store::write`], with this checksum and no other.
+    pub(crate) async fn write_with(
+        &self,
+        bucket: &Bucket,
+        checksum: Checksum,
+        key: &str,
+        payload: &PutPayload,
+        mode: &PutMode,
+    ) -> Result<bool, StoreError> {
+        let once = || self.write_once(bucket.objects(checksum), key, payload.clone(), mode.clone());
+        self.request(|| self.root.resend_if_silent(self.resend_writes_after, once)).await
     }
 
     async fn write_once(

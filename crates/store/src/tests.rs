@@ -203,6 +203,7 @@ fn bucket_at(listener: &TcpListener, request_timeout: Duration) -> Store {
         credentials: Credentials::Keys { access_key_id, secret_access_key, session_token: None },
         request_timeout,
         encryption: None,
+        forces_sha256: false,
     })
 }
 

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Defect, Speed};
+use crate::checksum::PROBE_KEY;
 use crate::client::Client;
 use crate::multipart::Multipart;
 use crate::{Created, ObjectInfo, PART_BYTES, Store, StoreError};
@@ -163,9 +164,7 @@ impl Probes {
     pub(super) async fn abort(&self) -> Seen {
         let key = self.key("aborted");
         let mut upload = Multipart::start(&self.store, &key).await?;
-        let slot = self.store.upload_slot(self.store.lane, SMALL_BYTES).await;
-        let part = upload.put_part(content(0, SMALL_BYTES).into(), slot).join().await;
-        part.map_err(|error| StoreError::Other(error.to_string()))??;
+        upload.put_small_part(&self.store, content(0, SMALL_BYTES).into()).await?;
         upload.abort().await?;
 
         require(self.is_missing(&key).await?, "an upload that was not completed has made an object")?;
@@ -185,17 +184,25 @@ impl Probes {
         Ok("the store has copied an object".to_owned())
     }
 
-    /// What the earlier probes have taught the client.
+    /// Runs a broker's probe of CRC64NVME. Whether the store takes SHA-256, the earlier probes have taught the client.
     pub(super) async fn checksums(&self) -> Seen {
-        match self.store.root.client().await? {
-            Client::Bucket(bucket) if bucket.can_send_checksums() => {
-                if !bucket.puts_have_checksum.load(Ordering::Relaxed) {
-                    return Err(StoreError::Other("it rejects the checksum header".to_owned()).into());
-                }
-                Ok("uploads carry a SHA-256 checksum".to_owned())
-            }
-            _ => Ok("not sent to this kind of store".to_owned()),
+        let bucket = match self.store.root.client().await? {
+            Client::Bucket(bucket) if bucket.can_send_checksums() => bucket,
+            _ => return Ok("not sent to this kind of store".to_owned()),
+        };
+
+        self.key(PROBE_KEY);
+        self.store.run_crc_probe(&bucket).await?;
+
+        let Some(reason) = bucket.crc.why_off() else {
+            return Ok(
+                "uploads carry a CRC64NVME checksum, which the store verifies, and an unsigned payload".to_owned()
+            );
+        };
+        if !bucket.puts_have_checksum.load(Ordering::Relaxed) {
+            return Err(StoreError::Other("it rejects the checksum header".to_owned()).into());
         }
+        Ok(format!("uploads carry a SHA-256 checksum, because {reason}"))
     }
 
     pub(super) async fn parallel_puts(&self) -> Seen {

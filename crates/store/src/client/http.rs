@@ -30,6 +30,10 @@ const PIECE_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 struct Service(reqwest::Client);
 
+/// Changes the payload of each PUT after the library has computed its checksum, as damage on the way would.
+#[derive(Debug)]
+pub(super) struct Damaging(pub(super) HttpClient);
+
 /// The body of an upload.
 struct Pieces {
     body: HttpRequestBody,
@@ -87,6 +91,16 @@ impl HttpService for Service {
         };
         let response = hyper::Response::<reqwest::Body>::from(response);
         Ok(response.map(|body| HttpResponseBody::new(body.map_frame(note).map_err(http_error))))
+    }
+}
+
+#[async_trait]
+impl HttpService for Damaging {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if request.method() == reqwest::Method::PUT {
+            *request.body_mut() = vec![b'?'; request.body().content_length()].into();
+        }
+        self.0.execute(request).await
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! An S3 bucket with Object Lock refuses writes without a checksum header, and some servers refuse that header. Their
 //! error codes vary, so a write that is rejected as a bad request is tried the other way, and the way that works is
-//! remembered.
+//! remembered. [`crate::checksum`] decides when a cheaper checksum takes the place of both.
 
 mod azure;
 mod google;
@@ -12,7 +12,7 @@ mod tokens;
 
 use std::error::Error;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
@@ -25,6 +25,7 @@ use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig};
 use reqwest::header::AUTHORIZATION;
 use reqwest::{Method, StatusCode};
 
+use crate::checksum::{Checksum, CrcSwitch};
 use crate::config::{Provider, StoreConfig, StoreUrl};
 use crate::error::STATUS_PREFIX;
 
@@ -44,16 +45,24 @@ pub(crate) struct Bucket {
     pub(crate) puts_have_checksum: AtomicBool,
     /// Separate, because some servers accept the header in a PUT only.
     pub(crate) parts_have_checksum: AtomicBool,
+    pub(crate) crc: CrcSwitch,
     http: HttpClient,
 }
 
 struct Api {
     plain: Arc<dyn Objects>,
     /// If the library can send checksums to this provider.
-    checksummed: Option<Arc<dyn Objects>>,
+    checksummed: Option<Checksummed>,
     /// The bucket's, for the requests that do not go through the library.
     url: String,
     signer: Signer,
+}
+
+/// A client for each [`Checksum`].
+struct Checksummed {
+    sha256: Arc<dyn Objects>,
+    crc64: Arc<dyn Objects>,
+    wrong_crc64: Arc<dyn Objects>,
 }
 
 enum Signer {
@@ -126,7 +135,7 @@ impl Bucket {
     fn new(config: &StoreConfig, provider: Provider, name: &str) -> object_store::Result<Bucket> {
         // An error means that it is installed already.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let is_plain = config.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
+        let is_plain = config.is_plain_http();
         let options = ClientOptions::new()
             .with_allow_http(is_plain)
             .with_no_system_certificates(is_plain && !config.credentials.is_platform())
@@ -140,7 +149,13 @@ impl Bucket {
             Provider::Azure => azure::connect(config, name, connection)?,
             Provider::Google => google::connect(config, name, connection)?,
         };
-        Ok(Bucket { api, puts_have_checksum: AtomicBool::new(true), parts_have_checksum: AtomicBool::new(true), http })
+        Ok(Bucket {
+            api,
+            puts_have_checksum: AtomicBool::new(true),
+            parts_have_checksum: AtomicBool::new(true),
+            crc: CrcSwitch::new(config),
+            http,
+        })
     }
 
     pub(crate) fn provider(&self) -> Provider {
@@ -155,11 +170,21 @@ impl Bucket {
         self.api.checksummed.is_some()
     }
 
-    pub(crate) fn objects(&self, has_checksum: bool) -> Arc<dyn Objects> {
-        match &self.api.checksummed {
-            Some(checksummed) if has_checksum => Arc::clone(checksummed),
-            _ => Arc::clone(&self.api.plain),
+    /// For the next multipart upload, which keeps it to its end.
+    pub(crate) fn checksum_of_parts(&self) -> Checksum {
+        if self.crc.is_on() {
+            return Checksum::Crc64;
         }
+        Checksum::sha256_if(self.parts_have_checksum.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn objects(&self, checksum: Checksum) -> Arc<dyn Objects> {
+        Arc::clone(match (&self.api.checksummed, checksum) {
+            (Some(clients), Checksum::Sha256) => &clients.sha256,
+            (Some(clients), Checksum::Crc64) => &clients.crc64,
+            (Some(clients), Checksum::WrongCrc64) => &clients.wrong_crc64,
+            (None, _) | (_, Checksum::None) => &self.api.plain,
+        })
     }
 
     /// Sends a request without a body. `target` follows the bucket's URL, and is encoded.

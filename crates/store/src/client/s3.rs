@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+use object_store::client::HttpClient;
 
+use super::http::Damaging;
 use super::tokens::issued_by;
-use super::{Api, Connection, Signer, no_credentials};
+use super::{Api, Checksummed, Connection, SharedConnector, Signer, no_credentials};
 use crate::{Credentials, StoreConfig};
 
 /// The variables that `hanzo.store.credentials=platform` reads. `AmazonS3Builder::from_env` would also take the endpoint,
@@ -41,12 +43,21 @@ pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection
     let identified = with_credentials(builder.clone(), config)?;
     let service = config.credentials.is_platform().then(|| token_service(&identified));
     let credentials = issued_by(service, Arc::clone(identified.build()?.credentials()));
+    let damaging = SharedConnector(HttpClient::new(Damaging(connection.shared.0.clone())));
     let builder = builder.with_credentials(Arc::clone(&credentials)).with_http_connector(connection.shared);
+
+    let crc64 = builder.clone().with_checksum_algorithm(Checksum::CRC64NVME).with_unsigned_payload(true);
+    let checksummed = Checksummed {
+        // The signature needs the same hash.
+        sha256: Arc::new(builder.clone().with_checksum_algorithm(Checksum::SHA256).build()?),
+        crc64: Arc::new(crc64.clone().build()?),
+        wrong_crc64: Arc::new(crc64.with_http_connector(damaging).build()?),
+    };
+
     let server = config.endpoint.clone().unwrap_or_else(|| format!("https://s3.{}.amazonaws.com", config.region));
     Ok(Api {
-        plain: Arc::new(builder.clone().build()?),
-        // The signature needs the same hash.
-        checksummed: Some(Arc::new(builder.with_checksum_algorithm(Checksum::SHA256).build()?)),
+        plain: Arc::new(builder.build()?),
+        checksummed: Some(checksummed),
         url: format!("{server}/{bucket}"),
         signer: Signer::S3 { credentials, region: config.region.clone() },
     })

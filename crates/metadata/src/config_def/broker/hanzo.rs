@@ -294,6 +294,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
             "Transient problems are a host name in `listeners` that does not resolve, an address that this machine \
              does not have, and a data directory that another process uses.",
         ),
+    string("hanzo.store.checksum", "auto")
+        .one_of(&["auto", "sha256"])
+        .honoured()
+        .doc("The checksum of uploads to S3.")
+        .note("`auto`: over HTTPS, the cheaper CRC64NVME with an unsigned payload, if the store verifies it. `sha256`: never."),
     string("hanzo.store.credentials", "environment")
         .one_of(&["environment", "platform"])
         .honoured()
