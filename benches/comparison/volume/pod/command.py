@@ -5,7 +5,7 @@
     benches/compare --volume --pod --contestants backup --loads 50 --seconds 15 --binary BINARY --baseline OLDER_BINARY
 
 The contestants hanzo and kafka have default settings. backup adds the continuous backup, and shipped also TLS, logins, ACLs, validation
-and tiering. light and light-backup are shipped and backup with a store that verifies nothing, which costs less CPU than MinIO.
+and tiering. light and light-backup are shipped and backup with a store that verifies little, which costs less CPU than MinIO.
 Writes Markdown to standard output, and each round's figures to standard error.
 """
 

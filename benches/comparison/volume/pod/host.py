@@ -77,8 +77,9 @@ class Host:
             setup = Setup()
             settings = ["group.initial.rebalance.delay.ms=0"]
             if has_backup:
-                setup = replace(setup, has_metrics=True, launcher=uploads.LAUNCHER)
-                settings += self.cleanup.enter_context(uploads.new_bucket(is_light))
+                launcher, store_settings = self.cleanup.enter_context(uploads.new_bucket(is_light))
+                setup = replace(setup, has_metrics=True, launcher=launcher)
+                settings += store_settings
                 settings += uploads.backup_settings(self.options.seconds)
             if is_shipped:
                 setup = replace(setup, has_tls=True, users=(security.USER,), has_registry=True)

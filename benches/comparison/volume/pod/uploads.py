@@ -10,13 +10,13 @@ from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
 
+from ... import security
 from ...brokers import Brokers
 from ...clients import ROOT, Figures, Generator
 
 sys.path.insert(0, str(ROOT / "tests"))
 from lib import memory_store, metrics, object_store  # type: ignore[import-not-found]  # noqa: E402
 
-LAUNCHER = ("env", *(f"{name}={value}" for name, value in object_store.ENVIRONMENT.items()))
 STEPS_PER_ROUND = 24
 CHECKPOINTS_PER_ROUND = 3
 TIMEOUT_SECONDS = 30
@@ -41,11 +41,17 @@ def await_phase(seconds: float) -> None:
 
 
 @contextmanager
-def new_bucket(is_light: bool) -> Iterator[list[str]]:
-    """In a server of its own, in memory. Yields the broker's settings."""
+def new_bucket(is_light: bool) -> Iterator[tuple[tuple[str, ...], list[str]]]:
+    """In a server of its own, in memory, over HTTPS. Yields the broker's launcher and its settings."""
     server = memory_store.MemoryStore if is_light else object_store.Minio
-    with tempfile.TemporaryDirectory(prefix="compare-pod-", dir="/dev/shm") as directory, server(Path(directory)) as store:
-        yield [f"{key}={value}" for key, value in store.bucket().settings(direct=True).items()]
+    with tempfile.TemporaryDirectory(prefix="compare-pod-", dir="/dev/shm") as name:
+        directory = Path(name)
+        security.make_certificates(directory)
+        variables = object_store.ENVIRONMENT | {"SSL_CERT_FILE": directory / "ca.pem"}
+        launcher = ("env", *(f"{key}={value}" for key, value in variables.items()))
+
+        with server(directory, directory / "server.pem") as store:
+            yield launcher, [f"{key}={value}" for key, value in store.bucket().settings(direct=True).items()]
 
 
 def scrape(brokers: Brokers) -> Figures:
