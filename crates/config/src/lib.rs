@@ -307,6 +307,8 @@ pub struct ServerConfig {
     pub backup_tail_interval: Option<Duration>,
     /// No key sets this. A simulation makes the tail's objects small, so that its rounds have several.
     pub backup_tail_object_bytes: Option<usize>,
+    /// No key sets this. A simulation shortens the week after which objects are rewritten, so that faults meet that.
+    pub backup_rewrite_after: Option<Duration>,
     /// `hanzo.backup.retention.ms`.
     pub backup_retention: Duration,
     /// `hanzo.http.listener`; none for off.

@@ -211,6 +211,7 @@ async fn back_up(store: &Store, log: Arc<LogReader>) {
         name: TopicPartition::new("t", KEY.partition),
         contents: Contents::Records(Offset(200)),
         is_tiered: false,
+        is_compacted: false,
         leader: Leader::Local(EPOCH, Arc::clone(&log)),
     };
     let metadata = Metadata { cluster_id: "own".to_owned(), offset: 0, image: Bytes::new() };
@@ -223,6 +224,7 @@ async fn back_up(store: &Store, log: Arc<LogReader>) {
                 store.put(&key, bytes).await.map(|()| Response::Done).expect("writes")
             }
             Request::Get(_) => Response::Object(None),
+            Request::Size(_) => Response::Size(None),
             Request::List(_) | Request::Delete(_) => Response::Keys(Default::default()),
         });
     }

@@ -430,11 +430,15 @@ impl Cluster {
         );
         let data_dir = (!settings.contains("{dir}")).then(|| log_dir.to_owned());
         let mut set: Vec<_> = pairs(&settings.replace("{dir}", &log_dir.to_string_lossy()));
-        // No key of the broker.
-        let tail_object_bytes = set.extract_if(.., |(key, _)| key == "tail.object.bytes").last();
+        // No keys of the broker.
+        let [tail_object_bytes, rewrite_after_ms] = ["tail.object.bytes", "rewrite.after.ms"].map(|name| {
+            let (_, value) = set.extract_if(.., |(key, _)| key == name).last()?;
+            Some(value.parse::<u64>().expect("it is a number"))
+        });
         let arguments = Arguments { set, data_dir, ignore_environment: true, ..Arguments::default() };
         let mut config = stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config;
-        config.backup_tail_object_bytes = tail_object_bytes.map(|(_, bytes)| bytes.parse().expect("it is a number"));
+        config.backup_tail_object_bytes = tail_object_bytes.map(|bytes| bytes as usize);
+        config.backup_rewrite_after = rewrite_after_ms.map(Duration::from_millis);
         config
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use stream_client::{BackupRequest, RestoreReport, RestoreTopic};
-use stream_codec::batch::BatchIter;
+use stream_codec::batch::{Batch, BatchIter, check_checksum};
 use stream_log::disk::file::FileDisk;
 use stream_server::offline::{RestoreOptions, restore_from_store, restore_in_place};
 use stream_types::WallMillis;
@@ -56,6 +56,18 @@ impl Scratch {
             .filter_map(|path| std::fs::read(path).ok())
             .flat_map(|bytes| BatchIter::new(bytes.into()).map_while(Result::ok));
         batches.flat_map(|batch| values_of(&batch)).collect()
+    }
+
+    /// The intact batches in the backup objects of a store, whether a manifest names them or not.
+    pub fn backed_up_batches(&self, name: &str) -> Vec<(PathBuf, Batch)> {
+        let mut batches = Vec::new();
+        // An unfinished upload has a number sign.
+        for path in self.files(&format!("{name}/backup/data")).iter().filter(|it| !it.to_string_lossy().contains('#')) {
+            let parsed = BatchIter::new(std::fs::read(path).unwrap_or_default().into()).map_while(Result::ok);
+            let intact = parsed.filter(|batch| check_checksum(batch.bytes(), batch.header()).is_ok());
+            batches.extend(intact.map(|batch| (path.clone(), batch)));
+        }
+        batches
     }
 }
 

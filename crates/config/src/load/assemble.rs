@@ -72,6 +72,7 @@ pub(super) fn build(
         backup_interval: backup_interval(reader)?,
         backup_tail_interval: backup_tail_interval(reader)?,
         backup_tail_object_bytes: None,
+        backup_rewrite_after: None,
         backup_retention: millis(reader, "hanzo.backup.retention.ms")?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,

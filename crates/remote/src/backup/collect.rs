@@ -71,6 +71,8 @@ pub(super) struct Previous<'a> {
     pub(super) manifest: Option<&'a Manifest>,
     pub(super) completed_at: Option<WallMillis>,
     pub(super) missing: &'a BTreeSet<Key>,
+    /// From where on the pieces of these logs have records that compaction has removed.
+    pub(super) outdated: &'a BTreeMap<PartitionId, Offset>,
 }
 
 /// Another backup of a partition.
@@ -262,13 +264,14 @@ impl Round {
     /// The longest run of stored pieces that this log continues.
     fn earlier_pieces(&self, id: PartitionId, log: &LogCut, previous: Previous<'_>) -> Vec<Piece> {
         let entries = previous.manifest.and_then(|manifest| manifest.entry(id)).into_iter().chain(self.undone.get(&id));
-        let runs = entries.map(|entry| self.reusable(entry, log, previous.missing));
+        let runs = entries.map(|entry| self.reusable(entry, log, previous));
         runs.max_by_key(|pieces| pieces.last().map(|last| last.end)).unwrap_or_default()
     }
 
-    fn reusable(&self, entry: &Entry, log: &LogCut, missing: &BTreeSet<Key>) -> Vec<Piece> {
+    fn reusable(&self, entry: &Entry, log: &LogCut, previous: Previous<'_>) -> Vec<Piece> {
+        let end = previous.outdated.get(&entry.id).map_or(log.end, |outdated| log.end.min(*outdated));
         let is_usable = |piece: &Piece| {
-            piece.end <= log.end && !piece.blob.is_in_tail && !missing.contains(&piece.blob.key(self.writer))
+            piece.end <= end && !piece.blob.is_in_tail && !previous.missing.contains(&piece.blob.key(self.writer))
         };
         let needed = entry.pieces.iter().copied().skip_while(|piece| piece.end <= log.from);
         let pieces: Vec<Piece> = needed.take_while(is_usable).collect();
@@ -295,7 +298,7 @@ impl Round {
     }
 
     /// Gives a piece its place in an object, and returns the object if it is full.
-    fn place(&mut self, bytes: Bytes) -> (Blob, Option<Object>) {
+    pub(super) fn place(&mut self, bytes: Bytes) -> (Blob, Option<Object>) {
         if bytes.len() >= self.limits.pack_bytes {
             let (blob, object) = self.own_object(bytes);
             return (blob, Some(object));
@@ -310,7 +313,7 @@ impl Round {
         (blob, if is_full { self.close_pack() } else { None })
     }
 
-    fn close_pack(&mut self) -> Option<Object> {
+    pub(super) fn close_pack(&mut self) -> Option<Object> {
         let (number, pack) = self.pack.take()?;
         let key = Key::Data(self.writer, self.id, number);
         self.written.insert(key);

@@ -48,6 +48,8 @@ pub struct Source {
     pub contents: Contents,
     /// Whether tiering will take its records over from the backup.
     pub is_tiered: bool,
+    /// Whether compaction removes records from it.
+    pub is_compacted: bool,
     /// Who leads it.
     pub leader: Leader,
 }
@@ -106,6 +108,7 @@ pub(super) struct PartitionCut {
     pub(super) name: TopicPartition,
     pub(super) state: State,
     pub(super) is_tiered: bool,
+    pub(super) is_compacted: bool,
     contents: Contents,
 }
 
@@ -161,7 +164,7 @@ impl Cut {
 
         let mut facts = versions.into_iter().zip(ends);
         let mut partitions = Vec::with_capacity(sources.len());
-        for Source { id, name, contents, is_tiered, leader } in sources {
+        for Source { id, name, contents, is_tiered, is_compacted, leader } in sources {
             let state = match leader {
                 Leader::Local(leader_epoch, log) => {
                     let (version, end) = facts.next().expect("one for each local log, in the same order");
@@ -170,7 +173,7 @@ impl Cut {
                 Leader::Unavailable => State::Unavailable,
                 Leader::Other(node) => State::Other(node),
             };
-            partitions.push(PartitionCut { id, name, state, is_tiered, contents });
+            partitions.push(PartitionCut { id, name, state, is_tiered, is_compacted, contents });
         }
         assert!(facts.next().is_none(), "every high watermark belongs to a partition");
 

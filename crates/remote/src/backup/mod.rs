@@ -9,6 +9,7 @@
 //! - Nothing is deleted that a kept manifest names: one within the retention, or one of the broker's last two. That includes the
 //!   objects of an earlier generation that a restored node has inherited.
 //! - A broker keeps a partition that it no longer leads until the new leader's backup has it.
+//! - An old object is replaced if it has records that no log has any more, also on an idle broker.
 //! - No key is written with two different contents, except `latest` and `heartbeat`.
 
 mod anchor;
@@ -22,6 +23,7 @@ mod plan;
 mod position;
 mod restored;
 mod retention;
+mod rewrite;
 mod round;
 mod select;
 mod tail;
@@ -63,6 +65,8 @@ pub struct Limits {
     pub tail_object_bytes: usize,
     /// How often the store is compared with the manifests (milliseconds).
     pub sweep_interval_ms: i64,
+    /// The age at which an object with dead records is rewritten (milliseconds).
+    pub rewrite_after_ms: i64,
     /// `hanzo.backup.retention.ms`.
     pub retention_ms: i64,
     /// A running broker writes `latest` or a heartbeat this often (milliseconds).
@@ -77,6 +81,7 @@ impl Limits {
             pack_bytes: 1 << 20,
             tail_object_bytes: 8 << 20,
             sweep_interval_ms: 3_600_000,
+            rewrite_after_ms: 7 * 86_400_000,
             retention_ms,
             period_ms,
         }
@@ -104,6 +109,8 @@ pub enum Action {
 pub enum Request {
     /// Reads an object.
     Get(String),
+    /// Reads the size of an object.
+    Size(String),
     /// Writes an object.
     Put(String, Bytes),
     /// Writes an object with the content of `original`, which the store may copy instead.
@@ -128,6 +135,8 @@ pub enum Response {
     Done,
     /// Of `Get`; `None` if there is no such object.
     Object(Option<Bytes>),
+    /// Of `Size`, likewise.
+    Size(Option<u64>),
     /// Of `List`.
     Keys(KeySet),
     /// The request may or may not take effect.
@@ -152,6 +161,7 @@ pub struct Backup {
     last_id: BackupId,
     /// Objects that the kept manifests name, and that are damaged or that a sweep did not find. No later backup reuses them.
     missing: BTreeSet<Key>,
+    examined: rewrite::Examined,
     swept_at: Option<WallMillis>,
     /// What a sweep would delete of earlier generations, while it reads what other brokers have inherited.
     earlier: KeySet,
@@ -183,6 +193,12 @@ enum Step {
     Collect,
     Put(Key, Bytes),
     Copy(Key, Key, Bytes),
+    /// An old object that may have dead records.
+    Examine(Key, rewrite::Usage),
+    SizeOld(Key, rewrite::Usage),
+    GetOld(Key, rewrite::Usage),
+    Rewrite(Key, rewrite::Usage, Bytes),
+    Commit,
     /// The manifest is stored.
     Keep(Box<Manifest>),
     Complete,
@@ -208,6 +224,7 @@ impl Backup {
             completed_at: None,
             last_id: BackupId::default(),
             missing: BTreeSet::new(),
+            examined: rewrite::Examined::default(),
             swept_at: None,
             earlier: KeySet::default(),
             has_replaced_earlier: false,

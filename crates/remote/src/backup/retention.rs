@@ -152,6 +152,7 @@ impl Backup {
     /// Deletes what crashes, late writes and earlier generations have left, and notes what is missing, so that it is uploaded again.
     pub(super) fn sweep(&mut self, listed: &KeySet) {
         self.note_missing(listed);
+        self.examined.postponed.clear();
         let cut = &self.round.as_ref().expect("a round is under way").cut;
         let is_backed_up = |partition: &PartitionCut| {
             self.kept.first().is_some_and(|newest| newest.entry(partition.id).is_some())

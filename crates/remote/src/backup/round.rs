@@ -1,7 +1,7 @@
-//! The order of a round: load, plan, upload, manifest, `latest`, delete.
+//! The order of a round: load, plan, upload, rewrite old objects, manifest, `latest`, delete.
 //!
-//! A failed upload is repeated with the same key and content. Deletions and the sweep are given up instead, and retried
-//! after the next backup: a store that denies them must not prevent backups.
+//! A failed upload is repeated with the same key and content. Rewriting, deletions and the sweep are given up instead,
+//! and retried later: a store that denies them must not prevent backups.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +33,9 @@ impl Backup {
                 Some(Step::LoadNext) => self.load_next(),
                 Some(Step::Plan) => self.plan(),
                 Some(Step::Collect) => self.collect(),
+                Some(Step::Examine(key, usage)) => self.examine(key, usage),
+                Some(Step::Rewrite(key, usage, object)) => self.rewrite(key, usage, &object),
+                Some(Step::Commit) => self.commit(),
                 Some(Step::Keep(manifest)) => self.keep(*manifest),
                 Some(Step::Complete) => return self.complete(),
                 Some(Step::Prune) => self.prune(),
@@ -69,6 +72,9 @@ impl Backup {
             }
             (Step::Put(..) | Step::Copy(..) | Step::Delete(_), Response::Done) => {}
             (Step::Put(Key::Data(..), _), _) if planted::is("a-manifest-does-not-wait-for-its-objects") => {}
+            (Step::SizeOld(key, usage) | Step::GetOld(key, usage), response) => {
+                self.note_old_object(key, usage, response)
+            }
             (Step::FindMissing, Response::Keys(keys)) => self.note_missing(&keys),
             (Step::Sweep, Response::Keys(keys)) => self.sweep(&keys),
             (Step::GetInheritor(writer, id), Response::Object(bytes)) => {
@@ -94,6 +100,8 @@ impl Backup {
             Step::Copy(original, key, bytes) => {
                 Request::Copy { original: original.to_string(), key: key.to_string(), bytes: bytes.clone() }
             }
+            Step::SizeOld(key, _) => Request::Size(key.to_string()),
+            Step::GetOld(key, _) => Request::Get(key.to_string()),
             Step::ListDonors => Request::List(MANIFESTS.to_owned()),
             Step::GetDonorLatest(writer) => Request::Get(Key::Latest(*writer).to_string()),
             Step::GetDonor(writer, id) | Step::GetInheritor(writer, id) => {
@@ -103,6 +111,7 @@ impl Backup {
             Step::FindMissing | Step::Sweep => Request::List(ROOT.to_owned()),
             Step::Delete(key) => Request::Delete(key.to_string()),
             Step::LoadNext | Step::Plan | Step::Collect | Step::Keep(_) | Step::Complete | Step::Prune => return None,
+            Step::Examine(..) | Step::Rewrite(..) | Step::Commit => return None,
             Step::DeleteEarlier | Step::DeleteAll(_) => return None,
         })
     }
@@ -123,23 +132,34 @@ impl Backup {
 
     fn collect(&mut self) {
         let round = self.round.as_mut().expect("a round is under way");
-        let previous =
-            Previous { manifest: self.kept.first(), completed_at: self.completed_at, missing: &self.missing };
+        let previous = Previous {
+            manifest: self.kept.first(),
+            completed_at: self.completed_at,
+            missing: &self.missing,
+            outdated: &self.examined.outdated,
+        };
 
         match round.next_object(previous) {
             Some(Object { key, bytes, original: None }) => self.steps.extend([Step::Put(key, bytes), Step::Collect]),
             Some(Object { key, bytes, original: Some(original) }) => {
                 self.steps.extend([Step::Copy(original, key, bytes), Step::Collect]);
             }
-            None => self.commit(),
+            None => {
+                self.plan_rewrites();
+                self.steps.push_back(Step::Commit);
+            }
         }
     }
 
     /// Writes the image and the manifest if they have changed, and then `latest`.
     fn commit(&mut self) {
         let first_time = self.first_time();
+        let is_fallback_outdated = self.is_fallback_outdated();
         let round = self.round.as_mut().expect("a round is under way");
         let metadata = round.cut.metadata.clone();
+
+        // Rewritten pieces have a pack of their own: they have already outlived their neighbours once.
+        self.steps.extend(round.close_pack().map(|pack| Step::Put(pack.key, pack.bytes)));
 
         let is_stored = |key: Key| !self.missing.contains(&key);
         let with_image = self
@@ -158,6 +178,7 @@ impl Backup {
                 && newest.undo.is_empty()
                 && newest.time <= round.cut.time
                 && round.cut.undo.is_empty()
+                && !is_fallback_outdated
         });
 
         let id = unchanged.map_or(round.id, |newest| newest.id);

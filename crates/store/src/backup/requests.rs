@@ -12,6 +12,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::{BackupStatus, Host};
+use crate::error::unless_damaged;
 use crate::link::{Lane, Slot};
 use crate::{ObjectInfo, Store, StoreError, Task, backoff};
 
@@ -155,15 +156,15 @@ impl<H: Host> Sender<H> {
                 checked => checked?,
             },
             Request::Delete(_) => store.check_owner().await?,
-            Request::Get(_) | Request::List(_) => {}
+            Request::Get(_) | Request::Size(_) | Request::List(_) => {}
         }
         match request {
             _ if !self.is_current() => Ok(Response::Failed),
-            Request::Get(key) => match store.get(&key).await {
-                Ok(bytes) => Ok(Response::Object(Some(bytes))),
-                Err(error) if error.is_damage() => Ok(Response::Object(None)),
-                Err(error) => Err(error),
-            },
+            Request::Get(key) if is_data(&key) => {
+                unless_damaged(store.clone().in_lane(Lane::Checkpoint).get_large(&key).await).map(Response::Object)
+            }
+            Request::Get(key) => unless_damaged(store.get(&key).await).map(Response::Object),
+            Request::Size(key) => unless_damaged(store.size(&key).await).map(Response::Size),
             Request::List(directory) => list(store, &directory).await.map(Response::Keys),
             Request::Put(key, bytes) => self.put(&key, bytes).await,
             Request::Copy { original, key, bytes } => match store.copy(&original, &key).await {

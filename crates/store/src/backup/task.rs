@@ -45,6 +45,8 @@ pub struct Schedule {
     pub retention: Duration,
     /// In place of the usual size of the tail's objects.
     pub tail_object_bytes: Option<usize>,
+    /// In place of the usual age at which an object with dead records is rewritten.
+    pub rewrite_after: Option<Duration>,
 }
 
 /// What a cut is for.
@@ -126,6 +128,7 @@ pub async fn run(store: Store, status: BackupStatus, host: impl Host, schedule: 
     let period = period(schedule.interval, schedule.tail_interval.is_some());
     let mut limits = Limits::broker(millis(schedule.retention), millis(period).unsigned_abs());
     limits.tail_object_bytes = schedule.tail_object_bytes.unwrap_or(limits.tail_object_bytes);
+    limits.rewrite_after_ms = schedule.rewrite_after.map_or(limits.rewrite_after_ms, millis);
 
     status.0.lock().started_at = Some(host.now());
     let mut id = BackupId::default();

@@ -21,6 +21,7 @@ const SEEN: &[&str] = &[
     "dead-lettered",
     "deduplicated",
     "destroyed",
+    "erased",
     "evicted producer",
     "expired",
     "failed fsync",

@@ -108,6 +108,8 @@ pub struct Plan {
     pub retry_limit: Option<RetryLimit>,
     /// Short-lived producers flood another topic.
     pub(super) has_flood: bool,
+    /// In place of the week after which a backup object with dead records is rewritten, so that faults meet that.
+    pub(super) rewrite_after_ms: Option<u64>,
     /// It has only the faults in [`Fault::PLAIN`], and no procedure that replaces a volume.
     pub(super) is_plain: bool,
 }
@@ -137,6 +139,7 @@ impl Plan {
             settings: Settings::draw(&mut random),
             retry_limit: None,
             has_flood: false,
+            rewrite_after_ms: None,
             is_plain,
         };
         plan.draw_features(&mut random);
@@ -160,6 +163,7 @@ impl Plan {
         }
         plan.complications.extend(Some(Complication::LostUploads).filter(|it| it.applies(&plan)));
         plan.has_flood = random.chance(400) && plan.procedures().next().is_none();
+        plan.rewrite_after_ms = *random.pick(&[None, Some(1_000), Some(4_000)]);
         plan
     }
 

@@ -218,6 +218,9 @@ fn feature_settings(plan: &Plan, name: &str, scratch: &Scratch) -> String {
             plan.settings.backup_interval_ms
         );
     }
+    if let Some(millis) = plan.rewrite_after_ms {
+        text += &format!(" rewrite.after.ms={millis}");
+    }
     if plan.complications.contains(&Complication::LostUploads) {
         text += " tail.object.bytes=1000";
     }

@@ -11,6 +11,7 @@ mod deletion;
 mod derived_state;
 mod divergence;
 mod elections;
+mod erasure;
 mod failed_fsync;
 mod full_disk;
 mod groups;

@@ -191,6 +191,9 @@ impl World<'_> {
                 Action::Request(Request::Get(key)) => {
                     broker.backup.respond(Response::Object(self.objects.get(&key).cloned()))
                 }
+                Action::Request(Request::Size(key)) => {
+                    broker.backup.respond(Response::Size(self.objects.get(&key).map(|bytes| bytes.len() as u64)))
+                }
                 Action::Request(Request::List(directory)) => {
                     let keys = self.objects.keys().filter(|key| key.starts_with(&directory));
                     broker.backup.respond(Response::Keys(keys.filter_map(|key| Key::parse(key)).collect()));

@@ -39,6 +39,7 @@ const LIMITS: Limits = Limits {
     pack_bytes: 600,
     tail_object_bytes: 2_000,
     sweep_interval_ms: 20_000,
+    rewrite_after_ms: 9_000,
     retention_ms: 0,
     period_ms: INTERVAL,
 };
@@ -58,6 +59,8 @@ struct Broker {
     /// The cut of the round under way.
     round: Option<Vec<Position>>,
     is_waiting: bool,
+    /// The request under way is for an object's size, which the simulated store has only with the object.
+    wants_size: bool,
     next_round: u64,
     /// What it has written in the round under way, or in the last.
     written: Vec<Key>,
@@ -106,7 +109,7 @@ fn writer(node: usize) -> Writer {
 impl Broker {
     fn new(node: usize, process: u64, next_round: u64, limits: Limits, random: &mut Random) -> Broker {
         let machine = Backup::new(writer(node), limits, random.draw());
-        Broker { machine, process, round: None, is_waiting: false, next_round, written: Vec::new() }
+        Broker { machine, process, round: None, is_waiting: false, wants_size: false, next_round, written: Vec::new() }
     }
 }
 
@@ -202,6 +205,8 @@ impl World {
                 broker.is_waiting = false;
                 broker.machine.respond(match response {
                     Response::Done => backup::Response::Done,
+                    Response::Object(bytes) if broker.wants_size => backup::Response::Size(Some(bytes.len() as u64)),
+                    Response::NotFound if broker.wants_size => backup::Response::Size(None),
                     Response::Object(bytes) => backup::Response::Object(Some(bytes)),
                     Response::NotFound => backup::Response::Object(None),
                     Response::Keys(keys) => {
@@ -238,8 +243,9 @@ impl World {
         while let Some(cut) = broker.round.as_ref().filter(|_| !broker.is_waiting) {
             match broker.machine.poll() {
                 Action::Request(request) => {
+                    broker.wants_size = matches!(request, backup::Request::Size(_));
                     let request = match request {
-                        backup::Request::Get(key) => Request::Get { key },
+                        backup::Request::Get(key) | backup::Request::Size(key) => Request::Get { key },
                         backup::Request::List(directory) => Request::List { prefix: format!("{directory}/") },
                         backup::Request::Delete(key) => {
                             trace.note(format_args!("{} delete {key}", self.now));

@@ -4,6 +4,7 @@
 //! - A compacted partition has exactly the live keys that it had at some cut, and a tiered one every record above its tiered part.
 //! - A broker that has completed two backups has two intact ones, and every backup within the retention is intact.
 //! - Once faults and writes stop, the backup is current, and the store has nothing but the last two manifests and their objects.
+//!   No object has bytes that the newest manifests do not name.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,6 +113,7 @@ impl Oracle {
         let current: Vec<Position> = partitions.iter().map(|one| (one.id, one.epoch, one.end())).collect();
         promise!(stored == current, "the backups have {stored:?}, and the partitions are at {current:?}");
         promise!(intact.len() == 2 * newest.len(), "{} brokers have {} manifests", newest.len(), intact.len());
+        check_no_dead_bytes(objects, &newest)?;
         let named = intact.iter().flat_map(|manifest| manifest.keys()).chain(newest.into_keys().map(Key::Latest));
         let named: BTreeSet<String> = named.map(|key| key.to_string()).collect();
         let left: Vec<&String> = objects.keys().filter(|key| !named.contains(*key)).collect();
@@ -150,6 +152,15 @@ impl Oracle {
         };
         objects.iter().filter_map(if_intact).collect()
     }
+}
+
+fn check_no_dead_bytes(objects: &Objects, newest: &BTreeMap<Writer, &Manifest>) -> Checked {
+    let blobs = newest.values().flat_map(|manifest| manifest.blobs());
+    let named: usize = blobs.map(|blob| blob.size as usize).sum();
+    let data = objects.iter().filter(|(key, _)| matches!(Key::parse(key), Some(Key::Data(..))));
+    let stored: usize = data.map(|(_, bytes)| bytes.len()).sum();
+    promise!(stored == named, "the store has {stored} bytes of data, and the newest manifests name {named}");
+    Ok(())
 }
 
 pub(super) fn read(objects: &Objects, writer: Writer, blob: &Blob) -> Result<Bytes, Violation> {

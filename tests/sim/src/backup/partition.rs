@@ -83,6 +83,7 @@ impl Partition {
             name: TopicPartition::new("topic", self.id.index),
             contents,
             is_tiered: matches!(self.kind, Kind::Tiered),
+            is_compacted: matches!(self.kind, Kind::Compacted),
             leader,
         }
     }

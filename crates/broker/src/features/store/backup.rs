@@ -44,6 +44,7 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
         tail_interval: config.backup_tail_interval,
         retention: config.backup_retention,
         tail_object_bytes: config.backup_tail_object_bytes,
+        rewrite_after: config.backup_rewrite_after,
     };
 
     let host = BrokerHost { state: Arc::clone(state), encoded_image: EncodedImage::default() };
@@ -271,6 +272,9 @@ impl Host for BrokerHost {
         for topic in image.topics().iter() {
             let of_topic = state.contents(&image, &topic.name);
             let is_tiered = image.is_tiered(&topic.name);
+            // Only a checkpoint needs this, and the tail takes a cut every second.
+            let is_compacted = scope == Scope::Checkpoint
+                && effective_topic_config(&image, &state.context.static_config, &topic.name).cleanup_policy.compact;
             for (index, partition) in &topic.partitions {
                 let id = PartitionId { topic_id: topic.id, index: *index };
 
@@ -281,7 +285,14 @@ impl Host for BrokerHost {
                 };
 
                 let name = TopicPartition::new(&*topic.name, *index);
-                sources.push(Source { id, name, contents, is_tiered, leader: leader(state, id, partition) });
+                sources.push(Source {
+                    id,
+                    name,
+                    contents,
+                    is_tiered,
+                    is_compacted,
+                    leader: leader(state, id, partition),
+                });
             }
         }
 
