@@ -202,7 +202,7 @@ impl Target {
                 root.run(0, async move { upload.abort().await }).await?.map_err(|error| root.classify(&error, None))
             }
             Target::Object(object, id) => {
-                // It is signed, because a policy against unsigned payloads may be what has ended the upload. Its failure
+                // It is signed, because a policy against unsigned payloads may have ended the upload. Its failure
                 // says nothing about checksums.
                 let object = Object { checksum: Checksum::None, ..object };
                 let abort =

@@ -9,7 +9,7 @@
 //! 5. `cluster status` names losses and stalls, and is healthy otherwise. What it calls backed up, a restore returns.
 //! 6. Each replica's producers, aborted transactions and leader epochs agree with the batches that consumers were
 //!    served. Only in a flooded topic may it have forgotten the oldest producers.
-//! 7. A record that was deleted or compacted leaves the backups within the manual's time, also while the cluster is idle.
+//! 7. A deleted or compacted record leaves the backups within the manual's time, also while the cluster is idle.
 //!
 //! That is one round, and an audit ends it. Each of the plan's `procedures`, such as a restore, is followed by another.
 //!

@@ -1,4 +1,4 @@
-//! A dead record leaves the backups, even if it shares its object with a record that stays. The times are a broker's own.
+//! A dead record leaves the backups, even if it shares its object with a live one. The times are a broker's own.
 
 use std::path::PathBuf;
 use std::time::Duration;
