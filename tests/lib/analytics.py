@@ -33,6 +33,11 @@ def duckdb(store: ObjectStore, sql: str) -> list[list]:
         return _run(_DUCKDB, sql, directory)
 
 
+def duckdb_in(directory: Path, sql: str) -> list[list]:
+    """Runs statements on the files of a directory, and returns the rows of the last."""
+    return _run(_DUCKDB, sql, str(directory))
+
+
 def duckdb_source(topic: str) -> str:
     return f"read_json('archive/{topic}/*/*.jsonl.gz')"
 

@@ -67,6 +67,8 @@ COMMANDS = [
     "topics offsets usage",
     "topics offsets usage --at 1h",
     "topics problems usage",
+    "topics stats usage",
+    "topics stats usage --by hour --sum $",
     "topics create dead_letter",
     "produce dead_letter --key-separator : --header dead_letter.topic=usage",
     "dead-letters list",

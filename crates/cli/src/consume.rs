@@ -1,11 +1,12 @@
 //! `consume`: prints the records of a topic.
 
 mod decoder;
-mod end;
-mod filter;
+pub(crate) mod end;
+pub(crate) mod filter;
 pub(crate) mod record_format;
-mod start;
-mod tail;
+pub(crate) mod selection;
+pub(crate) mod start;
+pub(crate) mod tail;
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -14,10 +15,9 @@ use clap::{Args, ValueEnum};
 use clap_complete::ArgValueCandidates;
 use stream_admin::record::{offsets, records};
 use stream_client::{
-    Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, OffsetSpec, StartAt,
-    Topic,
+    Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, StartAt, Topic,
 };
-use stream_schema::Where;
+use stream_codec::batch::RecordView;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::completions;
@@ -29,7 +29,8 @@ use crate::topics::names::{self, Named};
 use end::Ends;
 use filter::Filter;
 use record_format::{Style, write_record};
-use start::{Partition, Start, parse_start, starts};
+use selection::Selection;
+use start::{Partition, starts};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,54 +58,14 @@ pub struct ConsumeArguments {
     /// The topics; '*' matches any characters
     #[arg(value_name = "TOPIC", required = true, value_parser = Named::parse, add = ArgValueCandidates::new(completions::topics))]
     topics: Vec<Named>,
-    /// Start with the first record of each partition; with --group, only where the group has committed nothing
-    #[arg(long, conflicts_with_all = ["offset", "at"])]
-    from_beginning: bool,
     /// Read as a member of this consumer group, and commit what was printed
-    #[arg(long, value_name = "ID", conflicts_with_all = ["partition", "offset", "at", "exit_at_end"])]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["partition", "offset", "at", "tail", "exit_at_end", "until", "until_offset"])]
     group: Option<String>,
-    /// Read only these partitions, separated by commas; may be repeated
-    #[arg(short, long, value_name = "N", value_delimiter = ',')]
-    partition: Vec<i32>,
-    /// Start each partition at an offset: a number, earliest (beginning, start), latest (end), or -N for N before the end
-    #[arg(short, long, value_name = "OFFSET", value_parser = parse_start, allow_hyphen_values = true)]
-    offset: Option<Start>,
-    /// Start with the first record at or after a time; '15m' is 15 minutes ago
-    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
-    at: Option<String>,
-    /// Start with the last N records of all partitions together, the oldest first
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000), conflicts_with_all = ["group", "from_beginning", "offset", "at"])]
-    tail: Option<u64>,
-    /// Print only records with this key
-    #[arg(long, value_name = "KEY")]
-    key: Option<String>,
-    /// Print only records with this header, or with this value in it; may be repeated
-    #[arg(long = "header", value_name = "NAME[=VALUE]", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    headers: Vec<String>,
-    /// Print only records whose value (JSON, Avro or Protobuf) has this path, or this value at the path (also !=, <, <=, >, >=); may be repeated
-    #[arg(long = "where", value_name = "JSONPATH[=VALUE]")]
-    wheres: Vec<Where>,
-    /// Stop after this many printed records
-    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    max_records: Option<u64>,
-    /// Stop at the end offsets that the partitions had at the start
-    #[arg(short = 'e', long)]
-    exit_at_end: bool,
-    /// Stop after the last record at or before a time; implies --exit-at-end
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["group", "tail"])]
-    until: Option<String>,
-    /// Stop each partition after this offset; implies --exit-at-end
-    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..), allow_negative_numbers = true, conflicts_with_all = ["group", "tail"])]
-    until_offset: Option<i64>,
+    #[command(flatten)]
+    selection: Selection,
     /// What is printed: the value of each record, or the whole record as JSON
     #[arg(long, value_enum, default_value_t = RecordFormat::Text)]
     format: RecordFormat,
-    /// Print Avro, Protobuf and JSON Schema keys and values as JSON, decoded with the schema registry
-    #[arg(long)]
-    decode: bool,
-    /// Print Avro decimals as exact numbers instead of base64; implies --decode
-    #[arg(long)]
-    decimals: bool,
     /// Indent values that are JSON
     #[arg(long)]
     pretty: bool,
@@ -114,13 +75,6 @@ pub struct ConsumeArguments {
     /// Print keys too, with this text between key and value (format text)
     #[arg(long, value_name = "TEXT")]
     key_separator: Option<String>,
-    /// Skip records of transactions that are open or were aborted
-    #[arg(long)]
-    read_committed: bool,
-    /// The schema registry for --where and --decode [default: schema.registry.url of --command-config or --profile, then
-    /// $HANZO_STREAM_REGISTRY, then the cluster's own, or http://localhost:8081 if it has none]
-    #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
-    registry: Option<String>,
     #[command(flatten)]
     connection: ConnectionArguments,
 }
@@ -166,7 +120,7 @@ struct Printer<'a> {
 
 impl Printer<'_> {
     fn is_done(&self) -> bool {
-        self.arguments.max_records.is_some_and(|max| self.printed >= max)
+        self.arguments.selection.max_records.is_some_and(|max| self.printed >= max)
     }
 
     /// Formats a batch, and those that are fetched already. The caller writes the output, also after an error.
@@ -194,7 +148,7 @@ impl Printer<'_> {
             if offset < fetched.from_offset {
                 continue;
             }
-            if self.arguments.max_records == Some(self.printed) {
+            if self.arguments.selection.max_records == Some(self.printed) {
                 self.stopped_at = Some((partition, offset));
                 break;
             }
@@ -240,18 +194,6 @@ impl ConsumeArguments {
             show: &self.show,
         }
     }
-
-    fn has_end(&self) -> bool {
-        self.exit_at_end || self.has_until()
-    }
-
-    fn has_until(&self) -> bool {
-        self.until.is_some() || self.until_offset.is_some()
-    }
-
-    fn end(&self) -> OffsetSpec {
-        OffsetSpec::end(self.read_committed)
-    }
 }
 
 /// Says after a while why the screen is empty, to people only.
@@ -265,9 +207,14 @@ impl Silence {
     const PATIENCE: Duration = Duration::from_secs(1);
 
     fn new(topics: &[Topic], arguments: &ConsumeArguments) -> Silence {
-        let is_new_only = arguments.group.is_none() && arguments.offset.is_none() && !arguments.from_beginning;
+        let is_new_only =
+            arguments.group.is_none() && arguments.selection.offset.is_none() && !arguments.selection.from_beginning;
         let advice = if is_new_only { "--from-beginning also prints older ones, " } else { "" };
-        Silence { is_over: arguments.has_until() || !io::stderr().is_terminal(), topics: what(topics), advice }
+        Silence {
+            is_over: arguments.selection.has_until() || !io::stderr().is_terminal(),
+            topics: what(topics),
+            advice,
+        }
     }
 
     fn explain(&mut self, printed: u64) {
@@ -290,11 +237,11 @@ pub(crate) async fn run(arguments: ConsumeArguments) -> Result<(), CliError> {
     let client = arguments.connection.client()?;
     let mut interrupt = signal(SignalKind::interrupt()).tried(|| "listening for Ctrl-C".to_owned())?;
     let mut terminate = signal(SignalKind::terminate()).tried(|| "listening for SIGTERM".to_owned())?;
-    let total = arguments.max_records.filter(|_| !io::IsTerminal::is_terminal(&io::stdout()));
+    let total = arguments.selection.max_records.filter(|_| !io::IsTerminal::is_terminal(&io::stdout()));
     let bar = total.map_or_else(indicatif::ProgressBar::hidden, |total| progress::records(Some(total)));
     let mut printer = Printer {
         arguments: &arguments,
-        filter: Filter::new(&client, &arguments),
+        filter: Filter::new(&client, &arguments.connection, &arguments.selection),
         ends: Ends::default(),
         lines: Vec::new(),
         printed: 0,
@@ -313,12 +260,12 @@ pub(crate) async fn run(arguments: ConsumeArguments) -> Result<(), CliError> {
         None => alone(&client, &topics, &mut printer, stop).await,
     };
     bar.finish_and_clear();
-    printer.filter.report(printer.printed);
+    printer.filter.report(printer.printed, "printed as they are stored");
     result
 }
 
 /// The partitions that are read.
-fn partitions(topics: &[Topic], chosen: &[i32]) -> Result<Vec<Partition>, CliError> {
+pub(crate) fn partitions(topics: &[Topic], chosen: &[i32]) -> Result<Vec<Partition>, CliError> {
     let [topic] = topics else {
         if !chosen.is_empty() {
             return Err(CliError::usage("--partition needs one topic, and several are named"));
@@ -342,32 +289,32 @@ async fn alone(
     printer: &mut Printer<'_>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
-    let arguments = printer.arguments;
+    let selection = &printer.arguments.selection;
     let tried = || format!("consuming {}", what(topics));
-    let partitions = partitions(topics, &arguments.partition)?;
-    let log_ends = if arguments.has_end() { Some(offsets(client, &partitions, arguments.end()).await?) } else { None };
+    let partitions = partitions(topics, &selection.partition)?;
+    let log_ends = if selection.has_end() { Some(offsets(client, &partitions, selection.end()).await?) } else { None };
     if let Some(log_ends) = &log_ends
-        && arguments.has_until()
+        && selection.has_until()
     {
-        printer.ends = Ends::new(arguments, log_ends)?;
+        printer.ends = Ends::new(selection, log_ends)?;
     }
     let is_at_end = |consumer: &Consumer| {
         let Some(ends) = &log_ends else { return false };
         consumer.positions().iter().all(|(partition, at)| ends.get(partition).is_none_or(|end| at >= end))
     };
 
-    let options = ConsumerOptions { read_committed: arguments.read_committed, ..ConsumerOptions::default() };
+    let options = ConsumerOptions { read_committed: selection.read_committed, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
-    let starts = match arguments.tail {
-        Some(count) => tail::print(client, &mut consumer, &partitions, count, printer).await?,
-        None => starts(client, arguments, &partitions).await?,
+    let starts = match selection.tail {
+        Some(count) => print_tail(client, &mut consumer, &partitions, count, printer).await?,
+        None => starts(client, selection, &partitions).await?,
     };
     consumer.assign(&starts).await.tried(tried)?;
     tokio::pin!(stop);
-    let mut silence = Silence::new(topics, arguments);
+    let mut silence = Silence::new(topics, printer.arguments);
     let silent_until = tokio::time::Instant::now() + Silence::PATIENCE;
     loop {
-        if arguments.has_until() {
+        if selection.has_until() {
             printer.ends.unassign_finished(&mut consumer);
         }
         if printer.is_done() || is_at_end(&consumer) {
@@ -382,10 +329,33 @@ async fn alone(
                 printer.write().await.and(added)?;
             }
             () = &mut stop => return Ok(()),
-            () = pause, if arguments.has_end() => {}
+            () = pause, if selection.has_end() => {}
             () = tokio::time::sleep_until(silent_until), if !silence.is_over => silence.explain(printer.printed),
         }
     }
+}
+
+/// Prints the last `count` records, and returns where each partition continues.
+async fn print_tail(
+    client: &Client,
+    consumer: &mut Consumer,
+    partitions: &[Partition],
+    count: u64,
+    printer: &mut Printer<'_>,
+) -> Result<Vec<(String, i32, StartAt)>, CliError> {
+    let ends = offsets(client, partitions, printer.arguments.selection.end()).await?;
+    let style = printer.arguments.style();
+    let to_line = |fetched: &FetchedBatch, _stored: &RecordView, record: &RecordView| {
+        let mut line = Vec::new();
+        write_record(&mut line, fetched, record, &style);
+        line
+    };
+
+    for line in tail::last(client, consumer, &ends, count, &mut printer.filter, to_line).await? {
+        printer.add_line(&line).await?;
+    }
+    printer.write().await?;
+    Ok(ends.into_iter().map(|((topic, index), end)| (topic, index, StartAt::Offset(end))).collect())
 }
 
 async fn as_member(
@@ -396,9 +366,9 @@ async fn as_member(
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
     let tried = || format!("consuming {} in group '{group}'", what(topics));
-    let start = if printer.arguments.from_beginning { StartAt::Earliest } else { StartAt::Latest };
+    let start = if printer.arguments.selection.from_beginning { StartAt::Earliest } else { StartAt::Latest };
     let mut options = GroupOptions::new(group, topics.iter().map(|topic| topic.name.clone()).collect(), start);
-    options.consumer.read_committed = printer.arguments.read_committed;
+    options.consumer.read_committed = printer.arguments.selection.read_committed;
     let mut member = GroupConsumer::new(client.clone(), options);
     tokio::pin!(stop);
     let mut silence = Silence::new(topics, printer.arguments);

@@ -1,21 +1,25 @@
-//! Selects the records that are printed, by key, by headers and by filters on the value, and decodes them for `--decode`.
+//! Selects records by key, by headers and by filters on the value, and decodes them for `--decode`.
 
 use stream_admin::record::has_header;
 use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::RecordView;
 use stream_schema::{KEY_SCHEMA_HEADER, MissHint, RecordJson, VALUE_SCHEMA_HEADER, parse_json};
 
-use super::ConsumeArguments;
 use super::decoder::{Decoded, Decoder, Json};
+use super::selection::Selection;
+use crate::connection::ConnectionArguments;
 use crate::error::CliError;
 use crate::output::escaped;
 
 /// Undecodable values that get a warning of their own.
 const WARNINGS_MAX: u64 = 5;
 
-pub(super) struct Filter<'a> {
-    arguments: &'a ConsumeArguments,
+pub(crate) struct Filter<'a> {
+    selection: &'a Selection,
     decoder: Decoder<'a>,
+    decodes_values: bool,
+    /// Whether Avro decimals in values become numbers.
+    shows_decimals: bool,
     hint: MissHint,
     undecodable: u64,
     not_json: u64,
@@ -24,19 +28,31 @@ pub(super) struct Filter<'a> {
 }
 
 impl<'a> Filter<'a> {
-    pub(super) fn new(client: &'a Client, arguments: &'a ConsumeArguments) -> Filter<'a> {
-        let decoder = Decoder::new(client, &arguments.connection, arguments.registry.as_deref());
-        Filter { arguments, decoder, hint: MissHint::default(), undecodable: 0, not_json: 0, found_headers: None }
+    pub(crate) fn new(client: &'a Client, connection: &'a ConnectionArguments, selection: &'a Selection) -> Filter<'a> {
+        Filter {
+            selection,
+            decoder: Decoder::new(client, connection, selection.registry.as_deref()),
+            decodes_values: selection.decode || selection.decimals,
+            shows_decimals: selection.decimals,
+            hint: MissHint::default(),
+            undecodable: 0,
+            not_json: 0,
+            found_headers: None,
+        }
     }
 
-    /// The record as it is printed; none if it does not match.
-    pub(super) async fn apply(
+    /// For a caller that prints no values. If it reads their fields, it gets them decoded, with decimals as numbers.
+    pub(crate) fn for_fields(self, reads_fields: bool) -> Filter<'a> {
+        Filter { decodes_values: reads_fields, shows_decimals: true, ..self }
+    }
+
+    /// The record after decoding; none if it does not match.
+    pub(crate) async fn apply(
         &mut self,
         fetched: &FetchedBatch,
         mut record: RecordView,
     ) -> Result<Option<RecordView>, CliError> {
-        let ConsumeArguments { key, headers, wheres, decimals, .. } = self.arguments;
-        let decodes = self.arguments.decode || *decimals;
+        let Selection { key, headers, wheres, decode, decimals, .. } = self.selection;
         if !headers.iter().all(|wanted| has_header(&record, wanted)) {
             self.found_headers = self.found_headers.or(Some(false));
             return Ok(None);
@@ -45,7 +61,7 @@ impl<'a> Filter<'a> {
 
         let wanted_key = key.as_deref().map(str::as_bytes);
         let mut has_key = key.is_none() || record.key.as_deref() == wanted_key;
-        if decodes
+        if (*decode || *decimals)
             && let Some(raw) = &record.key
             && let Decoded::Json(json) = self.decoder.decode(raw, header(&record, KEY_SCHEMA_HEADER)).await?
         {
@@ -56,7 +72,7 @@ impl<'a> Filter<'a> {
             return Ok(None);
         }
 
-        let Some(raw) = record.value.as_ref().filter(|_| decodes || !wheres.is_empty()) else {
+        let Some(raw) = record.value.as_ref().filter(|_| self.decodes_values || !wheres.is_empty()) else {
             return Ok(wheres.is_empty().then_some(record));
         };
         let mut json = match self.decoder.decode(raw, header(&record, VALUE_SCHEMA_HEADER)).await? {
@@ -70,32 +86,33 @@ impl<'a> Filter<'a> {
         if !wheres.is_empty() && !self.matches(&mut json) {
             return Ok(None);
         }
-        if decodes {
-            record.value = Some(json.into_text(*decimals));
+        if self.decodes_values {
+            record.value = Some(json.into_text(self.shows_decimals));
         }
         Ok(Some(record))
     }
 
     /// Resets the counts before the same records are read again.
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         (self.hint, self.undecodable, self.not_json) = (MissHint::default(), 0, 0);
     }
 
-    /// Reports on stderr what the output lacks, and why it is empty.
-    pub(super) fn report(&self, printed: u64) {
-        let wheres = &self.arguments.wheres;
+    /// Reports on stderr what the output lacks, and why it is empty. `if_undecodable` says what the command has done
+    /// with values that could not be decoded.
+    pub(crate) fn report(&self, matched: u64, if_undecodable: &str) {
+        let wheres = &self.selection.wheres;
         if self.undecodable > 0 {
-            let result = if wheres.is_empty() { "printed as they are stored" } else { "skipped by --where" };
+            let result = if wheres.is_empty() { if_undecodable } else { "skipped by --where" };
             eprintln!(
                 "hanzo-stream: warning: values that could not be decoded and were {result}: {}",
                 self.undecodable
             );
         }
-        if printed > 0 {
+        if matched > 0 {
             return;
         }
         if self.found_headers == Some(false) {
-            let wanted = self.arguments.headers.join("' and '");
+            let wanted = self.selection.headers.join("' and '");
             eprintln!(
                 "hanzo-stream: no record matched; none has the header '{}' (--header takes NAME or NAME=VALUE)",
                 escaped(&wanted)
@@ -119,9 +136,9 @@ impl<'a> Filter<'a> {
         };
 
         let value = RecordJson::new(value, json.with_decimals.as_deref());
-        let is_match = self.arguments.wheres.iter().all(|filter| filter.finds(&value));
+        let is_match = self.selection.wheres.iter().all(|filter| filter.finds(&value));
         if !is_match {
-            self.hint.observe(&self.arguments.wheres, &value);
+            self.hint.observe(&self.selection.wheres, &value);
         }
         is_match
     }

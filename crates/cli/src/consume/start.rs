@@ -1,18 +1,19 @@
 //! Where reading begins.
 
-use stream_admin::record::offsets;
-use stream_client::{Client, OffsetSpec, StartAt, wall_millis};
+use std::collections::BTreeMap;
 
-use super::ConsumeArguments;
+use stream_admin::record::offsets;
+use stream_client::{Client, OffsetSpec, StartAt};
+
+use super::selection::Selection;
 use crate::error::CliError;
-use crate::time::parse_moment;
 
 /// A topic's name and the number of one of its partitions.
 pub(crate) type Partition = (String, i32);
 
 /// What `--offset` says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Start {
+pub(crate) enum Start {
     Earliest,
     Latest,
     Offset(i64),
@@ -34,44 +35,42 @@ pub(super) fn parse_start(text: &str) -> Result<Start, String> {
 }
 
 /// Where each partition begins, as the arguments say.
-pub(super) async fn starts(
+pub(crate) async fn starts(
     client: &Client,
-    arguments: &ConsumeArguments,
+    selection: &Selection,
     partitions: &[Partition],
 ) -> Result<Vec<(String, i32, StartAt)>, CliError> {
     let everywhere = |start: StartAt| partitions.iter().map(|(topic, index)| (topic.clone(), *index, start)).collect();
-    if let Some(text) = &arguments.at {
-        let time = parse_moment(text, wall_millis()).map_err(|reason| CliError::usage(format!("--at: {reason}")))?;
+    if let Some(time) = selection.first_timestamp()? {
         return Ok(everywhere(StartAt::Time(time)));
     }
-    Ok(match arguments.offset {
-        _ if arguments.from_beginning => everywhere(StartAt::Earliest),
+    Ok(match selection.offset {
+        _ if selection.from_beginning => everywhere(StartAt::Earliest),
         Some(Start::Earliest) => everywhere(StartAt::Earliest),
         Some(Start::Offset(offset)) => everywhere(StartAt::Offset(offset)),
-        Some(Start::Latest) | None => match arguments.has_end() {
+        Some(Start::Latest) | None => match selection.has_end() {
             // The end of now is behind whoever starts there.
-            true if arguments.offset.is_none() => everywhere(StartAt::Earliest),
+            true if selection.offset.is_none() => everywhere(StartAt::Earliest),
             _ => everywhere(StartAt::Latest),
         },
-        Some(Start::BeforeEnd(count)) => before_end(client, partitions, count, arguments.end()).await?,
+        Some(Start::BeforeEnd(count)) => {
+            let earliest = offsets(client, partitions, OffsetSpec::Earliest).await?;
+            before(&offsets(client, partitions, selection.end()).await?, count, &earliest)
+        }
     })
 }
 
-/// So many offsets before the end of each partition, or at its first record.
-pub(super) async fn before_end(
-    client: &Client,
-    partitions: &[Partition],
+/// `count` offsets before the end of each partition, or its first record.
+pub(super) fn before(
+    ends: &BTreeMap<Partition, i64>,
     count: i64,
-    end: OffsetSpec,
-) -> Result<Vec<(String, i32, StartAt)>, CliError> {
-    let earliest = offsets(client, partitions, OffsetSpec::Earliest).await?;
-    let latest = offsets(client, partitions, end).await?;
-    let start = |partition: &Partition| {
+    earliest: &BTreeMap<Partition, i64>,
+) -> Vec<(String, i32, StartAt)> {
+    let start = |(partition, end): (&Partition, &i64)| {
         let first = earliest.get(partition).copied().unwrap_or(0);
-        let end = latest.get(partition).copied().unwrap_or(0);
         (partition.0.clone(), partition.1, StartAt::Offset(end.saturating_sub(count).max(first)))
     };
-    Ok(partitions.iter().map(start).collect())
+    ends.iter().map(start).collect()
 }
 
 #[cfg(test)]

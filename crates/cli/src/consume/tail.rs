@@ -3,61 +3,57 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use stream_admin::record::offsets;
-use stream_client::{Client, Consumer, OffsetSpec, StartAt};
+use stream_admin::record::{offsets, records};
+use stream_client::{Client, Consumer, FetchedBatch, OffsetSpec, StartAt};
+use stream_codec::batch::RecordView;
 
-use super::record_format::write_record;
-use super::start::{Partition, before_end};
-use super::{Printer, records};
+use super::filter::Filter;
+use super::start::{Partition, before};
 use crate::error::{CliError, Tried};
 
 /// A record's place: its time, and where several have the same, its partition and offset.
 type Place = (i64, Partition, i64);
 
-/// Prints the last `count` records that are wanted; returns where each partition goes on.
+/// The last `count` records below `ends` that pass the filter, the oldest first. `convert` gets each as it is stored,
+/// and as the filter has decoded it.
 ///
 /// Some of the last offsets may have no record, or none that is wanted: then it looks further back, four times as far each time.
-pub(super) async fn print(
+pub(crate) async fn last<T>(
     client: &Client,
     consumer: &mut Consumer,
-    partitions: &[Partition],
+    ends: &BTreeMap<Partition, i64>,
     count: u64,
-    printer: &mut Printer<'_>,
-) -> Result<Vec<(String, i32, StartAt)>, CliError> {
-    let ends = offsets(client, partitions, printer.arguments.end()).await?;
-    let earliest = offsets(client, partitions, OffsetSpec::Earliest).await?;
+    filter: &mut Filter<'_>,
+    convert: impl Fn(&FetchedBatch, &RecordView, &RecordView) -> T,
+) -> Result<Vec<T>, CliError> {
+    let partitions: Vec<Partition> = ends.keys().cloned().collect();
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     let mut back = count as i64;
-    let lines = loop {
-        let starts = before_end(client, partitions, back, printer.arguments.end()).await?;
-        let is_all = starts.iter().all(|(topic, index, start)| {
-            let first = earliest.get(&(topic.clone(), *index)).copied().unwrap_or(0);
-            !matches!(start, StartAt::Offset(offset) if *offset > first)
-        });
-        let lines = last(consumer, &starts, &ends, count, printer).await?;
-        if lines.len() >= count || is_all {
-            break lines;
+    loop {
+        let earliest = offsets(client, &partitions, OffsetSpec::Earliest).await?;
+        let is_all =
+            ends.iter().all(|(partition, end)| earliest.get(partition).is_none_or(|first| end - first <= back));
+
+        let found = read(consumer, &before(ends, back, &earliest), ends, count, filter, &convert).await?;
+        if found.len() >= count || is_all {
+            return Ok(found.into_values().collect());
         }
         back = back.saturating_mul(4);
-    };
-    for line in lines.into_values() {
-        printer.add_line(&line).await?;
     }
-    printer.write().await?;
-    Ok(ends.into_iter().map(|((topic, index), end)| (topic, index, StartAt::Offset(end))).collect())
 }
 
-/// Reads from `starts` to `ends` and keeps the last lines.
-async fn last(
+/// Reads from `starts` to `ends` and keeps the last records.
+async fn read<T>(
     consumer: &mut Consumer,
     starts: &[(String, i32, StartAt)],
     ends: &BTreeMap<Partition, i64>,
     count: usize,
-    printer: &mut Printer<'_>,
-) -> Result<BTreeMap<Place, Vec<u8>>, CliError> {
+    filter: &mut Filter<'_>,
+    convert: &impl Fn(&FetchedBatch, &RecordView, &RecordView) -> T,
+) -> Result<BTreeMap<Place, T>, CliError> {
     let tried = || "reading the last records".to_owned();
-    let mut lines = BTreeMap::new();
-    printer.filter.restart();
+    let mut found = BTreeMap::new();
+    filter.restart();
     consumer.assign(starts).await.tried(tried)?;
     while consumer.positions().iter().any(|(partition, at)| ends.get(partition).is_some_and(|end| at < end)) {
         // Behind the last batch there may be nothing that is handed over.
@@ -71,14 +67,13 @@ async fn last(
             if !(fetched.from_offset..end).contains(&offset) {
                 continue;
             }
-            let Some(record) = printer.filter.apply(&fetched, record).await? else { continue };
-            let mut line = Vec::new();
-            write_record(&mut line, &fetched, &record, &printer.arguments.style());
-            lines.insert((fetched.batch.timestamp_of(&record), partition.clone(), offset), line);
-            if lines.len() > count {
-                lines.pop_first();
+            let Some(decoded) = filter.apply(&fetched, record.clone()).await? else { continue };
+            let place = (fetched.batch.timestamp_of(&record), partition.clone(), offset);
+            found.insert(place, convert(&fetched, &record, &decoded));
+            if found.len() > count {
+                found.pop_first();
             }
         }
     }
-    Ok(lines)
+    Ok(found)
 }

@@ -10,6 +10,7 @@ mod offsets;
 mod problems;
 pub(crate) mod purge;
 mod restore;
+mod stats;
 mod tiers;
 
 use clap::Subcommand;
@@ -35,6 +36,8 @@ pub enum TopicsCommand {
     Restore(restore::RestoreArguments),
     /// Show the earliest and latest offsets, or the offsets for a timestamp
     Offsets(offsets::OffsetsArguments),
+    /// Count the records and bytes of each partition, and of the largest groups by key, header, field or hour
+    Stats(Box<stats::StatsArguments>),
     /// Show the topic's latest schema validation failures
     Problems(problems::ProblemsArguments),
 }
@@ -49,6 +52,7 @@ pub(crate) async fn run(command: TopicsCommand) -> Result<(), CliError> {
         TopicsCommand::Purge(arguments) => purge::run(arguments).await,
         TopicsCommand::Restore(arguments) => restore::run(arguments).await,
         TopicsCommand::Offsets(arguments) => offsets::run(arguments).await,
+        TopicsCommand::Stats(arguments) => stats::run(*arguments).await,
         TopicsCommand::Problems(arguments) => problems::run(arguments).await,
     }
 }
