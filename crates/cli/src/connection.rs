@@ -16,7 +16,7 @@ use crate::{profile, time};
 /// Where the cluster is and how long to try.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
-pub(crate) struct ConnectionArguments {
+pub struct ConnectionArguments {
     /// Bootstrap brokers, separated by commas [default: bootstrap.servers of --command-config or --profile, then
     /// $HANZO_STREAM_BOOTSTRAP, then localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT")]
@@ -44,7 +44,7 @@ const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
 impl ConnectionArguments {
     /// A client of the cluster; it connects when it is first used.
-    pub(crate) fn client(&self) -> Result<Client, CliError> {
+    pub fn client(&self) -> Result<Client, CliError> {
         let properties = self.properties()?;
         warn(&properties);
         self.client_with(properties)
@@ -98,7 +98,7 @@ impl ConnectionArguments {
     }
 
     /// Whether scripts read the output.
-    pub(crate) fn is_json(&self) -> bool {
+    pub fn is_json(&self) -> bool {
         self.output == Format::Json
     }
 }

@@ -30,19 +30,19 @@ const WIDE: u16 = 80;
 
 /// Rows under a heading each; columns of numbers are aligned to the right.
 #[derive(Clone, Debug)]
-pub(crate) struct Rows {
+pub struct Rows {
     headings: Vec<&'static str>,
     rows: Vec<Vec<String>>,
 }
 
 impl Rows {
     /// A table without rows.
-    pub(crate) fn new(headings: &[&'static str]) -> Rows {
+    pub fn new(headings: &[&'static str]) -> Rows {
         Rows { headings: headings.to_vec(), rows: Vec::new() }
     }
 
     /// Adds a row: a cell for each heading.
-    pub(crate) fn push(&mut self, row: Vec<String>) {
+    pub fn push(&mut self, row: Vec<String>) {
         assert_eq!(row.len(), self.headings.len(), "a cell for each heading");
         self.rows.push(row.iter().map(|cell| escaped(cell)).collect());
     }
@@ -81,8 +81,8 @@ impl Rows {
         if self.rows.is_empty() { format!("{if_empty}\n") } else { self.render() }
     }
 
-    /// Prints [`Rows::render_or`].
-    pub(crate) fn print_or(&self, if_empty: &str) -> Result<(), CliError> {
+    /// Prints the table, or `if_empty` if it has no row.
+    pub fn print_or(&self, if_empty: &str) -> Result<(), CliError> {
         print(&self.render_or(if_empty))
     }
 }
@@ -108,12 +108,12 @@ fn is_moment(cell: &str) -> bool {
 }
 
 /// Prints JSON over several lines.
-pub(crate) fn print_json(value: &Value) -> Result<(), CliError> {
+pub fn print_json(value: &Value) -> Result<(), CliError> {
     print(&format!("{value:#}\n"))
 }
 
 /// Prints lines of text or JSON, with control characters other than newlines and tabs escaped.
-pub(crate) fn print(text: &str) -> Result<(), CliError> {
+pub fn print(text: &str) -> Result<(), CliError> {
     print_raw(&escaped_lines(text))
 }
 

@@ -17,6 +17,11 @@ pub(crate) fn partitions(total: u64) -> ProgressBar {
     towards(total, "{bar:30} {human_pos}/{human_len} partitions")
 }
 
+/// A bar towards `total` objects of the object store.
+pub fn objects(total: u64) -> ProgressBar {
+    towards(total, "{bar:30} {human_pos}/{human_len} objects, {eta} left")
+}
+
 fn towards(total: u64, template: &str) -> ProgressBar {
     shown(|| ProgressBar::new(total), template)
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use stream_client::properties;
 
 /// The text of a file, without its mark.
-pub(crate) fn read(path: &Path) -> io::Result<String> {
+pub fn read(path: &Path) -> io::Result<String> {
     decode(&std::fs::read(path)?)
 }
 

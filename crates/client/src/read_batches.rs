@@ -47,6 +47,8 @@ impl ReadBatch {
 pub struct PartitionRead {
     /// Without control batches.
     pub batches: Vec<ReadBatch>,
+    /// The offsets of the control batches.
+    pub markers: Vec<i64>,
     /// Where the next read begins: always after the start of the range, and possibly after its end.
     pub next_offset: i64,
 }
@@ -94,7 +96,7 @@ impl Client {
             let request = FetchRequest { isolation_level: read_committed.into(), ..request.clone() };
             let data = self.fetch_within_quota(leader, &request, what).await?;
             if data.error_code == ErrorCode::OffsetOutOfRange.code() && data.log_start_offset > offsets.start {
-                return Ok(PartitionRead { batches: Vec::new(), next_offset: data.log_start_offset });
+                return Ok(PartitionRead { next_offset: data.log_start_offset, ..PartitionRead::default() });
             }
             if let Err(error) = ClientError::check(what, data.error_code, None) {
                 return Err(self.explain_failed_fetch(topic, partition, offsets.start, error).await);
@@ -113,7 +115,7 @@ impl Client {
         if high_watermark < offsets.end {
             return Err(ClientError::refused(what, ErrorCode::OffsetNotAvailable));
         }
-        Ok(PartitionRead { batches: Vec::new(), next_offset: offsets.end })
+        Ok(PartitionRead { next_offset: offsets.end, ..PartitionRead::default() })
     }
 
     /// A throttled Fetch has no partitions (KIP-219).
@@ -142,12 +144,14 @@ impl Client {
 
 fn parse(data: &PartitionData, offsets: &Range<i64>, read_committed: bool) -> Result<PartitionRead, String> {
     let aborted = Aborted::of(data);
-    let mut read = PartitionRead { batches: Vec::new(), next_offset: offsets.start };
+    let mut read = PartitionRead { next_offset: offsets.start, ..PartitionRead::default() };
     for batch in batches(data.records.as_ref().and_then(|records| records.to_bytes()).unwrap_or_default()) {
         let batch = batch?;
         let header = batch.header();
         read.next_offset = read.next_offset.max(header.next_offset().get());
-        if header.base_offset.get() < offsets.end && !header.attributes.is_control() {
+        if header.attributes.is_control() {
+            read.markers.push(header.base_offset.get());
+        } else if header.base_offset.get() < offsets.end {
             let transaction = match read_committed {
                 true => aborted.holds(&batch).then_some(Uncommitted::Aborted),
                 false => header.attributes.is_transactional().then_some(Uncommitted::Unstable),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use stream_cli::key_and_value;
+use stream_server::verify_archive::VerifyArguments;
 use stream_types::WallMillis;
 
 /// A Kafka-compatible event streaming broker in one binary.
@@ -29,6 +30,9 @@ pub(crate) enum Command {
     /// Check that an object store does what a broker needs
     #[command(subcommand, after_help = STORE_EXAMPLES)]
     Store(StoreCommand),
+    /// Verify that a topic's archive is complete
+    #[command(subcommand, after_help = ARCHIVE_EXAMPLES)]
+    Archive(ArchiveCommand),
     /// Restore a lost node from the object store, or prepare a copied backup for its first start
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(RestoreCommand),
@@ -97,6 +101,21 @@ Examples:
 
 Exit status: 0 a broker can use the store, 1 it would fail there, 2 wrong usage or configuration.";
 
+const ARCHIVE_EXAMPLES: &str = "\
+Examples:
+  hanzo-stream archive verify audit_log --config server.properties
+      compares the objects with the log, and changes nothing in the store
+  hanzo-stream archive verify audit_log --config server.properties \\
+      --command-config client.properties --digests audit_log.digests --save
+      with a login; the digests prove these records after the log has expired
+  hanzo-stream archive verify audit_log --config server.properties \\
+      --digests audit_log.digests --expired-before 400d
+      where a lifecycle rule deletes objects after 400 days
+
+Exit status: 0 every range matches the log or a digest, 5 something is different, 6 nothing is
+different but a range is unproven. Errors: 1 the cluster refused or the digests were not saved,
+2 wrong usage or digest file, 3 no connection, 4 the object store failed.";
+
 const RESTORE_EXAMPLES: &str = "\
 Examples:
   hanzo-stream restore --config server.properties --dry-run
@@ -153,6 +172,13 @@ pub(crate) enum StoreCommand {
     /// Try every kind of request on hanzo.store.url, with objects of its own
     #[command(after_help = STORE_EXAMPLES)]
     Check(StoreCheckArguments),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum ArchiveCommand {
+    /// Compare a topic's archive with its log, and with saved digests
+    #[command(after_help = ARCHIVE_EXAMPLES)]
+    Verify(VerifyArguments),
 }
 
 #[derive(Args)]

@@ -6,7 +6,7 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Everyday commands", &["server", "topics", "produce", "consume", "groups", "schemas", "queues", "dead-letters"]),
     ("Administration commands", &["cluster", "configs", "users", "acls", "plan", "apply", "export"]),
-    ("Backup and migration commands", &["store", "backup", "restore", "mirror", "adopt"]),
+    ("Backup and migration commands", &["store", "backup", "restore", "archive", "mirror", "adopt"]),
     ("Repair commands", &["dump", "repair-log", "replay-journal", "recover-metadata", "recover-quorum"]),
     ("Other commands", &["capture", "perf", "completions", "man", "help"]),
 ];

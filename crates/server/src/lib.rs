@@ -7,3 +7,4 @@ pub mod offline;
 mod platform;
 pub mod process;
 pub mod service;
+pub mod verify_archive;

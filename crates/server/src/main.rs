@@ -13,11 +13,13 @@ use stream_server::adopt::{self, AdoptArguments, ReportFormat};
 use stream_server::ephemeral::EphemeralDir;
 use stream_server::offline::{self, Confirmation, MetadataSource, OfflineError, RestoreOptions};
 use stream_server::service::{Service, Writes, load_as_service};
+use stream_server::verify_archive::{self, VerifyArguments};
 use stream_server::{help, process};
 
 use crate::arguments::{
-    AdoptCommand, CaptureArguments, Command, CommandLine, OutputFormat, RecoverMetadataCommand, RecoverQuorumCommand,
-    RepairLogCommand, RestoreCommand, ServerArguments, StoppedNodeArguments, StoreCheckArguments, StoreCommand,
+    AdoptCommand, ArchiveCommand, CaptureArguments, Command, CommandLine, OutputFormat, RecoverMetadataCommand,
+    RecoverQuorumCommand, RepairLogCommand, RestoreCommand, ServerArguments, StoppedNodeArguments, StoreCheckArguments,
+    StoreCommand,
 };
 
 /// Wrong usage or configuration, as `docs/configuration.md` lists the exit codes.
@@ -51,6 +53,7 @@ fn main() -> ExitCode {
             adopt::run(&AdoptArguments { dirs, dry_run, undo, config, format })
         }
         Command::Store(StoreCommand::Check(arguments)) => check_store(arguments),
+        Command::Archive(ArchiveCommand::Verify(arguments)) => verify_archive(&arguments),
         Command::Restore(RestoreCommand { in_place: true, node, .. }) => repair(node, offline::restore_in_place),
         Command::Restore(RestoreCommand { skip_damaged, at, clone, force, if_empty, node, .. }) => {
             repair(node, |config, dry_run| {
@@ -92,6 +95,16 @@ fn check_store(StoreCheckArguments { config, set, output }: StoreCheckArguments)
         Ok(())
     });
     if has_failed { ExitCode::FAILURE } else { status }
+}
+
+fn verify_archive(verify: &VerifyArguments) -> ExitCode {
+    let arguments = Arguments { config_file: verify.config.clone(), set: verify.set.clone(), ..Arguments::default() };
+    let mut verified = None;
+    let status = run_offline(&arguments, Writes::Nothing, |config| {
+        verified = Some(verify_archive::run(config, verify));
+        Ok(())
+    });
+    verified.unwrap_or(status)
 }
 
 fn list_backups(list: &ListBackupsArguments) -> ExitCode {

@@ -15,7 +15,7 @@ use stream_codec::batch::BatchError;
 use stream_types::Offset;
 
 pub use name::ArchivedPartition;
-pub use object::{Contents, ObjectLimits};
+pub use object::{Contents, LineFormat, ObjectLimits, read_lines};
 pub use schedule::{Backlog, Schedule};
 pub use upload::{Batches, Step, Upload, Uploaded};
 

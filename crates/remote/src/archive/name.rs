@@ -4,6 +4,7 @@ use stream_types::{Offset, PartitionIndex, Uuid};
 use time::OffsetDateTime;
 
 const SUFFIX: &str = ".jsonl.gz";
+const TOPIC_ID_CHARACTERS: usize = 22;
 const DAY_SECONDS: i64 = 86_400;
 
 /// A partition, as its objects name it.
@@ -23,6 +24,11 @@ impl ArchivedPartition {
         let midnight = OffsetDateTime::from_unix_timestamp(i64::from(day) * DAY_SECONDS);
         let date = date(midnight.unwrap_or(OffsetDateTime::UNIX_EPOCH));
         format!("{}/date={date}/{}-{}-{:020}{SUFFIX}", self.topic, self.topic_id, self.partition, first.get())
+    }
+
+    /// The topic id in a key; `None` if its name does not begin with one.
+    pub fn parse_topic_id(key: &str) -> Option<Uuid> {
+        key.rsplit('/').next()?.get(..TOPIC_ID_CHARACTERS)?.parse().ok()
     }
 
     /// The partition and first offset in a key; `None` if it is no object of this topic.

@@ -1,7 +1,7 @@
 //! The content of an object: gzip, with one line of JSON for each record.
 //!
 //! Every line has every field, and a value is never nested: query engines infer one schema for all lines. Keys and values
-//! are strings if they are UTF-8, and in the `_base64` field otherwise. Neither writing nor reading holds a whole line.
+//! are strings if they are UTF-8, and in the `_base64` field otherwise. A broker never holds a whole line.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -60,27 +60,27 @@ struct Header<'a> {
     value_base64: Option<String>,
 }
 
-/// Builds one object.
+/// Turns the records of one partition into lines.
 #[derive(Debug)]
-pub(super) struct ObjectWriter {
+pub struct LineFormat {
     partition: ArchivedPartition,
     topic_id: String,
-    out: BufWriter<Counted>,
 }
 
-#[derive(Debug)]
-struct Counted {
-    gzip: GzEncoder<Vec<u8>>,
-    bytes: u64,
-}
-
-impl ObjectWriter {
-    pub(super) fn new(partition: &ArchivedPartition) -> ObjectWriter {
-        let out = BufWriter::new(Counted { gzip: GzEncoder::new(Vec::new(), Compression::new(3)), bytes: 0 });
-        ObjectWriter { partition: partition.clone(), topic_id: partition.topic_id.to_string(), out }
+impl LineFormat {
+    /// For the records of this partition.
+    pub fn new(partition: &ArchivedPartition) -> LineFormat {
+        LineFormat { partition: partition.clone(), topic_id: partition.topic_id.to_string() }
     }
 
-    pub(super) fn push(&mut self, offset: Offset, timestamp_ms: i64, record: &RecordView) {
+    /// A record's line, with its newline. `archive verify` compares it with objects of every release, byte for byte.
+    pub fn line(&self, offset: Offset, timestamp_ms: i64, record: &RecordView) -> Vec<u8> {
+        let mut line = Vec::new();
+        self.write(&mut line, offset, timestamp_ms, record);
+        line
+    }
+
+    fn write(&self, out: &mut impl Write, offset: Offset, timestamp_ms: i64, record: &RecordView) {
         let headers = record.headers.iter().map(|header| {
             let (value, value_base64) = text_or_base64(header.value.as_deref());
             Header { key: String::from_utf8_lossy(&header.key), value, value_base64 }
@@ -99,8 +99,33 @@ impl ObjectWriter {
             value_base64,
             headers: headers.collect(),
         };
-        serde_json::to_writer(&mut self.out, &line).expect(IN_MEMORY);
-        self.out.write_all(b"\n").expect(IN_MEMORY);
+
+        serde_json::to_writer(&mut *out, &line).expect(IN_MEMORY);
+        out.write_all(b"\n").expect(IN_MEMORY);
+    }
+}
+
+/// Builds one object.
+#[derive(Debug)]
+pub(super) struct ObjectWriter {
+    format: LineFormat,
+    out: BufWriter<Counted>,
+}
+
+#[derive(Debug)]
+struct Counted {
+    gzip: GzEncoder<Vec<u8>>,
+    bytes: u64,
+}
+
+impl ObjectWriter {
+    pub(super) fn new(partition: &ArchivedPartition) -> ObjectWriter {
+        let out = BufWriter::new(Counted { gzip: GzEncoder::new(Vec::new(), Compression::new(3)), bytes: 0 });
+        ObjectWriter { format: LineFormat::new(partition), out }
+    }
+
+    pub(super) fn push(&mut self, offset: Offset, timestamp_ms: i64, record: &RecordView) {
+        self.format.write(&mut self.out, offset, timestamp_ms, record);
     }
 
     pub(super) fn is_full(&self, limits: ObjectLimits) -> bool {
@@ -173,6 +198,23 @@ impl Contents {
         };
         self.lines.iter().find(differs).map(|(offset, _)| *offset)
     }
+}
+
+/// Checks an object like [`Contents::read`], and returns its lines with their offsets. All of them are in memory.
+pub fn read_lines(
+    partition: &ArchivedPartition,
+    key: &str,
+    object: &[u8],
+) -> Result<Vec<(Offset, Bytes)>, ArchiveError> {
+    let contents = Contents::read(partition, key, object)?;
+
+    let mut text = Vec::new();
+    let read = MultiGzDecoder::new(object).take(DECOMPRESSED_BYTES_MAX).read_to_end(&mut text);
+    read.expect("the same bytes have just been decompressed");
+
+    let text = Bytes::from(text);
+    let lines = text.split_inclusive(|byte| *byte == b'\n').map(|line| text.slice_ref(line));
+    Ok(contents.offsets().zip(lines).collect())
 }
 
 /// Consumes a line and returns its checksum; `head` gets its first bytes. `None` at the end.

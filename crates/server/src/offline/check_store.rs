@@ -8,15 +8,16 @@ use stream_store::check::{self, CheckResult, Report, Speed, Status};
 use super::error::OfflineError;
 use super::stopped_node::print_line;
 
+pub(crate) const NO_STORE: &str =
+    "hanzo.store.url is not set: give the broker's file with --config, or use --set hanzo.store.url=URL";
+
 /// Returns whether a broker can use the store.
 ///
 /// # Errors
 /// When the configuration names no store.
 pub fn check_store(config: &ServerConfig, is_json: bool) -> Result<bool, OfflineError> {
     let Some(settings) = config.store.clone() else {
-        let refusal =
-            "hanzo.store.url is not set: give the broker's file with --config, or use --set hanzo.store.url=URL";
-        return Err(OfflineError::Refused(refusal.to_owned()));
+        return Err(OfflineError::Refused(NO_STORE.to_owned()));
     };
     let endpoint = settings.url.provider().and(settings.endpoint.as_ref());
     let place = endpoint.map(|endpoint| format!(" at {endpoint}")).unwrap_or_default();

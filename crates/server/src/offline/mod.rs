@@ -18,6 +18,7 @@ mod restore;
 mod share_state;
 mod stopped_node;
 
+pub(crate) use check_store::NO_STORE;
 pub use check_store::check_store;
 pub use error::OfflineError;
 pub use from_store::{RestoreOptions, list_backups, restore_from_store};

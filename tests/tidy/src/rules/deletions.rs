@@ -20,7 +20,7 @@ const CALLS: [&str; 9] = [
 ];
 
 /// Where they may stand, and why no segment is at stake there.
-const EXEMPT: [(&str, &str); 15] = [
+const EXEMPT: [(&str, &str); 16] = [
     ("crates/broker/src/features/share/handover/file.rs", "that file"),
     ("crates/log/src/delete/", "the module itself"),
     ("crates/log/src/disk/", "implements the calls"),
@@ -36,6 +36,7 @@ const EXEMPT: [(&str, &str); 15] = [
     ("crates/server/src/offline/from_store/target.rs", "what an unfinished restore has written"),
     ("crates/server/src/service/record.rs", "the record of the cluster in use, and meta.properties"),
     ("crates/server/src/service/state_dir.rs", "meta.properties, and a dangling link"),
+    ("crates/server/src/verify_archive/digests.rs", "the digest file, and its temporary copy"),
 ];
 
 /// Calls that overwrite a file, or empty one that exists.
