@@ -98,6 +98,22 @@ def test_duckdb_and_clickhouse_query_what_the_topic_had(start, store):
     assert metric(node.scrape(), "hanzo_archive_bytes_total", topic="audit") == sum(store.sizes("archive/audit/").values())
 
 
+def test_the_manuals_statement_writes_every_record_to_parquet(start, directory):
+    node = start(directory.settings())
+    node.create_topic("audit_log", config=ARCHIVED | {"retention.ms": "-1"})
+    # More plain records than DuckDB samples come before the first one with a key, headers or binary data.
+    send(node, "audit_log", [json.dumps({"id": number}) for number in range(25_000)], timestamp=NOON + 123)
+    odd = [{"key": b"\xfe", "value": b"\x00\xff", "headers": [("h", b"1"), ("h", b"\xff")]}, {"key": "gone", "value": None}]
+    send(node, "audit_log", odd, timestamp=NOON + DAY_MS)
+    lines = wait_for_archived(directory, "audit_log", 25_002)
+
+    [statement] = re.findall(r"```sql\n(COPY .*?)```", (REPOSITORY / "docs/archive.md").read_text(), re.DOTALL)
+    columns = "* EXCLUDE (date) REPLACE (strftime(timestamp, '%Y-%m-%dT%H:%M:%S.%gZ') AS timestamp)"
+    rows = duckdb(directory, f"{statement} SELECT date, {columns} FROM 'audit_log_parquet/*/*.parquet' ORDER BY \"offset\"")
+
+    assert rows == [[line["timestamp"][:10], *line.values()] for line in lines]
+
+
 def test_only_committed_transactions_are_archived(start, directory):
     node = start(directory.settings())
     node.create_topic("paid", config=ARCHIVED)
