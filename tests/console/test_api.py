@@ -1,5 +1,7 @@
 """The JSON API answers what its OpenAPI document says."""
 
+import re
+
 from confluent_kafka import Consumer, Producer
 from jsonschema import Draft202012Validator
 
@@ -41,3 +43,12 @@ def test_answers_are_as_the_document_says(console):
         asked += 1
     assert asked >= 12
     consumer.close()
+
+
+def test_every_operation_has_a_name_of_its_own(console):
+    paths = ask(console, "")["paths"]
+    names = [operation["operationId"] for operations in paths.values() for operation in operations.values()]
+
+    assert len(set(names)) == len(names)
+    assert [name for name in names if not re.fullmatch("[a-z][A-Za-z]{3,30}", name)] == []
+    assert paths["/groups/{group}/offsets"]["post"]["operationId"] == "resetOffsets"

@@ -20,6 +20,8 @@ use super::schemas::{Schema, Subject};
 
 /// A request that the API answers.
 pub(super) struct Route {
+    /// The `operationId`. Generated clients name their methods after it, so a released one must not change.
+    id: &'static str,
     method: &'static str,
     /// Behind `/api/v1`; names in braces are parts of the path.
     path: &'static str,
@@ -33,8 +35,13 @@ pub(super) type Parameter = (&'static str, &'static str, &'static str);
 
 impl Route {
     /// A `POST` that previews or makes a change.
-    pub(super) const fn change(path: &'static str, does: &'static str, takes: &'static [Parameter]) -> Route {
-        Route { method: "post", path, does, takes, gives: of::<Effect> }
+    pub(super) const fn change(
+        id: &'static str,
+        path: &'static str,
+        does: &'static str,
+        takes: &'static [Parameter],
+    ) -> Route {
+        Route { id, method: "post", path, does, takes, gives: of::<Effect> }
     }
 
     fn parameters(&self) -> impl Iterator<Item = &Parameter> {
@@ -68,6 +75,7 @@ fn of<T: JsonSchema>(generator: &mut SchemaGenerator) -> schemars::Schema {
 
 const ROUTES: &[Route] = &[
     Route {
+        id: "getOverview",
         method: "get",
         path: "/overview",
         does: "Cluster health, problems and totals.",
@@ -75,6 +83,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Overview>,
     },
     Route {
+        id: "listTopics",
         method: "get",
         path: "/topics",
         does: "The topics, internal ones last.",
@@ -82,6 +91,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Listing<TopicRow>>,
     },
     Route {
+        id: "createTopic",
         method: "post",
         path: "/topics",
         does: "Creates a topic.",
@@ -94,8 +104,16 @@ const ROUTES: &[Route] = &[
         ],
         gives: of::<Effect>,
     },
-    Route { method: "get", path: "/topics/{topic}", does: "One topic.", takes: &[], gives: of::<Topic> },
     Route {
+        id: "getTopic",
+        method: "get",
+        path: "/topics/{topic}",
+        does: "One topic.",
+        takes: &[],
+        gives: of::<Topic>,
+    },
+    Route {
+        id: "alterTopicConfiguration",
         method: "post",
         path: "/topics/{topic}/configuration",
         does: "Alters a topic's configuration.",
@@ -103,6 +121,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "addPartitions",
         method: "post",
         path: "/topics/{topic}/partitions",
         does: "Adds partitions.",
@@ -110,6 +129,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "purgeTopic",
         method: "post",
         path: "/topics/{topic}/purge",
         does: "Deletes all records of a topic, and keeps the topic.",
@@ -117,6 +137,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "deleteTopic",
         method: "post",
         path: "/topics/{topic}/delete",
         does: "Deletes a topic with its records.",
@@ -124,6 +145,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "produceRecord",
         method: "post",
         path: "/topics/{topic}/send",
         does: "Produces a record.",
@@ -142,6 +164,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "listMessages",
         method: "get",
         path: "/topics/{topic}/messages",
         does: "Records of a topic: a page, a piece of a search, or a download.",
@@ -149,14 +172,23 @@ const ROUTES: &[Route] = &[
         gives: of::<Messages>,
     },
     Route {
+        id: "listGroups",
         method: "get",
         path: "/groups",
         does: "The consumer groups.",
         takes: TABLE,
         gives: of::<Listing<GroupRow>>,
     },
-    Route { method: "get", path: "/groups/{group}", does: "One group.", takes: &[], gives: of::<Group> },
     Route {
+        id: "getGroup",
+        method: "get",
+        path: "/groups/{group}",
+        does: "One group.",
+        takes: &[],
+        gives: of::<Group>,
+    },
+    Route {
+        id: "resetOffsets",
         method: "post",
         path: "/groups/{group}/offsets",
         does: "Resets the offsets of a group without active members.",
@@ -173,6 +205,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "deleteGroup",
         method: "post",
         path: "/groups/{group}/delete",
         does: "Deletes a group and its committed offsets.",
@@ -180,6 +213,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "listTransactions",
         method: "get",
         path: "/transactions",
         does: "Open transactions, the oldest first.",
@@ -187,6 +221,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Listing<Transaction>>,
     },
     Route {
+        id: "listClients",
         method: "get",
         path: "/clients",
         does: "The clients of all brokers, the metrics that they push, and rejected connections and requests.",
@@ -199,6 +234,7 @@ const ROUTES: &[Route] = &[
         gives: of::<ClientsPage>,
     },
     Route {
+        id: "getHistory",
         method: "get",
         path: "/history",
         does: "The recent history of a broker, the cluster, a topic or a group.",
@@ -211,6 +247,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Past>,
     },
     Route {
+        id: "getCluster",
         method: "get",
         path: "/cluster",
         does: "Brokers, quorum and log directories.",
@@ -218,6 +255,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Cluster>,
     },
     Route {
+        id: "getBroker",
         method: "get",
         path: "/cluster/brokers/{broker}",
         does: "One broker, with its log directories, a page of its partitions, and its configuration.",
@@ -225,6 +263,7 @@ const ROUTES: &[Route] = &[
         gives: of::<BrokerPage>,
     },
     Route {
+        id: "listReassignments",
         method: "get",
         path: "/cluster/reassignments",
         does: "The reassignments in progress.",
@@ -232,6 +271,7 @@ const ROUTES: &[Route] = &[
         gives: of::<super::Reassignments>,
     },
     Route {
+        id: "listBackups",
         method: "get",
         path: "/cluster/backups",
         does: "The lag of each broker's backup, the changes that can be undone, and the kept backups.",
@@ -239,6 +279,7 @@ const ROUTES: &[Route] = &[
         gives: of::<super::Backups>,
     },
     Route {
+        id: "getChecklist",
         method: "get",
         path: "/cluster/checklist",
         does: "The brokers' verdicts on the items of `cluster check`.",
@@ -246,6 +287,7 @@ const ROUTES: &[Route] = &[
         gives: of::<super::Checklist>,
     },
     Route {
+        id: "listSubjects",
         method: "get",
         path: "/schemas",
         does: "Subjects of the schema registry.",
@@ -253,6 +295,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Rows<Subject>>,
     },
     Route {
+        id: "registerSchema",
         method: "post",
         path: "/schemas",
         does: "Registers a schema.",
@@ -260,6 +303,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "getSchema",
         method: "get",
         path: "/schemas/{subject}",
         does: "A schema.",
@@ -270,6 +314,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Schema>,
     },
     Route {
+        id: "registerSchemaVersion",
         method: "post",
         path: "/schemas/{subject}/register",
         does: "Registers a new version of a schema.",
@@ -277,6 +322,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Effect>,
     },
     Route {
+        id: "listDeadLetterTopics",
         method: "get",
         path: "/dead-letters",
         does: "The dead-letter topics.",
@@ -284,6 +330,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Listing<LetterTopic>>,
     },
     Route {
+        id: "getDeadLetters",
         method: "get",
         path: "/dead-letters/{letters}",
         does: "A dead-letter topic's newest records, counted by reason.",
@@ -291,6 +338,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Letters>,
     },
     Route {
+        id: "replayDeadLetters",
         method: "post",
         path: "/dead-letters/{letters}/replay",
         does: "Replays dead letters; they are validated again.",
@@ -302,8 +350,16 @@ const ROUTES: &[Route] = &[
         ],
         gives: of::<Effect>,
     },
-    Route { method: "get", path: "/access", does: "Users and quotas.", takes: &[], gives: of::<Access> },
     Route {
+        id: "getAccess",
+        method: "get",
+        path: "/access",
+        does: "Users and quotas.",
+        takes: &[],
+        gives: of::<Access>,
+    },
+    Route {
+        id: "getPrincipal",
         method: "get",
         path: "/access/{principal}",
         does: "A principal's ACLs, and optionally an authorization check.",
@@ -315,6 +371,7 @@ const ROUTES: &[Route] = &[
         gives: of::<Rights>,
     },
     Route {
+        id: "findByName",
         method: "get",
         path: "/find",
         does: "Finds topics and groups by name.",
@@ -401,6 +458,7 @@ fn operation(route: &Route, gives: schemars::Schema, error: &Value) -> Value {
     let mut parameters: Vec<Value> =
         names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}})).collect();
     let mut operation = json!({
+        "operationId": route.id,
         "summary": route.does,
         "responses": {"200": answer("Success.", gives), "default": error},
     });

@@ -100,13 +100,28 @@ const KEY: Parameter = ("key", "string", "The quota, such as `producer_byte_rate
 const LIMIT: Parameter = ("limit", "string", "A number, or for a byte rate a size such as 10MB.");
 
 pub(super) const ROUTES: &[Route] = &[
-    Route::change("/access/acls/add", "Adds ACLs.", ACL),
-    Route::change("/access/acls/remove", "Removes exactly these ACLs.", ACL),
-    Route::change("/access/users/create", "Creates a SCRAM user.", &[USER, PASSWORD, EXECUTE]),
-    Route::change("/access/users/password", "Changes a SCRAM user's password.", &[USER, PASSWORD, EXECUTE]),
-    Route::change("/access/users/delete", "Deletes a SCRAM user, and keeps its ACLs.", &[USER, CONFIRM, EXECUTE]),
-    Route::change("/access/quotas/set", "Sets a quota.", &[QUOTA_USER, CLIENT_ID, IP, KEY, LIMIT, EXECUTE]),
-    Route::change("/access/quotas/remove", "Removes a quota.", &[QUOTA_USER, CLIENT_ID, IP, KEY, EXECUTE]),
+    Route::change("addAcls", "/access/acls/add", "Adds ACLs.", ACL),
+    Route::change("removeAcls", "/access/acls/remove", "Removes exactly these ACLs.", ACL),
+    Route::change("createUser", "/access/users/create", "Creates a SCRAM user.", &[USER, PASSWORD, EXECUTE]),
+    Route::change(
+        "changePassword",
+        "/access/users/password",
+        "Changes a SCRAM user's password.",
+        &[USER, PASSWORD, EXECUTE],
+    ),
+    Route::change(
+        "deleteUser",
+        "/access/users/delete",
+        "Deletes a SCRAM user, and keeps its ACLs.",
+        &[USER, CONFIRM, EXECUTE],
+    ),
+    Route::change("setQuota", "/access/quotas/set", "Sets a quota.", &[QUOTA_USER, CLIENT_ID, IP, KEY, LIMIT, EXECUTE]),
+    Route::change(
+        "removeQuota",
+        "/access/quotas/remove",
+        "Removes a quota.",
+        &[QUOTA_USER, CLIENT_ID, IP, KEY, EXECUTE],
+    ),
 ];
 
 const QUOTA_KEYS: &[&str] = &[

@@ -30,11 +30,13 @@ pub enum OffsetsChange {
 
 pub(super) const ROUTES: &[Route] = &[
     Route::change(
+        "copyOffsets",
         "/groups/{group}/copy-offsets",
         "Copies a group's offsets to a new group, or to one without active members.",
         &[("target", "string", "The group that gets them."), ("topic", "string", "Only this topic."), CONFIRM, EXECUTE],
     ),
     Route::change(
+        "deleteOffsets",
         "/groups/{group}/delete-offsets",
         "Deletes a group's offsets in a topic that it no longer consumes.",
         &[("topic", "string", "The topic."), CONFIRM, EXECUTE],

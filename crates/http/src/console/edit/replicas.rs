@@ -38,13 +38,25 @@ const THROTTLE: Parameter = ("throttle", "string", "The most bytes that a broker
 
 pub(super) const ROUTES: &[Route] = &[
     Route::change(
+        "changeReplicationFactor",
         "/topics/{topic}/replication",
         "Starts changing a topic's replication factor.",
         &[("replicas", "integer", "The new replication factor."), THROTTLE, CONFIRM, EXECUTE],
     ),
-    Route::change("/cluster/brokers/{broker}/drain", "Starts moving every replica off a broker.", &[THROTTLE, EXECUTE]),
-    Route::change("/cluster/reassignments/throttle", "Throttles the reassignments in progress.", &[THROTTLE, EXECUTE]),
     Route::change(
+        "drainBroker",
+        "/cluster/brokers/{broker}/drain",
+        "Starts moving every replica off a broker.",
+        &[THROTTLE, EXECUTE],
+    ),
+    Route::change(
+        "throttleReassignments",
+        "/cluster/reassignments/throttle",
+        "Throttles the reassignments in progress.",
+        &[THROTTLE, EXECUTE],
+    ),
+    Route::change(
+        "cancelReassignments",
         "/cluster/reassignments/cancel",
         "Cancels the reassignments in progress, and removes their throttle.",
         &[("topic", "string", "Only this topic."), EXECUTE],

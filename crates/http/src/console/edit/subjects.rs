@@ -27,11 +27,13 @@ pub enum SubjectChange {
 
 pub(super) const ROUTES: &[Route] = &[
     Route::change(
+        "deleteSubject",
         "/schemas/{subject}/delete",
         "Soft-deletes a subject, or one of its versions.",
         &[("version", "integer", "Only this version."), CONFIRM, EXECUTE],
     ),
     Route::change(
+        "setCompatibility",
         "/schemas/{subject}/compatibility",
         "Sets a subject's compatibility level.",
         &[("level", "string", "Such as `BACKWARD`, `FULL_TRANSITIVE` or `NONE`."), EXECUTE],
