@@ -930,6 +930,20 @@ tests:
       - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[40m]))
         eval_time: 40m
         exp_samples: []
+  - name: "KafkaConsumerGroupStuck: not for a group that restarts after a pause, and not after the skip"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hanzo-stream",instance="kafka-0:8080"}', values: '1x600'}
+      - {series: 'hanzo_consumer_group_stuck{job="hanzo-stream",instance="kafka-0:8080",group="restarted",topic="llm_usage",partition="0"}', values: '_x8 1 1 stale'}
+      - {series: 'hanzo_consumer_group_stuck{job="hanzo-stream",instance="kafka-0:8080",group="billing",topic="llm_usage",partition="1"}', values: '_x5 1x10 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, group) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="KafkaConsumerGroupStuck",group="billing"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
   - name: "KafkaDiskFillingFast: 20 MB/s fill the second half of 50 GiB in 20 minutes"
     interval: 1m
     input_series:

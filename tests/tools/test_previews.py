@@ -76,13 +76,18 @@ def test_a_dry_run_shows_the_loss_and_changes_nothing(node, tmp_path):
     topic = node.create_topic("rehearsed")
     backfill(node, topic, 5)
     commit(node, topic, topic, {0: 1})
-    before = state(node, topic), node.command("groups", "describe", topic)
+
+    def group() -> str:
+        """Without the standstill, which grows."""
+        return re.sub(r"[\d.]+ (ms|s|min)$", "", node.command("groups", "describe", topic), flags=re.MULTILINE)
+
+    before = state(node, topic), group()
     for command in deleting_commands(topic, tmp_path).values():
         done = node.run(*command, "--dry-run", "--yes")
         assert done.returncode == 0 and "up to 5 records" in done.stdout + done.stderr, done
     reset = ["groups", "reset-offsets", topic, "--all-topics", "--to-latest", "--dry-run"]
     assert "this was a preview" in node.command(*reset) and node.run(*reset, "--execute").returncode == 2
-    assert (state(node, topic), node.command("groups", "describe", topic)) == before
+    assert (state(node, topic), group()) == before
 
 
 def test_a_dry_run_fails_where_the_change_would(node):

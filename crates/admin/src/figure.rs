@@ -47,6 +47,12 @@ pub fn duration(seconds: f64) -> String {
     format!("{number:.digits$} {unit}")
 }
 
+/// A [`duration`], with `at least` before it if it is a lower bound.
+pub fn duration_or_more(seconds: f64, is_lower_bound: bool) -> String {
+    let prefix = if is_lower_bound { "at least " } else { "" };
+    format!("{prefix}{}", duration(seconds))
+}
+
 /// `2026-12-24 14:05 UTC`; empty before 1970.
 pub fn minute(millis: i64) -> String {
     let text = format_moment(millis);

@@ -1,7 +1,5 @@
 //! The topics that go on when a log directory is nearly full.
 
-use stream_metadata::controller::check_topic_name;
-
 use super::error::ConfigError;
 use super::reader::Reader;
 
@@ -24,18 +22,6 @@ impl DiskPriority {
     }
 
     pub(super) fn read(reader: Reader<'_>) -> Result<DiskPriority, ConfigError> {
-        let mut priority = DiskPriority { topics: Vec::new(), headroom_bytes: reader.long(HEADROOM)? as u64 };
-
-        for name in reader.text_or_default(TOPICS).split(',').map(str::trim) {
-            if name.is_empty() || priority.includes(name) {
-                continue;
-            }
-            if let Err(refusal) = check_topic_name(name) {
-                let problem = format!("give topic names, separated by commas, and no patterns: {}", refusal.message);
-                return Err(reader.invalid(TOPICS, problem));
-            }
-            priority.topics.push(name.to_owned());
-        }
-        Ok(priority)
+        Ok(DiskPriority { headroom_bytes: reader.long(HEADROOM)? as u64, topics: reader.topic_names(TOPICS)? })
     }
 }

@@ -192,6 +192,8 @@ pub struct GroupSettings {
     pub initial_rebalance_delay: Duration,
     /// `group.max.size`
     pub size_max: usize,
+    /// `hanzo.group.stuck.ms`
+    pub stuck_after: Duration,
 }
 
 /// Keys of connections and requests.
@@ -345,6 +347,8 @@ pub struct ServerConfig {
     pub archive_url: Option<StoreUrl>,
     /// `hanzo.audit.topic`
     pub audit_topic: Option<String>,
+    /// `hanzo.audit.access.topics`
+    pub audit_access_topics: Vec<String>,
     /// `hanzo.mirror.source.file`
     pub mirror_source_file: Option<PathBuf>,
     /// `hanzo.mirror.sync.interval.ms`

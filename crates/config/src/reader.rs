@@ -1,6 +1,7 @@
 //! Reads typed values out of the settings, with the key's default and range.
 
 use stream_metadata::config_def::{self, ConfigKey};
+use stream_metadata::controller::check_topic_name;
 
 use super::error::ConfigError;
 use super::keys;
@@ -13,6 +14,22 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    /// The value of a key that lists topics, without repeats.
+    pub(crate) fn topic_names(self, key: &str) -> Result<Vec<String>, ConfigError> {
+        let mut topics: Vec<String> = Vec::new();
+        for name in self.text_or_default(key).split(',').map(str::trim) {
+            if name.is_empty() || topics.iter().any(|topic| topic == name) {
+                continue;
+            }
+            if let Err(refusal) = check_topic_name(name) {
+                let problem = format!("give topic names, separated by commas, and no patterns: {}", refusal.message);
+                return Err(self.invalid(key, problem));
+            }
+            topics.push(name.to_owned());
+        }
+        Ok(topics)
+    }
+
     /// The value of an integer key.
     pub(crate) fn int(self, name: &str) -> Result<i32, ConfigError> {
         Ok(self.long(name)? as i32)

@@ -22,6 +22,7 @@ mod random;
 mod record;
 mod shard;
 mod shards;
+mod standstill;
 mod step;
 mod timers;
 
@@ -41,6 +42,7 @@ pub use group::consumer::command::{
 };
 pub use group::consumer::metadata::{ClusterMetadata, ConsumerSettings};
 pub use group::consumer::regex::TopicRegex;
+pub use group::list::OffsetActivity;
 pub use group::logs_truncated::TruncatedLog;
 pub use group::namespace::GroupType;
 pub use group::producers::TxnGuard;

@@ -216,6 +216,8 @@ impl Console for Shown {
         Some(Topic { row, ..Topic::default() })
     }
 
+    fn audit_messages(&self, _: &str, _: &MessageQuery) {}
+
     fn messages(&self, topic: &str, _: &MessageQuery) -> Option<Messages> {
         self.topic(topic).map(|topic| Messages { topic: topic.row.name, ..Messages::default() })
     }

@@ -39,12 +39,7 @@ fn load(stored: &[(DeliveryState, i16)]) -> SharePartition {
     let known = (0..).map(Offset).zip(stored).filter(|(_, entry)| **entry != (DeliveryState::Available, 0));
     let ranges =
         known.map(|(first, &(state, delivery_count))| StateRange { first, last: first, state, delivery_count });
-    let state = StoredState {
-        state_epoch: 0,
-        leader_epoch: LeaderEpoch(0),
-        start_offset: Offset::ZERO,
-        ranges: ranges.collect(),
-    };
+    let state = StoredState { ranges: ranges.collect(), ..StoredState::new(0, LeaderEpoch(0), Offset::ZERO) };
     SharePartition::load(CONFIG, &state, Offset(END as i64))
 }
 

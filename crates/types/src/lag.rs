@@ -8,11 +8,15 @@
 
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
+
 /// A group whose time lag is at most this keeps up: records come in bursts, and commits every few seconds (seconds).
 const KEEPS_UP_SECONDS: f64 = 10.0;
 /// A change that would come to less than this part of the lag in [`CHANGE_SECONDS`] is none.
 const CHANGE_PART: f64 = 0.001;
 const CHANGE_SECONDS: f64 = 300.0;
+/// Commits have ceased once a record has waited this long for one. Consumers commit every five seconds by default.
+pub const COMMITS_CEASED_SECONDS: f64 = 20.0;
 
 /// A group's committed offset in a partition's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,6 +49,39 @@ impl GroupOffsets {
     pub fn lost(self) -> u64 {
         length(&self.deleted())
     }
+}
+
+/// How long a committed offset has had its value. Field names are part of the protocol between nodes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Standstill {
+    /// The time since the last change.
+    pub millis: u64,
+    /// Whether that change was before the coordinator took over, so that the standstill may be longer.
+    pub is_lower_bound: bool,
+}
+
+impl Standstill {
+    /// The time since the last change.
+    pub fn seconds(self) -> f64 {
+        self.millis as f64 / 1e3
+    }
+
+    /// Whether the commits so far predict nothing. `age_seconds` is that of the oldest unread record: an offset also
+    /// stands still while there is nothing to read.
+    pub fn have_commits_ceased(self, age_seconds: Option<f64>) -> bool {
+        self.seconds() >= COMMITS_CEASED_SECONDS && age_seconds.is_none_or(|age| age >= COMMITS_CEASED_SECONDS)
+    }
+}
+
+/// The oldest unread record of a partition in which a group is stuck. Field names are part of the protocol.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct StuckRecord {
+    /// Its offset. Offsets without a record can lie between the committed offset and this one.
+    pub offset: i64,
+    /// Its age.
+    pub age_seconds: f64,
+    /// Why the group should not skip it; `None` if it can.
+    pub no_skip_reason: Option<String>,
 }
 
 /// The lag of several partitions.
@@ -133,6 +170,15 @@ mod tests {
         assert_eq!(count(10, 1000), (0, 990));
         assert_eq!(count(i64::MAX, 300), (0, 0));
         assert_eq!(count(i64::MIN, 300), (700, 300));
+    }
+
+    #[test]
+    fn commits_have_not_ceased_while_there_was_nothing_to_commit() {
+        let have_ceased = |millis, age| Standstill { millis, is_lower_bound: false }.have_commits_ceased(age);
+        assert!(have_ceased(167_000, Some(200.0)));
+        assert!(have_ceased(167_000, None));
+        assert!(!have_ceased(167_000, Some(2.0)));
+        assert!(!have_ceased(4_000, Some(200.0)));
     }
 
     #[test]

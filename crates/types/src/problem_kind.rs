@@ -224,6 +224,8 @@ kinds! {
         "Add consumers, or increase the topic's retention.";
     GroupFallingBehind = "group-falling-behind", Warning, Public, "operations.md#consumer-lag",
         "Add consumers, or increase the topic's retention.";
+    GroupStuck = "group-stuck", Warning, Public, "operations.md#a-stuck-consumer",
+        "Read the member's log, and look at the record.";
     GroupRebalancing = "group-rebalancing", Warning, Public, "problems.md#warnings",
         "Usually a consumer exceeds max.poll.interval.ms, or keeps restarting.";
     RetentionHoldAtRisk = "retention-hold-at-risk", Problem, Public, "retention-groups.md#what-can-go-wrong",

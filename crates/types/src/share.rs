@@ -6,6 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::lag::Standstill;
 use crate::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, WallMillis};
 
 /// One partition as one share group reads it.
@@ -56,6 +57,10 @@ pub struct StoredState {
     pub start_offset: Offset,
     /// Sorted, disjoint and not below the start offset. Other offsets are available and have no stored delivery.
     pub ranges: Vec<StateRange>,
+    /// Of the start offset. It is not stored: only the result of [`StateOperation::Describe`] has it, and not from
+    /// brokers up to 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standstill: Option<Standstill>,
 }
 
 /// A leader's change of the state.
@@ -149,6 +154,11 @@ impl DeliveryState {
 }
 
 impl StoredState {
+    /// A state without deliveries.
+    pub fn new(state_epoch: i32, leader_epoch: LeaderEpoch, start_offset: Offset) -> StoredState {
+        StoredState { state_epoch, leader_epoch, start_offset, ranges: Vec::new(), standstill: None }
+    }
+
     /// How many offsets of the stored ranges are finished, from `from` up to `end`.
     pub fn finished_between(&self, from: Offset, end: Offset) -> u64 {
         let finished = self.ranges.iter().filter(|range| range.state.is_finished());

@@ -21,6 +21,7 @@ config:
   super.users: User:admin;User:inter_broker_user;User:controller_user
   auto.create.topics.enable: "false"
   hanzo.audit.topic: broker_audit
+  hanzo.audit.access.topics: audit_log,broker_audit
 
 objectStore:
   existingSecret: stream-secrets

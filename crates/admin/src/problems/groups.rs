@@ -1,4 +1,4 @@
-//! Consumer groups that lose records, fall behind, or rebalance too often.
+//! Consumer groups that lose records, are stuck, fall behind, or rebalance too often.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{HashMap, HashSet};
@@ -10,6 +10,7 @@ use super::problem::Problem;
 use super::rank::at;
 use super::symptoms::{LaggingGroup, Symptoms};
 use crate::figure::{count, duration};
+use crate::text::partitions;
 
 /// A group that falls behind is reported once its oldest unread record is this old (seconds).
 const BEHIND_SECONDS: f64 = 120.0;
@@ -38,6 +39,27 @@ pub(super) fn by_deletion(symptoms: &Symptoms, mut problems: Vec<Problem>) -> Ve
     problems
 }
 
+/// One warning for each group, so that a hung member with many partitions hides no other group.
+pub(super) fn stuck(symptoms: &Symptoms) -> Vec<Problem> {
+    let mut groups: Vec<&LaggingGroup> = symptoms.lagging.iter().filter(|group| group.stuck.is_some()).collect();
+    groups.sort_by(|a, b| by_urgency(a, b));
+
+    let mut problems = Vec::new();
+    for group in groups {
+        let Some(stuck) = &group.stuck else { continue };
+        let name = &group.group;
+        let mut problem = Problem::new(ProblemKind::GroupStuck, name, format!("group {name} {}", stuck.text()));
+        if group.stuck_partitions > 1 {
+            problem.effects.push(format!("it is stuck in {}", partitions(group.stuck_partitions)));
+        }
+        problem.effects.extend(deletion(symptoms, group));
+        problem.advice = stuck.advice(name);
+        problems.push(problem);
+    }
+    problems
+}
+
+/// Without the groups that are stuck: more consumers would not help those.
 pub(super) fn falling_behind(symptoms: &Symptoms, about_to_lose: &[Problem]) -> Vec<Problem> {
     let losing: HashSet<&str> = about_to_lose.iter().map(|problem| problem.name.as_str()).collect();
     let behind = symptoms.lagging.iter().filter_map(|group| {
@@ -45,7 +67,7 @@ pub(super) fn falling_behind(symptoms: &Symptoms, about_to_lose: &[Problem]) -> 
         let LagTrend::FallingBehind(growth) = total.trend(group.age_seconds, group.growth) else { return None };
         // An unknown age is not a young one: recent records are in memory.
         let is_old = group.age_seconds.is_none_or(|age| age >= BEHIND_SECONDS);
-        (is_old && !losing.contains(group.group.as_str())).then_some((group, growth))
+        (is_old && group.stuck.is_none() && !losing.contains(group.group.as_str())).then_some((group, growth))
     });
     let mut behind: Vec<(&LaggingGroup, f64)> = behind.collect();
     behind.sort_by(|(a, _), (b, _)| by_urgency(a, b));

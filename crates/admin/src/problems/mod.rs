@@ -12,6 +12,7 @@ mod problem;
 mod rank;
 mod replication;
 mod store;
+mod stuck;
 mod symptoms;
 mod unread;
 
@@ -25,6 +26,7 @@ pub use log_dirs::{LogDirFacts, LogDirs, Sizes, add_sizes, describe_log_dirs};
 pub use nodes::{has_majority, responds, why_leaderless};
 pub use problem::Problem;
 pub use rank::{CERTIFICATE_MILLIS, FILLING_SECONDS, NAMED_MAX, notes, rank};
+pub use stuck::{StuckMember, StuckPartition};
 pub use symptoms::{
     Certificate, Disk, FillingCause, InvalidTopic, LaggingGroup, Note, RefusalKind, Rejection, Symptoms,
 };

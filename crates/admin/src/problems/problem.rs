@@ -19,6 +19,8 @@ pub struct Problem {
     pub partitions: BTreeSet<String>,
     /// Further lines, such as one for each unhealthy state of these partitions.
     pub effects: Vec<String>,
+    /// Lines with commands to run. The console has links and commands of its own.
+    pub advice: Vec<String>,
     /// Whether records cannot be read or written now.
     pub is_outage: bool,
     /// A forecast, or trouble of clients: it is a note in `cluster status`, and does not change the exit status.
@@ -58,19 +60,24 @@ impl Problem {
             message,
             partitions: BTreeSet::new(),
             effects: Vec::new(),
+            advice: Vec::new(),
             explains: Explains::Nothing,
         }
     }
 
     /// As `cluster status` prints it.
     pub fn as_json(&self) -> Value {
-        json!({
+        let mut object = json!({
             "kind": self.kind.name(),
             "name": self.name,
             "message": self.message,
             "partitions": self.partitions,
             "next_step": self.kind.next_step(),
             "manual": self.kind.manual(),
-        })
+        });
+        if !self.advice.is_empty() {
+            object["advice"] = json!(self.advice);
+        }
+        object
     }
 }

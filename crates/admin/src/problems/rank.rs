@@ -37,6 +37,7 @@ pub fn rank(mut causes: Vec<Problem>, symptoms: &Symptoms) -> Vec<Problem> {
     problems.extend(groups::by_deletion(symptoms, about_to_lose));
     problems.extend(degraded);
     problems.extend(disks(symptoms));
+    problems.extend(groups::stuck(symptoms));
     problems.extend(falling_behind);
     problems.extend(groups::frequent_rebalances(symptoms));
     problems.extend(invalid_records(symptoms));

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use stream_client::{Broker, Client, ClientError};
 use stream_types::ErrorCode;
 
-use super::TokensSeen;
+use super::{StuckPartition, TokensSeen};
 use crate::checklist::Checklist;
 
 /// The facts from which warnings are made, of the whole cluster and as far as one user may see them.
@@ -60,6 +60,11 @@ pub struct LaggingGroup {
     pub kept_seconds: Option<f64>,
     /// Records per second by which its lag grows.
     pub growth: Option<f64>,
+    /// The number of partitions in which it is stuck.
+    pub stuck_partitions: usize,
+    /// The one of them that has stood still for the longest time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<Box<StuckPartition>>,
 }
 
 /// A log directory and its file system.

@@ -34,6 +34,12 @@ impl Broker {
         self.would_let(session, operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }
 
+    /// Whether a request came the way that other brokers send theirs. ClusterAction alone does not tell, because every
+    /// super user has it.
+    pub(crate) fn is_on_inter_broker_listener(&self, session: &Session) -> bool {
+        !session.is_http() && session.listener.name == self.config.inter_broker_listener_name
+    }
+
     /// Whether the client has Create on the cluster or on the topic. A denial is audited.
     pub(crate) fn may_create_topic(&self, session: &Session, name: &str) -> bool {
         self.would_let_on_cluster(session, Operation::Create)

@@ -44,6 +44,9 @@ pub(super) fn one(pages: &Pages, id: &str) -> Result<Option<Group>, String> {
     };
     let mut positions: Vec<Position> =
         lags(pages, &reports).flat_map(|lags| self::positions(&reports, &lags)).collect();
+    for stuck in positions.iter_mut().filter_map(|position| position.stuck.as_mut()) {
+        group.name_member(stuck);
+    }
     let mut topics: BTreeSet<&str> = positions.iter().map(|position| position.topic.as_str()).collect();
     let mut row = GroupRow { topics: topics.len(), ..empty_row(id, group) };
     positions.iter().for_each(|position| add(&mut row, position));
@@ -144,6 +147,7 @@ fn uncommitted(pages: &Pages, reports: &Reports, group: &GroupReport, positions:
             partition: PartitionIndex(*index),
             offset: Offset(i64::MAX),
             is_share: false,
+            activity: Default::default(),
         }));
     }
     let ends = self::positions(reports, &begin_measurement(pages, reports).measure(assigned)).into_iter();

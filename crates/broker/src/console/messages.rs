@@ -3,6 +3,7 @@
 //! Each request scans one piece within the budget of `scan`, and returns a cursor for the next. The cursor also carries what earlier
 //! pieces could not read, so the last piece of a search never claims to be complete when it is not.
 
+mod audit;
 mod bounds;
 mod filter;
 mod lane;
@@ -23,6 +24,8 @@ use filter::Filter;
 use lane::Lane;
 use select::{Selected, Selector};
 use source::Source;
+
+pub(super) use audit::audit;
 
 /// Partitions of one page: its cursor has a position for each, and has to fit into a URL. Downloads have no such limit.
 const PAGE_PARTITIONS_MAX: i32 = 1000;

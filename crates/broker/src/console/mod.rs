@@ -135,6 +135,10 @@ impl Console for Pages {
         messages::find(self, topic, query)
     }
 
+    fn audit_messages(&self, topic: &str, query: &MessageQuery) {
+        messages::audit(self, topic, query);
+    }
+
     fn groups(&self) -> Partial<GroupRow> {
         let pages = self.clone();
         self.broker.large_work.shared(&self.session.principal, self.session.peer.ip(), "", move || groups::rows(&pages))

@@ -5,36 +5,47 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_config::MetricsSettings;
+use stream_types::lag::Standstill;
 
 use super::families::Kind;
 use super::series::Series;
-use crate::features::lag::{self, Backlog, GroupCount, GroupLag};
+use crate::features::lag::{self, GroupCount, GroupLag};
 use crate::telemetry::large_work::START_BYTES;
 
 /// A family's name and help, and its value for a row.
-type LagFamily = (&'static str, &'static str, fn(Backlog) -> Option<f64>);
+type LagFamily = (&'static str, &'static str, fn(&GroupLag) -> Option<f64>);
 
-const FAMILIES: [LagFamily; 5] = [
-    ("kafka_consumer_group_lag", "Consumer lag: offsets in the log after the group's committed offset.", |lag| {
-        Some(lag.lag as f64)
+const FAMILIES: [LagFamily; 7] = [
+    ("kafka_consumer_group_lag", "Consumer lag: offsets in the log after the group's committed offset.", |row| {
+        Some(row.backlog?.lag as f64)
     }),
     (
         "kafka_consumer_group_lag_seconds",
         "Age of the oldest record that the group has not consumed; 0 without lag (seconds).",
-        |lag| lag.age_seconds,
+        |row| row.backlog?.age_seconds,
     ),
-    ("kafka_consumer_group_lost_records", "Records that were deleted before the group had read them.", |lag| {
-        lag.lost.map(|lost| lost as f64)
+    ("kafka_consumer_group_lost_records", "Records that were deleted before the group had read them.", |row| {
+        row.backlog?.lost.map(|lost| lost as f64)
     }),
     (
         "kafka_consumer_group_retention_margin_seconds",
         "Time until retention.ms may delete what the group has not read (seconds).",
-        |lag| lag.margin_seconds,
+        |row| row.backlog?.margin_seconds,
     ),
     (
         "kafka_consumer_group_retention_margin_bytes",
         "Bytes that may be appended until retention.bytes deletes what the group has not read.",
-        |lag| lag.margin_bytes.map(|bytes| bytes as f64),
+        |row| row.backlog?.margin_bytes.map(|bytes| bytes as f64),
+    ),
+    (
+        "hanzo_consumer_group_standstill_seconds",
+        "Time since the committed offset has changed, if a record is unread (seconds).",
+        |row| row.standstill.map(Standstill::seconds),
+    ),
+    (
+        "hanzo_consumer_group_stuck",
+        "1 if the group has members, and its standstill and oldest unread record exceed hanzo.group.stuck.ms.",
+        |row| row.stuck.is_some().then_some(1.0),
     ),
 ];
 
@@ -112,7 +123,7 @@ impl LagMetrics {
 
     pub(super) fn write(&self, series: &mut Series<'_>) {
         for ((name, help, value), total) in FAMILIES.into_iter().zip(self.counts) {
-            let known = self.rows.iter().filter_map(|row| Some((row, value(row.backlog?)?)));
+            let known = self.rows.iter().filter_map(|row| Some((row, value(row)?)));
             series.part_of_family((name, Kind::Gauge, help), total, known, |family, (row, value)| {
                 family.of_partition(&[("group", &row.group), ("topic", &row.topic)], row.partition, value);
             });
@@ -139,7 +150,7 @@ impl LagMetrics {
 /// Counts the row for each family in which it has a value; whether one of them has at most `max` rows then.
 fn count(counts: &mut [usize; FAMILIES.len()], row: &GroupLag, max: usize) -> bool {
     let mut is_shown = false;
-    for (count, _) in counts.iter_mut().zip(FAMILIES).filter(|(_, (.., value))| row.backlog.and_then(value).is_some()) {
+    for (count, _) in counts.iter_mut().zip(FAMILIES).filter(|(_, (.., value))| value(row).is_some()) {
         *count += 1;
         is_shown |= *count <= max;
     }
@@ -149,6 +160,7 @@ fn count(counts: &mut [usize; FAMILIES.len()], row: &GroupLag, max: usize) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::features::lag::Backlog;
 
     #[test]
     fn only_the_largest_rows_of_each_family_are_kept() {
@@ -158,8 +170,8 @@ mod tests {
                 group: lag.to_string().into(),
                 topic: "t".into(),
                 partition: Some(0),
-                committed: 0,
                 backlog,
+                ..GroupLag::default()
             }]
         };
         let metrics = LagMetrics::of(
@@ -167,7 +179,7 @@ mod tests {
             MetricsSettings { partition_labels: true, series_max: 2, exporter_names: false },
         );
         let groups: Vec<&str> = metrics.rows.iter().map(|row| &*row.group).collect();
-        assert_eq!((groups, metrics.counts), (vec!["9999", "9998", "2", "1"], [10_000, 0, 0, 0, 3]));
+        assert_eq!((groups, metrics.counts), (vec!["9999", "9998", "2", "1"], [10_000, 0, 0, 0, 3, 0, 0]));
         assert!(metrics.rows.capacity() <= 100 && metrics.totals.len() == 10_000);
     }
 }

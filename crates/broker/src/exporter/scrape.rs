@@ -348,11 +348,13 @@ fn write_misfits(families: &mut Families, misfits: &[(Arc<str>, u64)]) {
 }
 
 fn write_audit(families: &mut Families, audit: &AuditCount) {
-    let AuditCount { denied, authentication_failed, changed, dropped } = *audit;
+    let AuditCount { denied, authentication_failed, changed, accessed, access_dropped, dropped } = *audit;
     let mut counter = |name, help, value| families.counter(name, help, value);
     counter("hanzo_audit_denied_total", "Operations denied by the authorizer.", denied);
     counter("hanzo_audit_authentication_failed_total", "Failed authentications.", authentication_failed);
     counter("hanzo_audit_changed_total", "Administrative changes.", changed);
+    counter("hanzo_audit_accessed_total", "Events about reads and writes of audited topics.", accessed);
+    counter("hanzo_audit_access_dropped_total", "Accesses to audited topics whose event was dropped.", access_dropped);
     counter("hanzo_audit_dropped_total", "Events that could not be written to the audit topic.", dropped);
 }
 
@@ -389,6 +391,7 @@ mod tests {
                 margin_seconds: (lag > 0).then_some(60.0 - lag as f64),
                 ..Backlog::default()
             }),
+            ..GroupLag::default()
         };
         let state = ClusterState {
             flush_policy: "auto",

@@ -81,8 +81,7 @@ pub(super) fn error_fields(Rejection { error, message }: Rejection) -> (i16, Opt
 
 /// The error code of a partition, and its state or what Kafka reports without one.
 pub(super) fn state_fields(result: StateResult) -> (i16, StoredState) {
-    let none =
-        StoredState { state_epoch: 0, leader_epoch: LeaderEpoch(0), start_offset: Offset::NONE, ranges: Vec::new() };
+    let none = StoredState::new(0, LeaderEpoch(0), Offset::NONE);
     match result {
         Ok(state) => (ErrorCode::None.code(), state.unwrap_or(none)),
         Err(error) => (error.code(), none),

@@ -13,6 +13,7 @@ use stream_types::{ErrorCode, Uuid, limits};
 use crate::broker::Broker;
 use crate::features::share::http::{AcknowledgeRequest, AcquireRequest, Receipt, new_owner};
 use crate::net::Session;
+use crate::security::audit::AccessKind;
 
 /// In quotas, dead letters and `topics problems`.
 pub(super) const CLIENT_ID: &str = "rest";
@@ -37,7 +38,11 @@ pub(super) fn admit(
     if !are_share_groups_enabled(&image) {
         return Err(Refusal::new(503, "share groups are not enabled yet; run: hanzo-stream cluster upgrade"));
     }
-    image.topic(topic).map(|found| found.id).ok_or_else(|| Refusal::unknown_topic(topic))
+    let topic_id = image.topic(topic).map(|found| found.id).ok_or_else(|| Refusal::unknown_topic(topic))?;
+
+    // Here, because the leaders that this broker calls do not learn who the worker is.
+    broker.audit.accessed(session, AccessKind::Read, topic);
+    Ok(topic_id)
 }
 
 pub(super) async fn serve(

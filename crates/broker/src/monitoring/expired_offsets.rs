@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use crate::broker::Broker;
 use crate::coordinators::shards::{Committed, PAGE_OFFSETS};
-use crate::features::lag::{Backlog, GroupLag};
+use crate::features::lag::GroupLag;
 
 const QUEUED_GROUPS_MAX: usize = 65_536;
 /// A leader may be failing over, and the oldest unread record is usually not in its page cache at the first attempt.
@@ -29,6 +29,7 @@ pub(crate) fn start(broker: &Arc<Broker>) {
             partition: expired.partition,
             offset: expired.offset,
             is_share: false,
+            activity: Default::default(),
         });
         if sender.try_send(offsets.collect()).is_err() {
             tracing::info!(target: "groups", "offsets of group {group} expired; its unread records were not counted");
@@ -68,7 +69,7 @@ async fn measure(broker: &Arc<Broker>, page: Vec<Committed>) -> Vec<GroupLag> {
 
 fn report(broker: &Broker, lags: &[GroupLag]) {
     let mut unread = BTreeMap::<_, u64>::new();
-    for GroupLag { group, topic, partition, committed, backlog } in lags {
+    for GroupLag { group, topic, partition, committed, backlog, .. } in lags {
         let Some(backlog) = backlog else {
             tracing::warn!(
                 target: "groups",
@@ -77,7 +78,7 @@ fn report(broker: &Broker, lags: &[GroupLag]) {
             );
             continue;
         };
-        if has_unread_records(backlog) {
+        if backlog.has_unread_records() {
             *unread.entry((group, topic)).or_default() += backlog.lag;
         }
     }
@@ -90,9 +91,4 @@ fn report(broker: &Broker, lags: &[GroupLag]) {
         );
         broker.lag.expired_unread.add(group, topic, records);
     }
-}
-
-/// A group that has read everything can have a lag of transaction markers. Such a backlog has neither an age nor a margin.
-fn has_unread_records(backlog: &Backlog) -> bool {
-    backlog.lag > 0 && (backlog.age_seconds != Some(0.0) || backlog.margin_seconds.is_some())
 }

@@ -170,7 +170,7 @@ fn assemble(
     let retention_groups = Arc::new(RetentionGroups::new(shared(), Arc::clone(&groups), Arc::clone(&share_state)));
     let store = Arc::new(StoreState::new(shared(), Arc::clone(&groups), Arc::clone(&retention_groups), &memory, disk));
     let schemas = Arc::new(Schemas::new(shared()));
-    let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone()));
+    let audit = Arc::new(AuditTrail::new(clock, config.audit_topic.clone(), &config.audit_access_topics));
     let validation = Arc::new(Validation::new(shared(), Arc::clone(&schemas)));
     let queues = Queues::new(shared(), &share_state, &store, &validation, &memory);
     let transactions = Transactions::start(shared(), memory.budget(), Arc::clone(&groups), cores);

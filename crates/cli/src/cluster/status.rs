@@ -445,7 +445,7 @@ fn listed(label: &str, problems: &[Problem], shown_max: usize) -> Vec<String> {
         let number = *seen.entry(kind).and_modify(|number| *number += 1).or_insert(1);
         if number <= shown_max {
             lines.push(format!("{label:12}{}", problem.message));
-            lines.extend(problem.effects.iter().map(|effect| format!("            {effect}")));
+            lines.extend(problem.effects.iter().chain(&problem.advice).map(|line| format!("            {line}")));
         } else if number == shown_max + 1 {
             let more = problems.iter().filter(|other| other.kind == *kind).count() - shown_max;
             lines.push(format!("            and {more} more ({kind}); --output json has all"));

@@ -7,12 +7,13 @@ use clap_complete::ArgValueCandidates;
 use serde_json::{Value, json};
 use stream_client::{Client, DescribedGroup, GroupMember};
 use stream_types::ErrorCode;
+use stream_types::lag::Standstill;
 use tokio::time::Instant;
 
 use super::blocked::Blockers;
 use super::progress::{PartitionRow, confirm_lag, confirm_losses, read_partitions, total_lag};
 use super::speed::Speed;
-use super::{in_flight, names};
+use super::{in_flight, names, standstill};
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -106,8 +107,9 @@ async fn look(
         let summary = escaped(&summary(&described, &rows));
         let statuses: String = described.statuses.iter().map(|status| format!("{}\n", escaped(status))).collect();
         texts.push(format!(
-            "{summary}\n{statuses}{pace}{table}{}{}{}",
+            "{summary}\n{statuses}{pace}{table}{}{}{}{}",
             offline(&rows),
+            standstill::stuck_lines(group, &rows),
             blockers.lines(),
             holds.lines("")
         ));
@@ -146,13 +148,11 @@ fn offset_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
     if group.is_share() {
         return share_rows(group, rows);
     }
-    let mut table = Rows::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]);
-    for row in rows {
+    standstill::table(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"], rows, |row| {
         let member = row.member.and_then(|index| group.members.get(index));
         let (id, host) = member.map(|member| (&member.member_id, &member.host)).unzip();
-        table.push(offset_cells(row).chain([cell(id), cell(host)]).collect());
-    }
-    table
+        offset_cells(row).chain([cell(id), cell(host)]).collect()
+    })
 }
 
 /// Several members share a partition.
@@ -161,12 +161,10 @@ fn share_rows(group: &DescribedGroup, rows: &[PartitionRow]) -> Rows {
     for (topic, partition) in group.members.iter().flat_map(|member| &member.assignment) {
         *members.entry((topic, *partition)).or_default() += 1;
     }
-    let mut table = Rows::new(&["TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"]);
-    for row in rows {
+    standstill::table(&["TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"], rows, |row| {
         let members = members.get(&(&row.topic, row.partition)).unwrap_or(&0).to_string();
-        table.push(offset_cells(row).chain([members]).collect());
-    }
-    table
+        offset_cells(row).chain([members]).collect()
+    })
 }
 
 fn offset_cells(row: &PartitionRow) -> impl Iterator<Item = String> {
@@ -240,6 +238,9 @@ pub(crate) fn as_json(group: &DescribedGroup, rows: &[PartitionRow]) -> Value {
             "end_offset": row.end,
             "lag": row.lag(),
             "lost": row.lost(),
+            "standstill_seconds": row.standstill.map(Standstill::seconds),
+            "is_standstill_lower_bound": row.standstill.is_some_and(|standstill| standstill.is_lower_bound),
+            "stuck": standstill::stuck_json(&group.group_id, row),
             "error": row.offline,
             "member": row.member.and_then(|index| group.members.get(index)).map(|member| &member.member_id),
         })
@@ -306,10 +307,9 @@ mod tests {
             committed,
             start: end.map(|_| 0),
             end,
-            reported_lost: None,
-            reported_lag: None,
             member,
             offline: end.is_none().then(|| "LEADER_NOT_AVAILABLE".into()),
+            ..PartitionRow::default()
         };
         (group, vec![row(0, Some(3), Some(10), Some(0)), row(1, None, Some(4), Some(0)), row(2, Some(9), None, None)])
     }

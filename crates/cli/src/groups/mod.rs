@@ -11,6 +11,7 @@ mod names;
 pub(crate) mod progress;
 mod reset_offsets;
 mod speed;
+mod standstill;
 
 use clap::Subcommand;
 

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stream_admin::problems::{StuckMember, StuckPartition};
 use stream_client::{Client, ClientError, CommittedOffset, DescribedGroup, FoundOffsets, OffsetSpec};
 use stream_types::ErrorCode;
-use stream_types::lag::{GroupOffsets, TotalLag};
+use stream_types::lag::{GroupOffsets, Standstill, TotalLag};
 
 use crate::error::short_reason;
 
 /// A partition that the group has committed or is reading.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct PartitionRow {
     pub(crate) topic: String,
     pub(crate) partition: i32,
@@ -25,6 +26,11 @@ pub(crate) struct PartitionRow {
     pub(crate) member: Option<usize>,
     /// Why start and end are not known, if the partition is offline.
     pub(crate) offline: Option<String>,
+    /// Of the committed offset, if a record is unread and the coordinator says.
+    pub(crate) standstill: Option<Standstill>,
+    /// Whether that record has waited so long for a commit that earlier commits predict nothing.
+    pub(crate) have_commits_ceased: bool,
+    pub(crate) stuck: Option<StuckPartition>,
 }
 
 impl PartitionRow {
@@ -96,12 +102,11 @@ pub(crate) async fn partitions(
                 committed: committed.get(&key).map(|committed| committed.offset),
                 start: offset(&starts),
                 end: offset(&ends),
-                reported_lost: None,
-                reported_lag: None,
                 member: members.get(&key).copied(),
                 offline: starts.offline.get(&partition).or(ends.offline.get(&partition)).map(short_reason),
                 topic: key.0,
                 partition,
+                ..PartitionRow::default()
             });
         }
     }
@@ -121,17 +126,37 @@ pub(crate) async fn confirm_losses(client: &Client, group: &DescribedGroup, rows
     }
 }
 
-/// Repeats at the end of a deduplicated partition are no lag. Only the brokers can tell them from records.
+/// Adds what only the brokers know: how long the offsets have stood still, and that repeats at the end of a
+/// deduplicated partition are no lag.
 pub(crate) async fn confirm_lag(client: &Client, group: &DescribedGroup, rows: &mut [PartitionRow]) {
-    if group.is_share() || rows.iter().all(|row| row.lag() <= Some(0)) {
+    if rows.iter().all(|row| row.lag() <= Some(0)) {
         return;
     }
     for backlog in client.group_backlogs(&group.group_id, group.coordinator).await.unwrap_or_default() {
         let row = rows.iter_mut().find(|row| (&row.topic, row.partition) == (&backlog.topic, backlog.partition));
-        if let Some(row) = row.filter(|_| backlog.lag == 0) {
+        let Some(row) = row else { continue };
+        if backlog.lag == 0 && !group.is_share() {
             row.reported_lag = Some(0);
         }
+
+        let Some(standstill) = backlog.standstill else { continue };
+        row.standstill = Some(standstill);
+        row.have_commits_ceased = backlog.stuck.is_some() || standstill.have_commits_ceased(backlog.age_seconds);
+        if let Some(record) = backlog.stuck {
+            let mut stuck = StuckPartition::new(&row.topic, row.partition, standstill, record);
+            stuck.set_member(assigned_members(group, (backlog.topic, backlog.partition)));
+            row.stuck = Some(stuck);
+        }
     }
+}
+
+fn assigned_members(group: &DescribedGroup, partition: (String, i32)) -> impl Iterator<Item = StuckMember> {
+    let assigned = group.members.iter().filter(move |member| member.assignment.contains(&partition));
+    assigned.map(|member| StuckMember {
+        id: member.member_id.clone(),
+        client_id: member.client_id.clone(),
+        host: member.host.trim_start_matches('/').to_owned(),
+    })
 }
 
 async fn offsets(

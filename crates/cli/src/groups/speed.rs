@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use stream_admin::text::partitions;
-use stream_types::lag::{LagTrend, TotalLag};
+use stream_types::lag::{COMMITS_CEASED_SECONDS, LagTrend, TotalLag};
 use tokio::time::Instant;
 
 use super::progress::{PartitionRow, total_lag};
@@ -16,8 +16,6 @@ use crate::time::format_about;
 
 /// What is older says little about now.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Who has committed nothing new for so long reads nothing.
-const STANDSTILL: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
@@ -45,6 +43,8 @@ pub(super) struct Pace {
     lag: TotalLag,
     /// Assigned partitions without a committed offset, which the lag leaves out.
     uncommitted: usize,
+    /// Partitions whose commits have ceased. However fast the others are read, the group does not catch up.
+    ceased: usize,
 }
 
 impl Speed {
@@ -70,12 +70,13 @@ impl Speed {
         let lag = total_lag(rows);
         // Consumers commit nothing in a partition without records, and have nothing to read there.
         let uncommitted = rows.iter().filter(|row| row.committed.is_none() && row.start < row.end).count();
-        Pace { read: self.read(at), written: rate(&self.samples, |sample| sample.written), lag, uncommitted }
+        let ceased = rows.iter().filter(|row| row.have_commits_ceased).count();
+        Pace { read: self.read(at), written: rate(&self.samples, |sample| sample.written), lag, uncommitted, ceased }
     }
 
     fn read(&self, now: Instant) -> Option<f64> {
         let last = self.steps.back().or(self.samples.front())?;
-        if now.duration_since(last.at) >= STANDSTILL {
+        if now.duration_since(last.at).as_secs_f64() >= COMMITS_CEASED_SECONDS {
             return Some(0.0);
         }
         rate(&self.steps, |sample| sample.read)
@@ -99,6 +100,9 @@ impl Pace {
         // Without Read on the topic there are no timestamps. For a group that keeps up, the time that it needs for its lag is the same.
         let time_lag = self.read.filter(|read| *read > 0.0).map(|read| self.lag.known as f64 / read);
         let outlook = match self.lag.trend(time_lag, self.growth()) {
+            _ if self.ceased > 0 && self.read != Some(0.0) => {
+                format!("does not catch up, as it stands still in {}", partitions(self.ceased))
+            }
             LagTrend::CaughtUp | LagTrend::KeepingUp | LagTrend::CatchingUp(_) if self.uncommitted > 0 => {
                 format!("the lag is unknown in {} without a committed offset", partitions(self.uncommitted))
             }
@@ -121,7 +125,7 @@ impl Pace {
     pub(super) fn add_to(self, object: &mut Value) {
         object["read_per_second"] = json!(self.read);
         object["written_per_second"] = json!(self.written);
-        let seconds = self.lag.seconds_to_catch_up(self.growth()).filter(|_| self.uncommitted == 0);
+        let seconds = self.lag.seconds_to_catch_up(self.growth()).filter(|_| self.uncommitted == 0 && self.ceased == 0);
         object["caught_up_in_seconds"] = json!(seconds);
     }
 }
@@ -159,6 +163,26 @@ mod tests {
     fn who_does_not_come_closer_is_told_so() {
         assert_eq!(watch(30, 0, 10).text(), "reads 0 records/s, 10 are written: reads nothing");
         assert_eq!(watch(30, 100, 200).text(), "reads 100 records/s, 200 are written: falls behind");
+    }
+
+    #[test]
+    fn a_partition_that_stands_still_keeps_a_fast_group_from_catching_up() {
+        let (start, mut speed) = (Instant::now(), Speed::default());
+        let row = |committed, have_commits_ceased| PartitionRow {
+            committed: Some(committed),
+            start: Some(0),
+            end: Some(1000),
+            have_commits_ceased,
+            ..PartitionRow::default()
+        };
+        let [.., pace] = [0, 1, 2]
+            .map(|step| speed.note(start + Duration::from_secs(step), &[row(5, true), row(400 * step as i64, false)]));
+
+        let expected = "reads 400 records/s, 0 are written: does not catch up, as it stands still in 1 partition";
+        assert_eq!(pace.text(), expected);
+        let mut object = json!({});
+        pace.add_to(&mut object);
+        assert_eq!(object["caught_up_in_seconds"], Value::Null);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stream_types::InFlight;
+use stream_types::lag::{Standstill, StuckRecord};
 use stream_wire::node_message::MessageKind;
 
 use crate::client::Client;
@@ -19,6 +20,12 @@ pub struct GroupBacklog {
     pub lag: u64,
     /// Of the oldest unread record, if it is known.
     pub age_seconds: Option<f64>,
+    /// Of the committed offset, if a record is unread. Brokers up to 0.8.0 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standstill: Option<Standstill>,
+    /// The oldest unread record, if the group is stuck there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<StuckRecord>,
 }
 
 impl Client {

@@ -81,6 +81,7 @@ pub(super) fn build(
         producer_idle_min: millis(reader, "hanzo.producer.state.min.idle.ms")?,
         disk: DiskSettings::read(reader)?,
         audit_topic: audit_topic(reader)?.filter(|_| network.roles.broker),
+        audit_access_topics: reader.topic_names("hanzo.audit.access.topics")?,
         metrics: metrics_settings(reader)?,
         declared,
         store: None,

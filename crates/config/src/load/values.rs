@@ -138,6 +138,7 @@ pub(super) fn group_settings(reader: Reader<'_>) -> Result<GroupSettings, Config
         session_timeout_max: millis(reader, MAX)?,
         initial_rebalance_delay: millis(reader, "group.initial.rebalance.delay.ms")?,
         size_max: reader.size("group.max.size")?,
+        stuck_after: millis(reader, "hanzo.group.stuck.ms")?,
     })
 }
 

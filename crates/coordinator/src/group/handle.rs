@@ -107,6 +107,7 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
     }
 
     fn loaded(&mut self, now: Now) -> Step<Token> {
+        self.offsets.clock.begin_step(now);
         let mut step = self.restore_groups(now);
         self.activate_groups(now, &mut step);
         step
@@ -119,6 +120,8 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
 
     fn handle(&mut self, now: Now, command: GroupCommand, token: Token) -> Step<Token> {
         assert!(self.loaded, "a shard is asked only after its log was replayed");
+        self.offsets.clock.begin_step(now);
+
         // These can touch any number of offsets, and every prefix of their records leaves a valid state.
         let is_bulk = matches!(
             command,

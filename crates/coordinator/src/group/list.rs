@@ -5,11 +5,23 @@
 use std::ops::Bound;
 
 use stream_codec::Str;
-use stream_types::{Offset, PartitionIndex, ProducerId, Uuid};
+use stream_types::lag::Standstill;
+use stream_types::{Monotonic, Offset, PartitionIndex, ProducerId, Uuid};
 
 use super::reply::{GroupReply, ListedGroup};
 use super::{Group, GroupState, Groups, consumer, streams};
 use crate::{GroupType, ListGroups, Step};
+
+/// What tells whether a group is stuck at a committed offset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct OffsetActivity {
+    /// `None` if unknown.
+    pub standstill: Option<Standstill>,
+    /// Whether an open transaction holds another offset for the partition.
+    pub is_pending: bool,
+    /// Whether the group has members.
+    pub has_members: bool,
+}
 
 impl ListGroups {
     /// What `self` lets through, asked with as few words as there are states and types: a client may send any number.
@@ -61,6 +73,11 @@ impl<Token> Groups<Token> {
         self.groups.iter().map(|(group_id, group)| (group_id, group.member_count()))
     }
 
+    /// Whether there is such a group, and it has members.
+    pub fn has_members(&self, group_id: &str) -> bool {
+        self.groups.get(group_id).is_some_and(Group::has_members)
+    }
+
     /// Each group that has members, with the topics that they subscribe to; for the console.
     pub fn subscriptions(&self) -> impl Iterator<Item = (Str, Vec<Str>)> {
         let active = self.groups.iter().filter(|(_, group)| group.member_count() > 0);
@@ -76,16 +93,24 @@ impl<Token> Groups<Token> {
 
     /// Every committed offset that the log holds: group, topic with its id or zero, partition, offset. Sorted; for the lag metric.
     pub fn committed_offsets(&self) -> impl Iterator<Item = (&Str, (&Str, Uuid), PartitionIndex, Offset)> {
-        self.committed_offsets_from(Bound::Unbounded)
+        let offsets = self.committed_offsets_from(Bound::Unbounded, Monotonic::default());
+        offsets.map(|(group, topic, partition, offset, _)| (group, topic, partition, offset))
     }
 
-    /// The same, of the groups from `first` on.
+    /// The same with their activity, of the groups from `first` on.
     pub fn committed_offsets_from(
         &self,
         first: Bound<&str>,
-    ) -> impl Iterator<Item = (&Str, (&Str, Uuid), PartitionIndex, Offset)> + use<'_, Token> {
-        self.offsets.replayed(first).map(|(group, topic, partition, committed)| {
-            (group, (topic, committed.topic_id), partition, committed.offset)
+        now: Monotonic,
+    ) -> impl Iterator<Item = (&Str, (&Str, Uuid), PartitionIndex, Offset, OffsetActivity)> + use<'_, Token> {
+        self.offsets.replayed(first).flat_map(move |(group, offsets)| {
+            let has_members = self.has_members(group);
+            offsets.map(move |replayed| {
+                let standstill = Some(self.offsets.clock.standstill(replayed.last_change, now));
+                let activity = OffsetActivity { standstill, is_pending: replayed.is_pending, has_members };
+                let topic = (replayed.topic, replayed.value.topic_id);
+                (group, topic, replayed.partition, replayed.value.offset, activity)
+            })
         })
     }
 

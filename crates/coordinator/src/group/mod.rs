@@ -8,6 +8,7 @@
 
 pub mod command;
 pub mod consumer;
+pub mod list;
 pub mod logs_truncated;
 pub mod namespace;
 pub mod producers;
@@ -25,7 +26,6 @@ mod epoch;
 mod expire;
 mod fetch;
 mod handle;
-mod list;
 mod memory;
 mod mirror;
 mod offsets;

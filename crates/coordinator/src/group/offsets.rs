@@ -14,6 +14,7 @@ use stream_codec::stored::offset_commit::{OffsetCommitKey, OffsetCommitValue};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Uuid, WallMillis};
 
 use crate::memory::map_bytes;
+use crate::standstill::{LastChange, ReplayClock};
 use crate::{CoordinatorRecord, record};
 
 /// A committed offset.
@@ -66,12 +67,25 @@ pub(crate) struct PendingOffset<'a> {
     pub(crate) is_superseded: bool,
 }
 
+/// An offset that the log holds.
+#[derive(Debug)]
+pub(crate) struct ReplayedOffset<'a> {
+    pub(crate) topic: &'a Str,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) value: &'a CommittedOffset,
+    pub(crate) last_change: LastChange,
+    /// Whether an open transaction holds another offset for the partition.
+    pub(crate) is_pending: bool,
+}
+
 /// One partition's offset. A slot is never empty.
 #[derive(Debug, Default)]
 struct Slot {
     replayed: Option<CommittedOffset>,
     /// Where the record of `replayed` is in the log.
     record_offset: Offset,
+    /// Of the offset in `replayed`.
+    last_change: LastChange,
     proposed: Option<Box<Proposed>>,
     /// With where each record is in the log.
     pending: BTreeMap<ProducerId, (Offset, Box<CommittedOffset>)>,
@@ -88,6 +102,17 @@ struct Proposed {
 impl Slot {
     fn is_empty(&self) -> bool {
         self.replayed.is_none() && self.proposed.is_none() && self.pending.is_empty()
+    }
+
+    /// A commit that repeats the offset is no change.
+    fn store(&mut self, clock: ReplayClock, record_offset: Offset, value: Option<CommittedOffset>) {
+        if let Some(new) = &value
+            && self.replayed.as_ref().is_none_or(|old| old.offset != new.offset)
+        {
+            self.last_change = clock.change(Some(new.commit_timestamp));
+        }
+        self.replayed = value;
+        self.record_offset = record_offset;
     }
 
     fn heap_bytes(&self) -> usize {
@@ -110,6 +135,7 @@ pub(crate) struct Offsets {
     groups: BTreeMap<Str, BTreeMap<Str, Partitions>>,
     /// Group, topic and partition of each producer's pending offsets, including those that a tombstone has removed.
     pending_keys: BTreeMap<ProducerId, BTreeSet<(Str, Str, i32)>>,
+    pub(crate) clock: ReplayClock,
 }
 
 impl Offsets {
@@ -198,17 +224,24 @@ impl Offsets {
         self.groups.keys()
     }
 
-    /// Every offset that the log holds, of the groups from `first` on.
+    /// Every offset that the log holds, by group, from the group `first` on.
     pub(crate) fn replayed(
         &self,
         first: Bound<&str>,
-    ) -> impl Iterator<Item = (&Str, &Str, PartitionIndex, &CommittedOffset)> + use<'_> {
-        self.groups.range::<str, _>((first, Bound::Unbounded)).flat_map(|(group_id, topics)| {
-            topics.iter().flat_map(move |(topic, partitions)| {
+    ) -> impl Iterator<Item = (&Str, impl Iterator<Item = ReplayedOffset<'_>> + use<'_>)> + use<'_> {
+        self.groups.range::<str, _>((first, Bound::Unbounded)).map(|(group_id, topics)| {
+            let offsets = topics.iter().flat_map(|(topic, partitions)| {
                 partitions.iter().filter_map(move |(partition, slot)| {
-                    slot.replayed.as_ref().map(|committed| (group_id, topic, PartitionIndex(*partition), committed))
+                    Some(ReplayedOffset {
+                        topic,
+                        partition: PartitionIndex(*partition),
+                        value: slot.replayed.as_ref()?,
+                        last_change: slot.last_change,
+                        is_pending: !slot.pending.is_empty(),
+                    })
                 })
-            })
+            });
+            (group_id, offsets)
         })
     }
 
@@ -238,11 +271,12 @@ impl Offsets {
 
     /// Takes in a record of the log.
     pub(crate) fn replay(&mut self, record_offset: Offset, key: &OffsetCommitKey, value: Option<CommittedOffset>) {
+        let clock = self.clock;
         let slot = self.slot(key);
         if value.is_none() {
             slot.pending.clear();
         }
-        (slot.replayed, slot.record_offset) = (value, record_offset);
+        slot.store(clock, record_offset, value);
         if let Some(proposed) = &mut slot.proposed {
             assert!(proposed.record_count > 0);
             proposed.record_count -= 1;
@@ -272,6 +306,7 @@ impl Offsets {
 
     /// Commits or drops a producer's pending offsets.
     pub(crate) fn replay_marker(&mut self, producer_id: ProducerId, is_commit: bool) {
+        let clock = self.clock;
         for (group, topic, partition) in self.pending_keys.remove(&producer_id).unwrap_or_default() {
             let key = OffsetCommitKey { group, topic, partition };
             let slot = self.slot(&key);
@@ -279,7 +314,7 @@ impl Offsets {
                 && is_commit
                 && (slot.replayed.is_none() || slot.record_offset < record_offset)
             {
-                (slot.replayed, slot.record_offset) = (Some(*value), record_offset);
+                slot.store(clock, record_offset, Some(*value));
             }
             if slot.is_empty() {
                 self.remove(&key);

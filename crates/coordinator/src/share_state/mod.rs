@@ -21,6 +21,7 @@ use bytes::Bytes;
 use stream_types::share::{DeliveryState, ShareKey, StateOperation, StateResult, StoredState, Truncation};
 use stream_types::{ErrorCode, Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis};
 
+use crate::standstill::{LastChange, ReplayClock};
 use crate::{ClusterMetadata, CoordinatorError, Growth, Machine, Step};
 
 pub use ranges::apply;
@@ -64,6 +65,7 @@ pub struct ShareStates<Token> {
     updates_per_snapshot: u32,
     record_bytes_max: usize,
     metadata: Option<Arc<dyn ClusterMetadata>>,
+    clock: ReplayClock,
     token: PhantomData<fn(Token)>,
 }
 
@@ -76,6 +78,8 @@ struct Entry {
     snapshot_offset: Offset,
     /// Since the snapshot.
     update_count: u32,
+    /// Of the start offset.
+    last_change: LastChange,
 }
 
 impl<Token> ShareStates<Token> {
@@ -87,6 +91,7 @@ impl<Token> ShareStates<Token> {
             updates_per_snapshot,
             record_bytes_max: usize::MAX,
             metadata: None,
+            clock: ReplayClock::default(),
             token: PhantomData,
         }
     }
@@ -123,16 +128,19 @@ impl<Token: fmt::Debug> Machine for ShareStates<Token> {
         Ok(())
     }
 
-    fn loaded(&mut self, _: Now) -> Step<Token, StateReply, Infallible> {
+    fn loaded(&mut self, now: Now) -> Step<Token, StateReply, Infallible> {
+        self.clock.begin_step(now);
         Step::new()
     }
 
     fn handle(&mut self, now: Now, command: StateCommand, token: Token) -> Step<Token, StateReply, Infallible> {
+        self.clock.begin_step(now);
+
         // No key has more than one record in a step.
         let mut step = Step { is_atomic: false, ..Step::new() };
         let reply = match command {
             StateCommand::Operate(key, operation) => {
-                StateReply::Result(self.operate(now.wall, &key, operation, &mut step.records))
+                StateReply::Result(self.operate(now, &key, operation, &mut step.records))
             }
             StateCommand::LogsTruncated(truncations) => {
                 step.records = self.truncate(now.wall, &truncations);

@@ -1,7 +1,7 @@
 //! The requests about one share partition. One that changes nothing writes nothing.
 
 use stream_types::share::{ShareKey, StateOperation, StateRange, StateResult, StateWrite, StoredState};
-use stream_types::{ErrorCode, LeaderEpoch, Offset, WallMillis, limits};
+use stream_types::{ErrorCode, LeaderEpoch, Now, Offset, WallMillis, limits};
 
 use super::{Entry, ShareStates, ranges, record};
 use crate::CoordinatorRecord;
@@ -13,7 +13,7 @@ const RANGE_BYTES: usize = 20;
 impl<Token> ShareStates<Token> {
     pub(super) fn operate(
         &self,
-        now: WallMillis,
+        Now { monotonic, wall: now }: Now,
         key: &ShareKey,
         operation: StateOperation,
         records: &mut Vec<CoordinatorRecord>,
@@ -41,8 +41,7 @@ impl<Token> ShareStates<Token> {
                     return Err(ErrorCode::PolicyViolation);
                 }
                 let start_offset = start_offset.max(Offset::NONE);
-                let state =
-                    StoredState { state_epoch, leader_epoch: LeaderEpoch::NONE, start_offset, ranges: Vec::new() };
+                let state = StoredState::new(state_epoch, LeaderEpoch::NONE, start_offset);
                 let created = timestamp_after_loss(self.metadata.as_deref(), now, key.topic_id, key.partition);
                 records.push(record::first_snapshot(created, key, &state, entry));
             }
@@ -59,7 +58,10 @@ impl<Token> ShareStates<Token> {
             }
             (StateOperation::Write(write), Some(entry)) => records.extend(self.write(now, key, entry, &write)?),
             (StateOperation::Write(_), None) => return Err(ErrorCode::InvalidRequest),
-            (StateOperation::Describe, Some(entry)) => return Ok(Some(entry.state.clone())),
+            (StateOperation::Describe, Some(entry)) => {
+                let standstill = Some(self.clock.standstill(entry.last_change, monotonic));
+                return Ok(Some(StoredState { standstill, ..entry.state.clone() }));
+            }
             (StateOperation::Delete { .. }, Some(_)) => records.push(record::tombstone(key)),
             (StateOperation::Read { .. } | StateOperation::Describe | StateOperation::Delete { .. }, None) => {}
         }

@@ -12,6 +12,7 @@ use stream_types::{LeaderEpoch, Offset, PartitionIndex, WallMillis};
 use super::{Entry, ShareStates, ranges};
 use crate::CoordinatorRecord;
 use crate::record::record;
+use crate::standstill::LastChange;
 
 impl<Token> ShareStates<Token> {
     pub(super) fn replay_record(
@@ -24,10 +25,18 @@ impl<Token> ShareStates<Token> {
             ShareSnapshotKey::RECORD_TYPE => {
                 let ShareSnapshotKey { group_id, topic_id, partition } = decode_key(key.clone())?;
                 let key = ShareKey { group_id: group_id.into(), topic_id, partition: PartitionIndex(partition) };
-                match value {
-                    Some(value) => self.entries.insert(key, Entry::new(offset, &decode_versioned(value.clone())?)),
-                    None => self.entries.remove(&key),
+                let Some(value) = value else {
+                    self.entries.remove(&key);
+                    return Ok(());
                 };
+
+                let mut entry = Entry::new(offset, &decode_versioned(value.clone())?, self.clock.change(None));
+                if let Some(old) = self.entries.get(&key)
+                    && old.state.start_offset == entry.state.start_offset
+                {
+                    entry.last_change = old.last_change;
+                }
+                self.entries.insert(key, entry);
             }
             ShareUpdateKey::RECORD_TYPE => {
                 let ShareUpdateKey { group_id, topic_id, partition } = decode_key(key.clone())?;
@@ -35,9 +44,13 @@ impl<Token> ShareStates<Token> {
                 // Without an entry its snapshot was pruned, so a later snapshot or a tombstone follows.
                 if let Some((entry, value)) = self.entries.get_mut(&key).zip(value) {
                     let update: ShareUpdateValue = decode_versioned(value.clone())?;
+                    let old_start = entry.state.start_offset;
                     entry.state.leader_epoch = entry.state.leader_epoch.max(LeaderEpoch(update.leader_epoch));
                     ranges::apply(&mut entry.state, Offset(update.start_offset), &from_stored(&update.state_batches));
                     entry.update_count = entry.update_count.saturating_add(1);
+                    if entry.state.start_offset != old_start {
+                        entry.last_change = self.clock.change(None);
+                    }
                 }
             }
             _ => {}
@@ -47,12 +60,11 @@ impl<Token> ShareStates<Token> {
 }
 
 impl Entry {
-    fn new(snapshot_offset: Offset, value: &ShareSnapshotValue) -> Entry {
-        let (state_epoch, leader_epoch) = (value.state_epoch, LeaderEpoch(value.leader_epoch));
-        let mut state = StoredState { state_epoch, leader_epoch, start_offset: Offset::NONE, ranges: Vec::new() };
+    fn new(snapshot_offset: Offset, value: &ShareSnapshotValue, last_change: LastChange) -> Entry {
+        let mut state = StoredState::new(value.state_epoch, LeaderEpoch(value.leader_epoch), Offset::NONE);
         ranges::apply(&mut state, Offset(value.start_offset), &from_stored(&value.state_batches));
         let created = WallMillis(value.create_timestamp);
-        Entry { state, created, snapshot_epoch: value.snapshot_epoch, snapshot_offset, update_count: 0 }
+        Entry { state, created, snapshot_epoch: value.snapshot_epoch, snapshot_offset, update_count: 0, last_change }
     }
 
     /// The record that replaces this entry's state.

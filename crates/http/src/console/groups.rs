@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use axum::http::StatusCode;
 use axum::response::Response;
 use maud::{Markup, html};
+use stream_admin::figure::duration_or_more;
 use stream_admin::holds::GroupHold;
 use stream_types::lag::{LagTrend, TotalLag};
 
@@ -18,7 +19,7 @@ use super::parts::figure::{count, duration, figure, many};
 use super::parts::missing::{Listing, banner};
 use super::parts::table::{Column, choose, plain, table};
 use super::parts::text::foreign;
-use super::{Action, Actions, Asked, history};
+use super::{Action, Actions, Asked, history, stuck};
 
 /// Open transactions that a group's page names.
 const TRANSACTIONS_MAX: usize = 5;
@@ -57,7 +58,7 @@ const COLUMNS: &[Column<GroupRow>] = &[
         title: "Time lag",
         is_number: true,
         order: |a, b| order(a.age_seconds, b.age_seconds),
-        cell: |row| html! { (age(row.lag, row.age_seconds)) @if matches!(trend(row), LagTrend::CatchingUp(_) | LagTrend::FallingBehind(_)) { div.note.course { (trend_text(row)) } } },
+        cell: time_lag,
     },
     Column {
         key: "lost",
@@ -112,6 +113,13 @@ const OFFSETS: &[Column<OffsetRow>] = &[
         is_number: true,
         order: |a, b| order(a.position.age_seconds, b.position.age_seconds),
         cell: |row| age(row.position.lag.unwrap_or(0), row.position.age_seconds),
+    },
+    Column {
+        key: "standstill",
+        title: "Standstill",
+        is_number: true,
+        order: |a, b| order(a.position.standstill_seconds, b.position.standstill_seconds),
+        cell: |row| standstill(&row.position),
     },
     Column {
         key: "kept",
@@ -185,6 +193,23 @@ fn age(lag: u64, seconds: Option<f64>) -> Markup {
     html! { @match seconds { _ if lag == 0 => "–", Some(seconds) => (duration(seconds)), None => span.note { "unknown" } } }
 }
 
+/// With the trend, if that is worth a look.
+fn time_lag(row: &GroupRow) -> Markup {
+    let has_trend = matches!(trend(row), LagTrend::CatchingUp(_) | LagTrend::FallingBehind(_));
+    html! {
+        (age(row.lag, row.age_seconds))
+        @if row.stuck_partitions > 0 { div { span.state.warning { (trend_text(row)) } } }
+        @else if has_trend || row.standstill_seconds.is_some() { div.note.course { (trend_text(row)) } }
+    }
+}
+
+/// How long the committed offset has had its value.
+fn standstill(position: &Position) -> Markup {
+    let Some(seconds) = position.standstill_seconds else { return html! { "–" } };
+    let text = duration_or_more(seconds, position.is_standstill_lower_bound);
+    html! { @if position.stuck.is_some() { span.state.warning { "stuck for " (text) } } @else { (text) } }
+}
+
 /// How long retention leaves it.
 fn kept(seconds: Option<f64>) -> Markup {
     html! {
@@ -230,7 +255,22 @@ pub(super) fn trend(row: &GroupRow) -> LagTrend {
 
 /// Continues "This group".
 pub(super) fn trend_text(row: &GroupRow) -> String {
-    match trend(row) {
+    if row.stuck_partitions > 0 {
+        return format!("is stuck in {}", many(row.stuck_partitions, "partition", "partitions"));
+    }
+    let Some(seconds) = row.standstill_seconds else { return lag_trend_text(trend(row)) };
+
+    // Without commits, no history is needed to know that the group does not catch up.
+    let trend = match trend(row) {
+        LagTrend::Unknown => LagTrend::Steady,
+        trend => trend,
+    };
+    let standstill = duration_or_more(seconds, row.is_standstill_lower_bound);
+    format!("{}: an offset has stood still for {standstill}", lag_trend_text(trend))
+}
+
+fn lag_trend_text(trend: LagTrend) -> String {
+    match trend {
         LagTrend::CaughtUp => "is caught up".to_owned(),
         LagTrend::KeepingUp => "is keeping up".to_owned(),
         LagTrend::Unknown => "has no lag trend; that needs 30 seconds of history".to_owned(),
@@ -374,6 +414,7 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
             @if row.lost > 0 { (figure("Lost", &count(row.lost), &html! { "deleted before they were consumed" })) }
         }
         p { "This group " (progress_text(group)) "." @if let Some(seconds) = row.kept_seconds { " " (until_lost(seconds)) } }
+        (stuck::section(clients, group, actions))
         @for row in group.positions.iter().filter(|row| row.open_transaction.is_some()).take(TRANSACTIONS_MAX) { (open_transaction(clients, row)) }
         (charts)
         (holds_section(&group.retention_holds))
@@ -438,6 +479,7 @@ mod tests {
             age_seconds: Some(1380.0),
             kept_seconds: Some(9.0),
             growth: Some(2.0),
+            ..GroupRow::default()
         };
         let member = Member {
             client_id: "c\u{202e}".into(),

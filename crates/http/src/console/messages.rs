@@ -81,6 +81,10 @@ pub(crate) fn answer(asked: &Asked, topic: &str) -> Response {
     let (query, faults) = query::parse(address);
     let Some(mut found) = console.messages(topic, &query) else { return asked.missing("topic") };
     found.faults.extend(faults);
+    if found.faults.is_empty() {
+        console.audit_messages(topic, &query);
+    }
+
     match query.file {
         Some(format) if found.faults.is_empty() => download::respond(asked, query, format, found),
         // An HTML page must not be saved as the file.

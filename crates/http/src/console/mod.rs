@@ -47,6 +47,7 @@ mod record;
 mod schemas;
 mod sign_on;
 mod site;
+mod stuck;
 mod topic;
 mod topic_archive;
 mod topic_config;
@@ -151,6 +152,9 @@ pub trait Console: Clients + DeadLetters + History + Send + Sync + 'static {
 
     /// One piece of a topic's records, below the high watermarks. None if there is no such topic.
     fn messages(&self, topic: &str, query: &MessageQuery) -> Option<Messages>;
+
+    /// Audits a user's search or download, if access to the topic is audited.
+    fn audit_messages(&self, topic: &str, query: &MessageQuery);
 
     /// Every group, by name.
     fn groups(&self) -> Partial<GroupRow>;

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stream_admin::problems::Symptoms;
+use stream_admin::problems::{StuckPartition, Symptoms};
 
 use super::parts::missing::Missing;
 
@@ -77,7 +77,7 @@ pub struct Overview {
 }
 
 /// Something that needs an operator.
-#[derive(Clone, PartialEq, Eq, Debug, JsonSchema, Serialize)]
+#[derive(Clone, PartialEq, Debug, JsonSchema, Serialize)]
 pub struct Problem {
     /// As in `cluster status`, such as `broker-down`.
     pub kind: String,
@@ -95,6 +95,9 @@ pub struct Problem {
     pub command: String,
     /// The page that has more.
     pub page: String,
+    /// Of `group-stuck`: the partition that has stood still for the longest time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<Box<StuckPartition>>,
 }
 
 /// A directory that holds logs.
@@ -327,7 +330,17 @@ pub struct GroupRow {
     /// When retention deletes the first of them, at the earliest; none if it does not.
     pub kept_seconds: Option<f64>,
     /// Records that its lag grows by each second, over the last minutes; below zero it catches up. None where it is not known.
+    /// It is not below zero while there is a `standstill_seconds`.
     pub growth: Option<f64>,
+    /// The longest standstill of the partitions in which a record has waited for 20 seconds without a commit.
+    pub standstill_seconds: Option<f64>,
+    /// Whether it may be longer, because the coordinator has moved.
+    pub is_standstill_lower_bound: bool,
+    /// Partitions in which it is stuck.
+    pub stuck_partitions: usize,
+    /// The one of them that the overview names.
+    #[serde(skip)]
+    pub longest_stuck: Option<Box<StuckPartition>>,
 }
 
 /// The delivered and unfinished records of a share group in one partition.
@@ -444,6 +457,16 @@ pub struct Position {
     pub age_seconds: Option<f64>,
     /// When retention deletes it, at the earliest; none if it does not.
     pub kept_seconds: Option<f64>,
+    /// How long the committed offset has had its value; none without an unread record, or where it is not known.
+    pub standstill_seconds: Option<f64>,
+    /// Whether it may be longer, because the coordinator has moved.
+    pub is_standstill_lower_bound: bool,
+    /// Whether a record has waited so long for a commit that earlier commits predict nothing.
+    #[serde(skip)]
+    pub have_commits_ceased: bool,
+    /// Only if the group is stuck here.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<Box<StuckPartition>>,
     /// A transaction that has been open for a while, and that the group cannot pass with `read_committed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_transaction: Option<OpenTransaction>,

@@ -12,7 +12,7 @@ use super::parts::command::{command, shown};
 use super::parts::figure::{count, figure, many, per_second, rate, size};
 use super::parts::missing::banner;
 use super::parts::text::inert;
-use super::{Action, Actions, Asked, PastOf, history, problems};
+use super::{Action, Actions, Asked, PastOf, history, problems, stuck};
 use crate::Readiness;
 
 /// Notes on the page. JSON has all.
@@ -93,7 +93,12 @@ fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Markup {
 
 fn card(problems: &[&Problem], actions: Actions<'_>) -> Markup {
     let first = problems[0];
-    let details = |problem: &Problem| html! { @if is_offered(&problem.page, actions) { " " a href=(problem.page) { "Details" } } };
+    let details = |problem: &Problem| {
+        html! {
+            @if let Some(partition) = &problem.stuck { (stuck::record_link(partition, actions)) }
+            @if is_offered(&problem.page, actions) { " " a href=(problem.page) { "Details" } }
+        }
+    };
     html! {
         li.outage[first.is_outage] {
             p {
@@ -117,6 +122,7 @@ fn plural(problem: &Problem) -> String {
         ProblemKind::GroupLostRecords => "groups have lost records".to_owned(),
         ProblemKind::GroupAboutToLoseRecords => "groups are about to lose records".to_owned(),
         ProblemKind::GroupFallingBehind => "groups are falling behind".to_owned(),
+        ProblemKind::GroupStuck => "groups are stuck".to_owned(),
         ProblemKind::GroupRebalancing => "groups rebalance frequently".to_owned(),
         ProblemKind::InvalidRecords => "topics get invalid records".to_owned(),
         ProblemKind::BrokerDown => "brokers are down".to_owned(),
@@ -184,6 +190,7 @@ mod tests {
             manual: String::new(),
             command: String::new(),
             page: "/".into(),
+            stuck: None,
         };
         let page = shown_with(vec![problem(false)]);
         assert!(page.contains("The cluster needs attention: 1 problem.") && page.contains("&lt;x&gt;"), "{page}");

@@ -3,23 +3,33 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
-use stream_admin::problems::{self, RefusalKind};
+use stream_admin::problems::{self, RefusalKind, StuckPartition};
 use stream_types::ProblemKind;
 
 use super::address::path;
 use super::model::{Overview, Problem};
 use super::parts::command::{command, quoted};
+use super::stuck::next_command;
 
 pub(crate) fn problems(overview: &Overview) -> Vec<Problem> {
     let without_members = overview.symptoms.lagging.iter().filter(|group| group.is_empty);
     let without_members: HashSet<&str> = without_members.map(|group| group.group.as_str()).collect();
+    let stuck_groups =
+        overview.symptoms.lagging.iter().filter_map(|it| Some((it.group.as_str(), it.stuck.as_deref()?)));
+    let stuck_groups: HashMap<&str, &StuckPartition> = stuck_groups.collect();
+
     let ranked = problems::rank(overview.causes.clone(), &overview.symptoms).into_iter();
     let with_step = |problem: problems::Problem| {
         let lines: Vec<String> =
             [&problem.message].into_iter().chain(&problem.effects).map(|line| sentence(line)).collect();
         let (caption, command, page) = details(overview, &problem);
+        let stuck = if problem.kind == ProblemKind::GroupStuck { stuck_groups.get(&*problem.name) } else { None };
+        let (caption, command) = match stuck {
+            Some(stuck) => next_command(&overview.address, &problem.name, stuck),
+            None => (caption.to_owned(), command),
+        };
         let next = format!("{} {caption}", next_step(&problem, &without_members));
         Problem {
             kind: problem.kind.to_string(),
@@ -30,6 +40,7 @@ pub(crate) fn problems(overview: &Overview) -> Vec<Problem> {
             manual: problem.kind.manual(),
             command,
             page,
+            stuck: stuck.map(|stuck| Box::new(StuckPartition::clone(stuck))),
         }
     };
     ranked.map(with_step).collect()
@@ -52,6 +63,7 @@ pub(crate) fn not_ready(overview: &Overview, reason: &str) -> Problem {
         manual: ProblemKind::NotReady.manual(),
         command: command(&overview.address, "cluster status --wait", None),
         page: path(&["cluster"]),
+        stuck: None,
     }
 }
 
@@ -94,7 +106,9 @@ fn details(overview: &Overview, problem: &problems::Problem) -> (&'static str, S
         kind if kind.is_store_access() => on_disks("Disk usage by partition:"),
         FailedLogDirectory | HungLogDirectory => on_disks("Its partitions:"),
         BrokerDown | BrokerNotReached => on_cluster("Every affected partition:", "cluster status --output json"),
-        GroupLostRecords | GroupAboutToLoseRecords | GroupFallingBehind => on_group("Its offsets:", "groups describe"),
+        GroupLostRecords | GroupAboutToLoseRecords | GroupFallingBehind | GroupStuck => {
+            on_group("Its offsets:", "groups describe")
+        }
         GroupRebalancing => on_group("The group's members:", "groups describe --members"),
         InvalidRecords => on_topic("The producers and the validation errors:", "topics problems", name),
         ExpiredCertificate | ExpiringCertificate => {

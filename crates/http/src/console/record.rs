@@ -50,7 +50,7 @@ pub enum Order {
 }
 
 /// The fields of a search as they were typed; an empty one matches everything.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct SearchFilter {
     /// The earliest time: a moment, or `15m` for 15 minutes ago.
     pub since: String,

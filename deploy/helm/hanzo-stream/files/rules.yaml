@@ -263,6 +263,16 @@ groups:
           runbook: docs/operations.md#consumer-lag
           action: "Its members are gone, stuck on one record, or too slow. To delete an unused group: `hanzo-stream groups delete {{ $labels.group }}`."
 
+      - alert: KafkaConsumerGroupStuck
+        # A group that starts after a long pause is stuck until its first commit.
+        expr: count by (job, namespace, group, topic) (hanzo_consumer_group_stuck) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "group {{ $labels.group }} has members, but does not get past a record of {{ $labels.topic }}"
+          runbook: docs/operations.md#a-stuck-consumer
+          action: "`hanzo-stream groups describe {{ $labels.group }}` names the record and the member. Read that member's log."
+
       - alert: KafkaConsumerGroupAboutToLoseRecords
         expr: |
           min by (job, namespace, group, topic) (kafka_consumer_group_retention_margin_seconds)

@@ -29,7 +29,7 @@ const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(50);
 /// One batch for one partition. On the wire: the partition's index (int32), the topic's name after its length (int16), the batch.
 #[derive(Clone, Debug)]
 pub(crate) struct AppendRequest {
-    partition: TopicPartition,
+    pub(crate) partition: TopicPartition,
     batch: Bytes,
 }
 

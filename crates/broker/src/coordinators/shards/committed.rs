@@ -4,9 +4,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_coordinator::{AssignedTopic, GroupReply, Groups, Shards};
+use stream_coordinator::{AssignedTopic, GroupReply, Groups, OffsetActivity, Shards};
 use stream_types::share::ShareKey;
-use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, Uuid};
+use stream_types::{Monotonic, Offset, PartitionIndex, ProducerId, TopicPartition, Uuid};
 
 use super::{GroupCoordinator, ReplyTo};
 
@@ -24,6 +24,7 @@ pub(crate) struct Committed {
     pub(crate) offset: Offset,
     /// A partition of a share group. Its offset is -1: the share coordinator has the start offset.
     pub(crate) is_share: bool,
+    pub(crate) activity: OffsetActivity,
 }
 
 impl Committed {
@@ -38,6 +39,7 @@ impl Committed {
                 partition: PartitionIndex(*index),
                 offset: Offset::NONE,
                 is_share: true,
+                activity: OffsetActivity::default(),
             }));
         }
         partitions
@@ -52,12 +54,13 @@ impl GroupCoordinator {
     /// Sorted by topic and partition. Blocks: not for tasks.
     pub(crate) fn offsets_of(&self, group: &str) -> Vec<Committed> {
         let (shard, group) = (self.partition_of(group), group.to_owned());
+        let clock = self.clock;
         let offsets = shard.and_then(|shard| {
             self.inspect_shard(shard.get(), move |machine| {
                 if let Ok(topics) = machine.share_topics(&group) {
-                    return Committed::of_share_group(&group, &topics);
+                    return share_partitions(&group, &topics, machine.has_members(&group));
                 }
-                let offsets = machine.committed_offsets_from(Bound::Included(&group));
+                let offsets = machine.committed_offsets_from(Bound::Included(&group), clock.monotonic());
                 copy(offsets.take_while(|(id, ..)| id.as_str() == group), usize::MAX)
             })
         });
@@ -90,18 +93,18 @@ impl GroupCoordinator {
 
     fn share_pages(&self) -> impl Iterator<Item = Vec<Committed>> + use<> {
         let groups = self.inspect(|shards| {
-            let groups = shards
-                .machines()
-                .flat_map(|machine| machine.share_group_ids().map(|id| (id.clone(), machine.share_topics(id))));
+            let groups = shards.machines().flat_map(|machine| {
+                machine.share_group_ids().map(|id| (id.clone(), machine.share_topics(id), machine.has_members(id)))
+            });
             groups.collect::<Vec<_>>()
         });
         let mut groups = groups.into_iter().flatten();
         std::iter::from_fn(move || {
             let mut page = Vec::new();
             while page.len() < PAGE_OFFSETS
-                && let Some((group, topics)) = groups.next()
+                && let Some((group, topics, has_members)) = groups.next()
             {
-                page.extend(Committed::of_share_group(&group, &topics.unwrap_or_default()));
+                page.extend(share_partitions(&group, &topics.unwrap_or_default(), has_members));
             }
             (!page.is_empty()).then_some(page)
         })
@@ -111,6 +114,7 @@ impl GroupCoordinator {
     fn committed_pages(&self) -> impl Iterator<Item = Vec<Committed>> {
         let start = Cursor { shards: self.led.lock().keys().copied().collect(), after: None };
         let mut unfinished: Vec<_> = self.owners.iter().map(|owner| (owner, start.clone())).collect();
+        let clock = self.clock;
         std::iter::from_fn(move || {
             let mut page = Vec::new();
             while page.len() < PAGE_OFFSETS
@@ -118,8 +122,9 @@ impl GroupCoordinator {
             {
                 let room = PAGE_OFFSETS - page.len();
                 if !cursor.shards.is_empty()
-                    && let Ok((part, cursor)) =
-                        owner.inspect(move |shards| (cursor.advance(shards, room), cursor)).blocking_recv()
+                    && let Ok((part, cursor)) = owner
+                        .inspect(move |shards| (cursor.advance(shards, room, clock.monotonic()), cursor))
+                        .blocking_recv()
                 {
                     page.extend(part);
                     unfinished.push((owner, cursor));
@@ -141,13 +146,18 @@ struct Cursor {
 
 impl Cursor {
     /// Copies the next groups, until there are at least `enough` offsets or no shard remains.
-    fn advance(&mut self, shards: &Shards<Groups<ReplyTo<GroupReply>>>, enough: usize) -> Vec<Committed> {
+    fn advance(
+        &mut self,
+        shards: &Shards<Groups<ReplyTo<GroupReply>>>,
+        enough: usize,
+        now: Monotonic,
+    ) -> Vec<Committed> {
         let mut copied = Vec::new();
         while let Some(&shard) = self.shards.last() {
             let after = self.after.take();
             if let Some(machine) = shards.machine_of(shard) {
                 let first = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-                copied.extend(copy(machine.committed_offsets_from(first), enough - copied.len()));
+                copied.extend(copy(machine.committed_offsets_from(first, now), enough - copied.len()));
             }
             if copied.len() >= enough {
                 self.after = copied.last().map(|last| Arc::clone(&last.group));
@@ -159,13 +169,21 @@ impl Cursor {
     }
 }
 
+fn share_partitions(group: &str, topics: &[AssignedTopic], has_members: bool) -> Vec<Committed> {
+    let mut partitions = Committed::of_share_group(group, topics);
+    for partition in &mut partitions {
+        partition.activity.has_members = has_members;
+    }
+    partitions
+}
+
 /// Copies whole groups until there are at least `enough` offsets. Neighbours share their names.
 fn copy<'a>(
-    offsets: impl Iterator<Item = (&'a Str, (&'a Str, Uuid), PartitionIndex, Offset)>,
+    offsets: impl Iterator<Item = (&'a Str, (&'a Str, Uuid), PartitionIndex, Offset, OffsetActivity)>,
     enough: usize,
 ) -> Vec<Committed> {
     let mut copied: Vec<Committed> = Vec::new();
-    for (group, (topic, topic_id), partition, offset) in offsets {
+    for (group, (topic, topic_id), partition, offset, activity) in offsets {
         let same = |last: &Arc<str>, name: &str| (**last == *name).then(|| Arc::clone(last));
         let same_group = copied.last().and_then(|last| same(&last.group, group));
         if same_group.is_none() && copied.len() >= enough {
@@ -173,7 +191,7 @@ fn copy<'a>(
         }
         let topic = copied.last().and_then(|last| same(&last.topic, topic)).unwrap_or_else(|| topic.as_str().into());
         let group = same_group.unwrap_or_else(|| group.as_str().into());
-        copied.push(Committed { group, topic, topic_id, partition, offset, is_share: false });
+        copied.push(Committed { group, topic, topic_id, partition, offset, is_share: false, activity });
     }
     copied
 }

@@ -83,6 +83,7 @@ pub(crate) trait Kind: Debug + Sized + 'static {
 /// How to reach the shards of one coordinator on this broker.
 #[derive(Debug)]
 pub(crate) struct Coordinator<K: Kind> {
+    clock: Clock,
     owners: Vec<Arc<Mailbox<K>>>,
     /// Of its topic; 0 until that exists.
     partition_count: AtomicI32,
@@ -121,7 +122,12 @@ impl<K: Kind> Coordinator<K> {
             );
             mailbox
         });
-        Coordinator { owners: owners.collect(), partition_count: AtomicI32::new(0), led: Mutex::new(BTreeMap::new()) }
+        Coordinator {
+            clock,
+            owners: owners.collect(),
+            partition_count: AtomicI32::new(0),
+            led: Mutex::new(BTreeMap::new()),
+        }
     }
 
     /// What its shards on this broker take, and their limit.

@@ -55,6 +55,23 @@ pub(crate) struct Backlog {
     /// The transaction at which `read_committed` consumers will stop, if it has been open for a while.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) open_transaction: Option<OpenTransaction>,
+    /// The oldest unread record, if there is one and it is known. Brokers up to 0.8.0 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_unread: Option<FirstUnread>,
+}
+
+/// Where the oldest unread record is. Sent between nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct FirstUnread {
+    pub(crate) offset: Offset,
+    /// Whether it is below the last stable offset, so that no open transaction holds it back.
+    pub(crate) is_stable: bool,
+}
+
+impl FirstUnread {
+    fn at(unread: &Unread, offset: Offset) -> FirstUnread {
+        FirstUnread { offset, is_stable: offset < unread.reader.last_stable_offset() }
+    }
 }
 
 /// The oldest open transaction of a partition. Sent between nodes.
@@ -66,6 +83,12 @@ pub(crate) struct OpenTransaction {
 }
 
 impl Backlog {
+    /// A group that has read everything can have a lag of transaction markers. Such a backlog has no first record, no
+    /// age and no margin.
+    pub(crate) fn has_unread_records(self) -> bool {
+        self.lag > 0 && (self.first_unread.is_some() || self.age_seconds != Some(0.0) || self.margin_seconds.is_some())
+    }
+
     /// Time until retention deletes the oldest unread record, if the partition keeps growing by this many bytes per second.
     pub(crate) fn kept_seconds(self, rate: f64) -> Option<f64> {
         let until_full = self.margin_bytes.filter(|_| rate > 0.0).map(|bytes| bytes as f64 / rate);
@@ -116,7 +139,8 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
         let retention = retentions.entry(unread.reader.topic_id());
         let retention = *retention.or_insert_with_key(|topic_id| Retention::of(context, &image, *topic_id));
         let may_read = context.clock.monotonic().since(started) < READING_MAX;
-        if let Oldest::Remote { timestamp, kept } = oldest {
+        if let Oldest::Remote { offset, timestamp, kept } = oldest {
+            backlog.first_unread = Some(FirstUnread::at(&unread, offset));
             backlog.age_seconds = age(timestamp);
             retention.set_margins(&mut backlog, kept, now.wall);
             backlog.unread_bytes = retention.is_held.then_some(kept.bytes_after);
@@ -137,6 +161,7 @@ pub(super) fn measure(lag: &Lag, positions: &[Position], started: Monotonic) -> 
             }
             match lag.unread.first(&unread, may_read).transpose()? {
                 Some(Some(first)) => {
+                    backlog.first_unread = Some(FirstUnread::at(&unread, first.offset));
                     backlog.age_seconds = age(first.timestamp);
                     retention.set_margins(&mut backlog, unread.reader.kept(first.offset)?, now.wall);
                     backlog.unread_bytes = retention.is_held.then(|| unread.reader.bytes_from(first.offset));

@@ -115,6 +115,7 @@ fn passed_offset(lag: &GroupLag, before: &Tracked) -> Option<Committed> {
         partition: PartitionIndex(lag.partition?),
         offset: Offset(before.committed),
         is_share: false,
+        activity: Default::default(),
     })
 }
 

@@ -11,6 +11,7 @@ mod losses;
 mod missed;
 mod remote;
 mod share;
+mod stuck;
 mod tiered;
 mod unread;
 
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_metadata::MetadataImage;
+use stream_types::lag::{Standstill, StuckRecord};
 use stream_types::share::StoredState;
 use stream_types::{Monotonic, NodeId};
 
@@ -59,7 +61,7 @@ pub(crate) struct Lag {
 }
 
 /// How far a group is behind in one partition.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct GroupLag {
     pub(crate) group: Arc<str>,
     pub(crate) topic: Arc<str>,
@@ -69,6 +71,10 @@ pub(crate) struct GroupLag {
     pub(crate) committed: i64,
     /// `None` if unknown.
     pub(crate) backlog: Option<Backlog>,
+    /// Of the committed offset; `None` unless a record is unread.
+    pub(crate) standstill: Option<Standstill>,
+    /// The oldest unread record, if the group is stuck there.
+    pub(crate) stuck: Option<Box<StuckRecord>>,
 }
 
 /// One scrape or page. What it learns from some offsets, such as an unreachable broker, holds for the next.
@@ -115,9 +121,11 @@ impl Measurement<'_> {
     ) -> Vec<GroupLag> {
         let image = self.lag.context.image();
         let (mut requests, mut rows) = (Requests::new(), Vec::new());
-        for (Committed { group, topic, topic_id, partition, offset, is_share }, state) in committed {
+        for (committed, state) in committed {
+            let Committed { topic_id, partition, offset, .. } = committed;
             // The offset may belong to a deleted topic of the same name.
-            let Some(known) = image.topic(&topic).filter(|known| topic_id.is_zero() || known.id == topic_id) else {
+            let Some(known) = image.topic(&committed.topic).filter(|known| topic_id.is_zero() || known.id == topic_id)
+            else {
                 continue;
             };
             let Some(assigned) = known.partition(partition) else { continue };
@@ -125,23 +133,36 @@ impl Measurement<'_> {
             if let Some(leader) = assigned.leader {
                 requests.entry(leader).or_default().insert(position);
             }
-            rows.push((group, topic, position, is_share, state));
+            rows.push((committed, position, state));
         }
+
         let found = self.collect(requests, LEADER_WAIT_MAX);
         let mut backlogs: HashMap<Position, Backlog> =
             found.into_iter().filter(|(_, backlog)| backlog.is_leader).collect();
         self.confirm_losses(&image, &mut backlogs);
-        let lags = rows.into_iter().map(|(group, topic, position, is_share, state)| GroupLag {
-            backlog: backlogs
-                .get(&position)
-                .and_then(|backlog| if is_share { Some(backlog.without_finished(state?)) } else { Some(*backlog) })
-                .map(|backlog| backlog.under_hold(&image, &topic, &group)),
-            group,
-            topic,
-            partition: Some(position.partition.get()),
-            committed: position.offset.get(),
+
+        let lags = rows.into_iter().map(|(committed, position, state)| {
+            let mut backlog = backlogs.get(&position).copied();
+            if committed.is_share {
+                backlog = backlog.zip(state).map(|(backlog, state)| backlog.without_finished(state));
+            }
+            self.group_lag(&image, committed, backlog)
         });
         lags.collect()
+    }
+
+    fn group_lag(&self, image: &MetadataImage, committed: Committed, backlog: Option<Backlog>) -> GroupLag {
+        let stuck_after = self.lag.context.config.groups.stuck_after;
+        let is_lagging = backlog.is_some_and(Backlog::has_unread_records);
+        GroupLag {
+            standstill: if is_lagging { committed.activity.standstill } else { None },
+            stuck: backlog.and_then(|backlog| stuck::record(image, stuck_after, &committed, backlog)).map(Box::new),
+            backlog: backlog.map(|backlog| backlog.under_hold(image, &committed.topic, &committed.group)),
+            group: committed.group,
+            topic: committed.topic,
+            partition: Some(committed.partition.get()),
+            committed: committed.offset.get(),
+        }
     }
 
     /// A leader that got its replica after a deletion does not know which deleted offsets had no record. An older replica does.
@@ -172,19 +193,21 @@ pub(crate) fn by_group(lags: &[GroupLag]) -> BTreeMap<Arc<str>, Option<Backlog>>
 
 /// The total of each group in each topic.
 pub(crate) fn by_topic(lags: &[GroupLag]) -> Vec<GroupLag> {
-    let mut committed = BTreeMap::new();
-    for lag in lags {
-        let sum: &mut i64 = committed.entry((&lag.group, &lag.topic)).or_default();
-        *sum = sum.saturating_add(lag.committed);
+    let mut topics = BTreeMap::new();
+    for (key @ (group, topic), backlog) in totals(lags, |lag| (&lag.group, &lag.topic)) {
+        let total = GroupLag { group: Arc::clone(group), topic: Arc::clone(topic), backlog, ..GroupLag::default() };
+        topics.insert(key, total);
     }
-    let topics = totals(lags, |lag| (&lag.group, &lag.topic)).into_iter().map(|((group, topic), backlog)| GroupLag {
-        group: group.clone(),
-        topic: topic.clone(),
-        partition: None,
-        committed: committed[&(group, topic)],
-        backlog,
-    });
-    topics.collect()
+
+    for lag in lags {
+        let Some(total) = topics.get_mut(&(&lag.group, &lag.topic)) else { continue };
+        total.committed = total.committed.saturating_add(lag.committed);
+        total.standstill = total.standstill.max(lag.standstill);
+        if total.stuck.is_none() {
+            total.stuck.clone_from(&lag.stuck);
+        }
+    }
+    topics.into_values().collect()
 }
 
 fn totals<'a, K: Ord>(lags: &'a [GroupLag], key: impl Fn(&'a GroupLag) -> K) -> BTreeMap<K, Option<Backlog>> {
@@ -207,8 +230,8 @@ mod tests {
             group: "g".into(),
             topic: topic.into(),
             partition: Some(0),
-            committed: 0,
             backlog,
+            ..GroupLag::default()
         };
         let known = |lag, age_seconds| Some(Backlog { lag, age_seconds, ..Backlog::default() });
         let lags =

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use stream_coordinator::OffsetActivity;
 use stream_types::Offset;
 use stream_types::share::{ShareKey, StateResult, StoredState};
 
@@ -33,7 +34,8 @@ impl Measurement<'_> {
             }
             match states.next()? {
                 Ok(Some(state)) if state.start_offset >= Offset::ZERO => {
-                    Some((Committed { offset: state.start_offset, ..committed }, Some(state)))
+                    let activity = OffsetActivity { standstill: state.standstill, ..committed.activity };
+                    Some((Committed { offset: state.start_offset, activity, ..committed }, Some(state)))
                 }
                 // Like a consumer that has not committed yet.
                 Ok(_) => None,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use stream_log::Kept;
 use stream_metadata::MetadataImage;
 use stream_store::read::RemoteBacklog;
+use stream_types::Offset;
 
 use super::Lag;
 use super::unread::Unread;
@@ -19,7 +20,7 @@ pub(super) enum Oldest {
     /// In the local log, if there is one.
     Local,
     /// In the store.
-    Remote { timestamp: Option<i64>, kept: Kept },
+    Remote { offset: Offset, timestamp: Option<i64>, kept: Kept },
     /// The store has not responded.
     Unknown,
 }
@@ -46,12 +47,12 @@ pub(super) fn oldest(lag: &Lag, image: &MetadataImage, elapsed: Duration, mut un
         return oldest;
     }
     let backlogs = reader.backlogs(&positions, WAIT_MAX.saturating_sub(elapsed));
-    for ((index, (source, _)), backlog) in indexes.into_iter().zip(&positions).zip(backlogs) {
+    for ((index, (source, start)), backlog) in indexes.into_iter().zip(&positions).zip(backlogs) {
         match backlog {
-            Some(RemoteBacklog::Record { timestamp, retention_timestamp, bytes_after, .. }) => {
+            Some(RemoteBacklog::Record { base_offset, timestamp, retention_timestamp, bytes_after }) => {
                 let bytes_after = bytes_after.saturating_add(source.log.bytes_from(source.range.end));
-                oldest[index] =
-                    Oldest::Remote { timestamp, kept: Kept { timestamp: Some(retention_timestamp), bytes_after } };
+                let kept = Kept { timestamp: Some(retention_timestamp), bytes_after };
+                oldest[index] = Oldest::Remote { offset: base_offset.max(*start), timestamp, kept };
             }
             Some(RemoteBacklog::EmptyUntil(end)) if end >= source.log.local_start() => {
                 (unread[index].left.start, oldest[index]) = (end, Oldest::Local);

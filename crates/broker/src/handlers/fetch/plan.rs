@@ -20,6 +20,8 @@ use crate::clock;
 use crate::fetch_sessions::RequestedPartition;
 use crate::handlers::list_offsets::DEBUGGING_REPLICA_ID;
 use crate::handlers::request::Request;
+use crate::net::Session;
+use crate::security::audit::AccessKind;
 
 /// The first version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 13;
@@ -59,7 +61,9 @@ impl FetchPlan {
         let (session, mut requested) = broker.fetch_sessions.open(now, version, replica, random, body)?;
         let idle = idle::activate_due(broker, now, &session, broker_epoch, &mut requested);
 
-        let resolver = Resolver { broker, image: &image, readable, by_id, is_consumer: follower.is_none() };
+        let is_replication = replica.is_some() && broker.is_on_inter_broker_listener(&request.session);
+        let audited = if is_replication { None } else { Some(&request.session) };
+        let resolver = Resolver { broker, image: &image, readable, audited, by_id, is_consumer: follower.is_none() };
         let mut fetches = resolver.partitions(requested);
 
         if let Some(follower) = follower {
@@ -108,6 +112,8 @@ struct Resolver<'a> {
     broker: &'a Broker,
     image: &'a MetadataImage,
     readable: Readable<'a>,
+    /// The client, unless it is another broker that replicates.
+    audited: Option<&'a Session>,
     by_id: bool,
     is_consumer: bool,
 }
@@ -151,6 +157,10 @@ impl<'a> Resolver<'a> {
         // Consumers retry this error, so they wait until the restore is complete.
         if self.is_consumer && image.is_restoring(topic.id) {
             return Err(ErrorCode::NotLeaderOrFollower);
+        }
+
+        if let Some(session) = self.audited {
+            self.broker.audit.accessed(session, AccessKind::Read, &topic.name);
         }
         Ok(topic.as_ref())
     }

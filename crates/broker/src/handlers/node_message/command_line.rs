@@ -34,16 +34,19 @@ pub(super) fn backlogs(broker: &Arc<Broker>, request: &Request, kind: MessageKin
         let mut committed = broker.groups.offsets_of(&group);
         committed.retain(|offset| broker.would_let(&session, Operation::Describe, ResourceType::Topic, &offset.topic));
         let lags = broker.lag.begin(Vec::new()).measure(committed).into_iter();
-        let known = lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?)));
         if kind == MessageKind::LostRecords {
-            let rows = known.filter_map(|(topic, partition, backlog)| Some((topic, partition, backlog.lost?)));
+            let rows = lags.filter_map(|lag| Some((lag.topic.to_string(), lag.partition?, lag.backlog?.lost?)));
             return Ok(to_json(&rows.collect::<Vec<_>>()));
         }
-        let rows = known.map(|(topic, partition, it)| GroupBacklog {
-            topic,
-            partition,
-            lag: it.lag,
-            age_seconds: it.age_seconds,
+        let rows = lags.filter_map(|lag| {
+            Some(GroupBacklog {
+                topic: lag.topic.to_string(),
+                partition: lag.partition?,
+                lag: lag.backlog?.lag,
+                age_seconds: lag.backlog?.age_seconds,
+                standstill: lag.standstill,
+                stuck: lag.stuck.map(|record| *record),
+            })
         });
         Ok(to_json(&rows.collect::<Vec<_>>()))
     })

@@ -14,6 +14,7 @@ use stream_wire::node_message::MessageKind;
 use super::{Pending, Request, Session, response};
 use crate::broker::Broker;
 use crate::features::mirror::UNCONFIRMED;
+use crate::security::audit::AccessKind;
 use crate::security::audit::AuditedChange;
 
 /// Any client can send a request to verify, and it is parsed before it is authorized.
@@ -176,6 +177,7 @@ async fn verify(broker: &Broker, session: &Session, request: VerifyRequest) -> R
     let VerifyRequest::Read { topic, partition, start, end } = request else {
         return Ok(to_json(&mirrors.source_ranges(&topics).await));
     };
+    broker.audit.accessed(session, AccessKind::Read, &topic);
     match mirrors.read_source(&topic, partition, start..end).await {
         Ok((read, batches)) => {
             Ok([vec![to_json(&Ok::<_, Refusal>(read)), Bytes::from_static(b"\n")], batches].concat().concat().into())

@@ -13,6 +13,7 @@ mod holds;
 mod mirror;
 mod poll_quorum;
 mod queues;
+mod record_access;
 mod repair;
 mod restore_topic;
 mod set_aside;
@@ -51,7 +52,10 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         Err(pending) => return pending,
     };
     match admit(broker, &request.session, &body) {
-        Ok(kind) => dispatch(Arc::clone(broker), request, kind, body),
+        Ok(kind) => {
+            record_access::audit(broker, &request.session, kind, &body.content);
+            dispatch(Arc::clone(broker), request, kind, body)
+        }
         Err(error) => request.ready(&response(Err(error))),
     }
 }

@@ -16,6 +16,7 @@ use super::{Pending, Request, respond_later, serve};
 use crate::broker::Broker;
 use crate::features::topic_restore::RestorePeerRequest;
 use crate::net::Session;
+use crate::security::audit::AccessKind;
 use crate::security::audit::AuditedChange;
 
 pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, content: Bytes) -> Pending {
@@ -37,6 +38,9 @@ pub(super) fn handle(broker: Arc<Broker>, request: &Request, kind: MessageKind, 
             _ => {
                 let restore: RestoreTopic = from_json(&content).ok_or(ErrorCode::InvalidRequest)?;
                 authorize(&broker, &session, &restore)?;
+                if !restore.dry_run {
+                    broker.audit.accessed(&session, AccessKind::Read, &restore.topic);
+                }
 
                 // The planning is a part of the change. It goes on after a disconnect, so it has to keep its permit.
                 let begun =

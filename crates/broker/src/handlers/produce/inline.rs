@@ -16,6 +16,7 @@ use super::submission::{Large, Submission};
 use crate::broker::Broker;
 use crate::coordinators::internal_topics::{InternalTopic, Writers};
 use crate::handlers::request::Request;
+use crate::security::audit::AccessKind;
 use crate::storage::partitions::{AppendOutcome, Partition, TopicValidation, error_map};
 
 /// The first version that may carry zstd.
@@ -53,6 +54,9 @@ impl Submission {
             // topic id has no name to authorize.
             let has_name = known.is_some() || !uses_topic_ids;
             let is_denied = has_name && !self.broker.may(&request.session, Operation::Write, ResourceType::Topic, name);
+            if !is_denied && known.is_some() {
+                self.broker.audit.accessed(&request.session, AccessKind::Write, name);
+            }
 
             for data in topic.partition_data {
                 let partition = match known {

@@ -14,6 +14,7 @@ use crate::features::share::{AcknowledgeFailure, FINAL_EPOCH, MemberKey, Partiti
 use crate::handlers::leaders::Leaders;
 use crate::handlers::request::{Request, Responder};
 use crate::net::Session;
+use crate::security::audit::AccessKind;
 
 /// As in Kafka: a UUID in its longest form.
 const MEMBER_ID_BYTES_MAX: usize = 36;
@@ -96,7 +97,10 @@ impl Member {
             return result;
         }
         let result = match self.broker.image().topics().by_id(topic_id) {
-            Some(topic) if self.broker.may(&self.client, Operation::Read, ResourceType::Topic, &topic.name) => Ok(()),
+            Some(topic) if self.broker.may(&self.client, Operation::Read, ResourceType::Topic, &topic.name) => {
+                self.broker.audit.accessed(&self.client, AccessKind::Read, &topic.name);
+                Ok(())
+            }
             Some(_) => Err(ErrorCode::TopicAuthorizationFailed),
             None => Err(ErrorCode::UnknownTopicId),
         };

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use stream_admin::problems::StuckPartition;
 use stream_coordinator::GroupType;
 use stream_http::console::{GroupRow, Missing, OpenTransaction, Partial, Position};
+use stream_types::lag::Standstill;
 
 use super::gather::{Gaps, Reports};
 use super::{GroupReport, Viewer};
@@ -39,15 +41,19 @@ pub(crate) fn lags(viewer: &Viewer, reports: &Reports) -> impl Iterator<Item = V
             && let Some((id, report)) = groups.next()
         {
             let group = Arc::<str>::from(id);
+            let mut indexes = 0..;
             for (topic, offsets) in &report.committed {
                 let topic = Arc::<str>::from(&**topic);
-                page.extend(offsets.iter().map(|&(topic_id, partition, offset)| Committed {
-                    group: Arc::clone(&group),
-                    topic: Arc::clone(&topic),
-                    topic_id,
-                    partition,
-                    offset,
-                    is_share: report.group_type == GroupType::Share.name(),
+                page.extend(offsets.iter().zip(&mut indexes).map(|(&(topic_id, partition, offset), index)| {
+                    Committed {
+                        group: Arc::clone(&group),
+                        topic: Arc::clone(&topic),
+                        topic_id,
+                        partition,
+                        offset,
+                        is_share: report.group_type == GroupType::Share.name(),
+                        activity: report.activity_at(index),
+                    }
                 }));
             }
         }
@@ -76,13 +82,29 @@ pub(crate) fn empty_row(id: &str, group: &GroupReport) -> GroupRow {
     }
 }
 
-/// Lags and losses add up; the oldest age and the nearest deletion count.
+/// Lags and losses add up; the oldest age, the nearest deletion and the longest standstill count.
 pub(crate) fn add(row: &mut GroupRow, position: &Position) {
     row.unknown_partitions += usize::from(position.lag.is_none());
     row.lag = row.lag.saturating_add(position.lag.unwrap_or(0));
     row.lost = row.lost.saturating_add(position.lost.unwrap_or(0));
     row.age_seconds = row.age_seconds.zip(position.age_seconds).map(|(one, other)| one.max(other));
     row.kept_seconds = [row.kept_seconds, position.kept_seconds].into_iter().flatten().reduce(f64::min);
+
+    if position.have_commits_ceased {
+        // The trend of the last minutes still has the commits from before, and those of the other partitions.
+        row.growth = row.growth.map(|growth| growth.max(0.0));
+        if position.standstill_seconds > row.standstill_seconds {
+            row.standstill_seconds = position.standstill_seconds;
+            row.is_standstill_lower_bound = position.is_standstill_lower_bound;
+        }
+    }
+
+    if let Some(stuck) = &position.stuck {
+        row.stuck_partitions += 1;
+        if row.longest_stuck.as_ref().is_none_or(|longest| stuck.standstill_seconds > longest.standstill_seconds) {
+            row.longest_stuck = Some(stuck.clone());
+        }
+    }
 }
 
 pub(crate) fn missing_lags<'a>(reports: &Reports, unknown: impl Iterator<Item = (&'a str, i32)>) -> Vec<Missing> {
@@ -116,15 +138,23 @@ fn position(reports: &Reports, rates: &HashMap<&str, f64>, lag: &GroupLag) -> Op
     let partitions = reports.image.topic(&lag.topic)?.partition_count().max(1) as f64;
     let rate = rates.get(&*lag.topic).map_or(0.0, |rate| rate / partitions);
     let backlog = lag.backlog.unwrap_or_default();
+    let partition = lag.partition?;
+    let stuck = lag.standstill.zip(lag.stuck.clone());
     Some(Position {
         topic: lag.topic.to_string(),
-        partition: lag.partition?,
+        partition,
         committed: Some(lag.committed),
         end: lag.backlog.map(|known| known.high_watermark.get()),
         lag: lag.backlog.map(|known| known.lag),
         lost: backlog.lost,
         age_seconds: backlog.age_seconds,
         kept_seconds: backlog.kept_seconds(rate),
+        standstill_seconds: lag.standstill.map(Standstill::seconds),
+        is_standstill_lower_bound: lag.standstill.is_some_and(|standstill| standstill.is_lower_bound),
+        have_commits_ceased: stuck.is_some()
+            || lag.standstill.is_some_and(|it| it.have_commits_ceased(backlog.age_seconds)),
+        stuck: stuck
+            .map(|(standstill, record)| Box::new(StuckPartition::new(&lag.topic, partition, standstill, *record))),
         open_transaction: backlog.open_transaction.map(|open| OpenTransaction {
             producer_id: open.producer_id,
             start_offset: open.start_offset.get(),

@@ -3,10 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use stream_admin::problems::{StuckMember, StuckPartition};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
-use stream_coordinator::{AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups};
+use stream_coordinator::{
+    AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups, OffsetActivity,
+};
 use stream_http::console::{Member, Rebalance};
 use stream_security::acl::ResourceType;
+use stream_types::lag::Standstill;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use super::{GroupScope, Report, Reporter};
@@ -15,6 +19,11 @@ use crate::coordinators::shards::Committed;
 
 /// The topic id is zero where the offset's record has none.
 type Offsets = Box<[(Uuid, PartitionIndex, Offset)]>;
+
+/// The standstill in seconds, whether that is a lower bound, and whether an offset is pending in a transaction. It is
+/// a tuple, because a report can have a million of them.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct ReportedActivity(f32, bool, bool);
 
 /// A group as its coordinator sees it.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -31,6 +40,9 @@ pub(crate) struct GroupReport {
     /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
     #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
     pub(crate) committed: Vec<(Box<str>, Offsets)>,
+    /// One for each offset of `committed`, in that order. Empty for a share group, and from brokers up to 0.8.0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) activity: Vec<ReportedActivity>,
     /// Topics that its members subscribe to, and in which it has no committed offset.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) uncommitted_topics: Vec<String>,
@@ -38,6 +50,45 @@ pub(crate) struct GroupReport {
     pub(crate) growth: Option<f64>,
     /// In the last five minutes, if it rebalances too often.
     pub(crate) rebalances: Option<u32>,
+}
+
+impl GroupReport {
+    /// Of the offset at this index, counted through all topics of `committed`.
+    pub(crate) fn activity_at(&self, index: usize) -> OffsetActivity {
+        let mut activity = OffsetActivity { has_members: self.state != "Empty", ..OffsetActivity::default() };
+        if let Some(&ReportedActivity(seconds, is_lower_bound, is_pending)) = self.activity.get(index) {
+            activity.standstill = Some(Standstill { millis: (seconds * 1e3).round() as u64, is_lower_bound });
+            activity.is_pending = is_pending;
+        }
+        activity
+    }
+
+    /// The report must have the members.
+    pub(crate) fn name_member(&self, stuck: &mut StuckPartition) {
+        let (topic, partition) = (stuck.topic.clone(), stuck.partition);
+        let assigned = self.members.iter().filter(|member| {
+            member.assignment.iter().any(|(name, partitions)| *name == topic && partitions.contains(&partition))
+        });
+        stuck.set_member(assigned.map(|member| StuckMember {
+            id: member.id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+        }));
+    }
+
+    /// Keeps `activity` in step with `committed`.
+    fn retain_topics(&mut self, keeps: impl Fn(&str) -> bool) {
+        let mut start = 0;
+        self.committed.retain(|(topic, offsets)| {
+            let is_kept = keeps(topic);
+            if is_kept {
+                start += offsets.len();
+            } else if !self.activity.is_empty() {
+                self.activity.drain(start..start + offsets.len());
+            }
+            is_kept
+        });
+    }
 }
 
 impl Reporter<'_> {
@@ -61,7 +112,7 @@ impl Reporter<'_> {
         for (id, group) in &mut report.groups {
             let topics = group.committed.len();
             // As in OffsetFetch.
-            group.committed.retain(|(topic, _)| self.sees(ResourceType::Topic, topic));
+            group.retain_topics(|topic| self.sees(ResourceType::Topic, topic));
             // The trend is that of all its topics together.
             let is_whole = group.committed.len() == topics && !matches!(scope, GroupScope::Reading(_));
             group.growth = trends.remove(id.as_str()).filter(|_| is_whole);
@@ -74,6 +125,12 @@ impl Reporter<'_> {
         }
         for (id, count) in self.broker.history.restless_groups() {
             report.groups.entry(id.into()).and_modify(|group| group.rebalances = Some(count));
+        }
+    }
+
+    pub(super) fn add_members(self, ids: &[String], report: &mut Report) {
+        for id in ids.iter().filter(|id| self.sees(ResourceType::Group, id)) {
+            self.describe(id, report);
         }
     }
 
@@ -173,7 +230,16 @@ fn add_offsets(report: &mut Report, page: &[Committed]) {
         });
         group.committed = topics.collect();
         group.committed.shrink_to_fit();
+
+        group.activity = offsets.iter().filter_map(|offset| reported_activity(offset.activity)).collect();
+        group.activity.shrink_to_fit();
     }
+}
+
+/// `None` for the partitions of a share group, whose standstill comes with their state.
+fn reported_activity(activity: OffsetActivity) -> Option<ReportedActivity> {
+    let standstill = activity.standstill?;
+    Some(ReportedActivity(standstill.seconds() as f32, standstill.is_lower_bound, activity.is_pending))
 }
 
 fn as_map<S: Serializer>(topics: &[(Box<str>, Offsets)], serializer: S) -> Result<S::Ok, S::Error> {

@@ -66,6 +66,9 @@ pub(crate) struct Query {
     /// With `groups`: also the subscriptions without committed offsets. 0.6.0 ignores it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) subscriptions: bool,
+    /// Instead of `groups`: these groups with their members, and without offsets. 0.8.0 ignores it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) members_of: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) holds: Option<HoldScope>,
     /// Log directories, certificates and rejected clients.
@@ -190,6 +193,7 @@ pub(crate) fn report(broker: &Broker, session: &Session, query: &Query) -> Repor
     if let Some(scope) = &query.groups {
         reporter.add_groups(scope, query.subscriptions, &mut report);
     }
+    reporter.add_members(&query.members_of, &mut report);
     if let Some(GroupScope::One(id)) = &query.groups
         && broker.would_let(session, Operation::Describe, ResourceType::Group, id)
     {

@@ -8,9 +8,12 @@ use stream_admin::problems::{Disk, InvalidTopic, LaggingGroup, Rejection, Sympto
 use stream_http::console::{DirState, GroupRow};
 use stream_security::Principal;
 
-use super::gather::{Reports, gather};
+use super::gather::{Reports, gather, gather_from};
 use super::group_rows::{reported, rows_of};
 use super::{GroupScope, Query, TopicScope, Viewer};
+
+/// Stuck groups whose members are looked up.
+const MEMBER_LOOKUPS_MAX: usize = 100;
 
 /// What [`of`] needs.
 pub(crate) fn query() -> Query {
@@ -37,8 +40,10 @@ pub(crate) fn collect_checklists(viewer: &Viewer) -> Symptoms {
     Symptoms { checklists: checklists.collect(), ..Symptoms::default() }
 }
 
+/// Blocks: not for tasks.
 pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) -> Symptoms {
     groups.retain(|group| group.lost > 0 || (group.lag > 0 && group.group != REPLAY_GROUP));
+    name_stuck_members(viewer, reports, &mut groups);
     let rebalancing = reported(reports).into_iter();
     let mut symptoms = Symptoms {
         now: viewer.broker.clock.wall().0,
@@ -81,6 +86,25 @@ pub(crate) fn of(viewer: &Viewer, reports: &Reports, mut groups: Vec<GroupRow>) 
     Symptoms { rejections: rejections.collect(), ..symptoms }
 }
 
+/// A second query, because the members of all groups would be too much, and only the lag tells which groups are stuck.
+fn name_stuck_members(viewer: &Viewer, reports: &Reports, groups: &mut [GroupRow]) {
+    let stuck = groups.iter().filter(|group| group.longest_stuck.is_some());
+    let members_of: Vec<String> = stuck.take(MEMBER_LOOKUPS_MAX).map(|group| group.group.clone()).collect();
+    if members_of.is_empty() {
+        return;
+    }
+
+    // A broker that has just failed to report would make the page wait a second time.
+    let has_reported = |node| reports.reports.contains_key(&node);
+    let described = gather_from(viewer, &Query { members_of, ..Query::default() }, has_reported);
+    let described = reported(&described);
+    for group in groups {
+        if let (Some(stuck), Some(report)) = (&mut group.longest_stuck, described.get(group.group.as_str())) {
+            report.name_member(stuck);
+        }
+    }
+}
+
 /// None without `Group:` ACLs, and unless every broker reports its tokens: a silent one may have seen the groups claim.
 fn tokens(reports: &Reports) -> Option<Vec<TokensSeen>> {
     let mut acls = reports.image.security().acls.values();
@@ -91,6 +115,16 @@ fn tokens(reports: &Reports) -> Option<Vec<TokensSeen>> {
 }
 
 fn lagging(row: GroupRow) -> LaggingGroup {
-    let GroupRow { group, state, lag, unknown_partitions, lost, age_seconds, kept_seconds, growth, .. } = row;
-    LaggingGroup { group, is_empty: state == "Empty", lag, unknown_partitions, lost, age_seconds, kept_seconds, growth }
+    LaggingGroup {
+        group: row.group,
+        is_empty: row.state == "Empty",
+        lag: row.lag,
+        unknown_partitions: row.unknown_partitions,
+        lost: row.lost,
+        age_seconds: row.age_seconds,
+        kept_seconds: row.kept_seconds,
+        growth: row.growth,
+        stuck_partitions: row.stuck_partitions,
+        stuck: row.longest_stuck,
+    }
 }

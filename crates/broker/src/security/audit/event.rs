@@ -38,7 +38,9 @@ pub(super) enum What {
     Denied { operation: Operation, resource_type: ResourceType, name: String },
     AuthenticationFailed { mechanism: String, reason: String },
     Changed { action: &'static str, what: String },
-    LeftOut { events: u64 },
+    Accessed { operation: Operation, topic: String },
+    Browsed { event: &'static str, topic: String, what: String },
+    LeftOut { events: u64, topic: Option<String> },
 }
 
 impl Event {
@@ -62,6 +64,10 @@ impl Event {
             what.push_str(" outcome=unknown");
         }
         self
+    }
+
+    pub(super) fn principal(&self) -> Option<&Principal> {
+        self.principal.as_ref()
     }
 
     /// The same for events that say the same, whatever port they come from.
@@ -95,7 +101,7 @@ impl Event {
             What::AuthenticationFailed { mechanism, reason } => {
                 Why::Login { mechanism: mechanism.clone(), reason: reason.clone() }
             }
-            What::Changed { .. } | What::LeftOut { .. } => return None,
+            What::Changed { .. } | What::Accessed { .. } | What::Browsed { .. } | What::LeftOut { .. } => return None,
         };
         // The first time was told by itself.
         let count = self.repeated.max(1);
@@ -126,7 +132,18 @@ impl Event {
                 let groups = self.groups().map(|groups| groups.join(","));
                 tracing::info!(target: "audit", principal, from, listener, action, what, groups, "audit: changed");
             }
-            What::LeftOut { events } => tracing::info!(target: "audit", events, "audit: left out"),
+            What::Accessed { operation, topic: name } => {
+                let (operation, resource) = (operation.name(), ResourceType::Topic.name());
+                tracing::info!(
+                    target: "audit", principal, from, listener, operation, resource, name, "audit: accessed"
+                );
+            }
+            What::Browsed { event, topic: name, what } => {
+                tracing::info!(target: "audit", principal, from, listener, name, what, "audit: {event}");
+            }
+            What::LeftOut { events, topic } => {
+                tracing::info!(target: "audit", principal, name = topic.as_deref(), events, "audit: left out");
+            }
         }
     }
 
@@ -151,8 +168,22 @@ impl Event {
                 text("action", action);
                 text("what", what);
             }
-            What::LeftOut { .. } => {
+            What::Accessed { operation, topic } => {
+                text("event", "accessed");
+                text("operation", operation.name());
+                text("resource", ResourceType::Topic.name());
+                text("name", topic);
+            }
+            What::Browsed { event, topic, what } => {
+                text("event", event);
+                text("name", topic);
+                text("what", what);
+            }
+            What::LeftOut { topic, .. } => {
                 text("event", "left_out");
+                if let Some(topic) = topic {
+                    text("name", topic);
+                }
             }
         }
         if let Some(principal) = &self.principal {
@@ -163,7 +194,7 @@ impl Event {
             text("listener", &self.listener);
         }
         fields.insert("time".to_owned(), at.into());
-        if let What::LeftOut { events } = self.what {
+        if let What::LeftOut { events, .. } = self.what {
             fields.insert("events".to_owned(), events.into());
         }
         if let Some(groups) = self.groups() {
@@ -184,8 +215,8 @@ impl What {
                 shorten(mechanism);
                 shorten(reason);
             }
-            What::Changed { what, .. } => shorten(what),
-            What::LeftOut { .. } => {}
+            What::Changed { what, .. } | What::Browsed { what, .. } => shorten(what),
+            What::Accessed { .. } | What::LeftOut { .. } => {}
         }
         self
     }

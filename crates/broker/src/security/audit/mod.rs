@@ -1,15 +1,17 @@
-//! The audit trail: authentication failures, denials and every administrative change, in the order in which they happen.
+//! The audit trail: authentication failures, denials, administrative changes, and access to listed topics (`access`).
 //!
 //! - Each event is a line of the log under the target `audit`; with `hanzo.audit.topic` also a JSON record of that topic.
-//! - Nobody waits for the trail: what does not fit into its queue is dropped, and counted.
+//! - Nobody waits for the trail: what does not fit into its queue is dropped, and counted (`fair_queue`).
 //! - A change's event does not depend on its client, and an outcome that stays unknown is logged as such (`in_flight`).
 //! - The same denial or failure again within [`REPEATS_WINDOW`] is counted and reported once, at the window's end.
 //! - Names and keys only: a sensitive value is `(hidden)`, a password or token never comes here.
 
+mod access;
 mod append;
 mod changes;
 mod command;
 mod event;
+mod fair_queue;
 mod in_flight;
 mod intended;
 mod refusals;
@@ -17,22 +19,26 @@ mod repeats;
 mod writer;
 
 use std::fmt;
+use std::hash::Hash;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::Notify;
 
 use crate::clock::Clock;
 use crate::net::Session;
+use access::{Access, AccessAudit};
 use event::{Event, LOG_IN, What};
+use fair_queue::FairQueue;
 use in_flight::InFlight;
 use refusals::Refusals;
 use repeats::Repeats;
 
+pub(crate) use access::AccessKind;
 #[cfg(test)]
 pub(crate) use append::AuditBatch;
 pub(crate) use append::append_forwarded;
@@ -53,6 +59,9 @@ pub(crate) struct AuditTrail {
     repeats: Mutex<Repeats>,
     refusals: Mutex<Refusals>,
     in_flight: Mutex<InFlight>,
+    access: Option<AccessAudit>,
+    /// Held while queued accesses are reported, so that the trail does not finish with one of them under way.
+    reporting_accesses: Mutex<()>,
     topic: Option<Topic>,
     counts: Counts,
 }
@@ -60,18 +69,12 @@ pub(crate) struct AuditTrail {
 #[derive(Debug)]
 struct Topic {
     name: String,
-    queue: mpsc::Sender<Queued>,
-    /// Taken by the task that writes.
-    waiting: Mutex<Option<mpsc::Receiver<Queued>>>,
-}
-
-/// What the writing task is given.
-#[derive(Debug)]
-enum Queued {
-    /// An event, and when it happened.
-    Record { at: i64, json: String },
-    /// The last one.
-    Finish(oneshot::Sender<()>),
+    /// The timestamp and the value of each record that waits for the writer.
+    queue: Mutex<FairQueue<(i64, String)>>,
+    queued: Notify,
+    /// Tells the writer to end once the queue is empty.
+    is_finishing: AtomicBool,
+    finished: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -79,7 +82,19 @@ struct Counts {
     denied: AtomicU64,
     failed: AtomicU64,
     changed: AtomicU64,
+    accessed: AtomicU64,
     dropped: AtomicU64,
+}
+
+/// A request of the console's message browser.
+#[derive(Debug)]
+pub(crate) struct Browsing<I> {
+    /// What it selects, for the event.
+    pub(crate) selection: String,
+    /// Equal for all pieces of one search.
+    pub(crate) identity: I,
+    /// Whether it claims to continue a search. It is then logged only if that search was not.
+    pub(crate) is_continued: bool,
 }
 
 /// What the trail has seen so far.
@@ -91,19 +106,61 @@ pub(crate) struct AuditCount {
     pub(crate) authentication_failed: u64,
     /// Administrative changes.
     pub(crate) changed: u64,
+    /// Events about the records of audited topics.
+    pub(crate) accessed: u64,
+    /// Such events that were dropped before they were logged.
+    pub(crate) access_dropped: u64,
     /// Events that are missing in the topic.
     pub(crate) dropped: u64,
 }
 
 impl AuditTrail {
-    /// A trail to the log, and to `topic` where there is one.
-    pub(crate) fn new(clock: Clock, topic: Option<String>) -> AuditTrail {
-        let topic = topic.map(|name| {
-            let (queue, waiting) = mpsc::channel(limits::AUDIT_QUEUE_EVENTS_MAX);
-            Topic { name, queue, waiting: Mutex::new(Some(waiting)) }
+    /// A trail to the log, and to `topic` where there is one. It records who reads and writes `access_topics`.
+    pub(crate) fn new(clock: Clock, topic: Option<String>, access_topics: &[String]) -> AuditTrail {
+        let topic = topic.map(|name| Topic {
+            name,
+            queue: Mutex::new(FairQueue::new(limits::AUDIT_QUEUE_EVENTS_MAX)),
+            queued: Notify::new(),
+            is_finishing: AtomicBool::new(false),
+            finished: Notify::new(),
         });
-        let (repeats, refusals, in_flight, counts) = Default::default();
-        AuditTrail { clock, repeats, refusals, in_flight, topic, counts }
+        let access = AccessAudit::new(access_topics);
+        let (repeats, refusals, in_flight, reporting_accesses, counts) = Default::default();
+        AuditTrail { clock, repeats, refusals, in_flight, access, reporting_accesses, topic, counts }
+    }
+
+    /// Whether access to any topic is audited.
+    #[inline]
+    pub(crate) fn audits_access(&self) -> bool {
+        self.access.is_some()
+    }
+
+    /// An authorized request reads or writes the topic's records. Call it for every request: it is logged once an hour.
+    #[inline]
+    pub(crate) fn accessed(&self, session: &Session, kind: AccessKind, topic: &str) {
+        if self.audits_access() {
+            self.record_access(session, kind, topic, None::<&Browsing<()>>);
+        }
+    }
+
+    /// A user searches or downloads the topic's records in the console.
+    pub(crate) fn browsed(&self, session: &Session, kind: AccessKind, topic: &str, browsing: &Browsing<impl Hash>) {
+        self.record_access(session, kind, topic, Some(browsing));
+    }
+
+    #[inline(never)]
+    fn record_access(&self, session: &Session, kind: AccessKind, topic: &str, browsing: Option<&Browsing<impl Hash>>) {
+        let Some(audit) = self.access.as_ref().filter(|audit| audit.includes(topic)) else { return };
+        let access = Access {
+            principal: &session.principal,
+            from: session.peer,
+            listener: &session.listener.name,
+            topic,
+            kind,
+            selection: browsing.map_or("", |browsing| &browsing.selection),
+            is_always_logged: browsing.is_some_and(|browsing| !browsing.is_continued),
+        };
+        audit.record(self.clock.now(), &access, browsing.map(|browsing| &browsing.identity));
     }
 
     /// Somebody wanted what they may not.
@@ -152,11 +209,13 @@ impl AuditTrail {
     /// What the scrape shows.
     pub(crate) fn count(&self) -> AuditCount {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let Counts { denied, failed, changed, dropped } = &self.counts;
+        let Counts { denied, failed, changed, accessed, dropped } = &self.counts;
         AuditCount {
             denied: load(denied),
             authentication_failed: load(failed),
             changed: load(changed),
+            accessed: load(accessed),
+            access_dropped: self.access.as_ref().map_or(0, AccessAudit::dropped),
             dropped: load(dropped),
         }
     }
@@ -173,15 +232,29 @@ impl AuditTrail {
     }
 
     fn report(&self, event: &Event) {
+        self.report_at(self.clock.wall().0, event);
+    }
+
+    fn report_at(&self, at: i64, event: &Event) {
         event.log();
-        let at = self.clock.wall().0;
         if let Some(refused) = event.refused(at) {
             self.refusals.lock().note(refused);
         }
         let Some(topic) = &self.topic else { return };
-        let queued = Queued::Record { at, json: event.json(at).to_string() };
-        if topic.queue.try_send(queued).is_err() {
+        let record = (at, event.json(at).to_string());
+        if topic.queue.lock().push(event.principal(), record).is_some() {
             self.dropped(1);
+        }
+        topic.queued.notify_one();
+    }
+
+    /// Reports the accesses that requests have queued. Blocks while the log does.
+    fn report_accesses(&self) {
+        let Some(access) = &self.access else { return };
+        let _reporting = self.reporting_accesses.lock();
+        while let Some(waiting) = access.next() {
+            self.report_at(waiting.at, &waiting.event);
+            self.counts.accessed.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -195,28 +268,25 @@ impl AuditTrail {
         let (repeated, left_out) = self.repeats.lock().take();
         repeated.iter().for_each(|event| self.report(event));
         if left_out > 0 {
-            self.report(&Event::new(None, None, "", What::LeftOut { events: left_out }));
+            self.report(&Event::new(None, None, "", What::LeftOut { events: left_out, topic: None }));
         }
-    }
 
-    /// The topic, and what waits to be written to it; once, for the task that writes.
-    fn take_waiting(&self) -> Option<(String, mpsc::Receiver<Queued>)> {
-        let topic = self.topic.as_ref()?;
-        Some((topic.name.clone(), topic.waiting.lock().take()?))
+        if let Some(access) = &self.access {
+            for event in access.end_window(self.clock.monotonic()) {
+                self.report(&event);
+            }
+        }
     }
 
     /// Writes what is left; nothing is written afterwards.
     pub(crate) async fn finish(&self) {
+        self.report_accesses();
         self.report_repeats();
+
         let Some(topic) = &self.topic else { return };
-        let (done, finished) = oneshot::channel();
-        let finish = async {
-            if topic.queue.send(Queued::Finish(done)).await.is_ok() {
-                // A task that ended has written all it could.
-                let _ = finished.await;
-            }
-        };
-        if tokio::time::timeout(FINISH_MAX, finish).await.is_err() {
+        topic.is_finishing.store(true, Ordering::Release);
+        topic.queued.notify_one();
+        if tokio::time::timeout(FINISH_MAX, topic.finished.notified()).await.is_err() {
             tracing::warn!("the last audit events could not be written to {}", topic.name);
         }
     }

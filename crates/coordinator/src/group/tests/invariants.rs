@@ -9,8 +9,11 @@ pub(super) fn check_durable(live: &Groups<Token>, rebuilt: &Groups<Token>) {
     assert_eq!(live.stored, rebuilt.stored);
     assert_eq!(live.foreign, rebuilt.foreign);
     consumer::invariants::check_durable(live, rebuilt);
-    let live: Vec<_> = live.offsets.replayed(std::ops::Bound::Unbounded).collect();
-    let rebuilt: Vec<_> = rebuilt.offsets.replayed(std::ops::Bound::Unbounded).collect();
+    let [live, rebuilt] = [&live.offsets, &rebuilt.offsets].map(|offsets| {
+        let groups = offsets.replayed(std::ops::Bound::Unbounded);
+        let rows = groups.flat_map(|(group, rows)| rows.map(move |row| (group, row.topic, row.partition, row.value)));
+        rows.collect::<Vec<_>>()
+    });
     assert_eq!(live, rebuilt);
 }
 

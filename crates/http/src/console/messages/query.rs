@@ -110,7 +110,8 @@ impl FromStr for FileFormat {
 }
 
 impl FileFormat {
-    pub(super) fn extension(self) -> &'static str {
+    /// As in the parameter `file`.
+    pub fn extension(self) -> &'static str {
         match self {
             FileFormat::JsonLines => "jsonl",
             FileFormat::Csv => "csv",

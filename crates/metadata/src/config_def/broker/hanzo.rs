@@ -11,6 +11,10 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("Where archived topics are written; `archive` below `hanzo.store.url` if not set.")
         .note("It uses the store's endpoint and credentials (docs/object-storage.md)."),
+    list("hanzo.audit.access.topics", "")
+        .honoured()
+        .doc("Names of the topics whose readers and writers the audit log records.")
+        .note("Give all brokers the same list (docs/security.md)."),
     unset("hanzo.audit.topic", ConfigType::String)
         .honoured()
         .doc(
@@ -164,6 +168,11 @@ pub(super) static KEYS: &[ConfigKey] = &[
              every in-sync replica syncs before it reports an offset. `never`: left to the operating system, as in \
              Apache Kafka by default, or to the topic's `flush.messages` and `flush.ms`.",
         ),
+    long("hanzo.group.stuck.ms", "900000")
+        .from(1000)
+        .honoured()
+        .doc("The standstill and the age of the oldest unread record beyond which a group with members is stuck.")
+        .note("Give all brokers the same value (docs/operations.md)."),
     string("hanzo.http.health.auth", "open")
         .one_of(&["open", "required"])
         .honoured()

@@ -1,0 +1,60 @@
+//! Stuck partitions, on their group's page and in the overview.
+
+use maud::{Markup, html};
+use stream_admin::problems::{NAMED_MAX, StuckPartition};
+
+use super::address::path;
+use super::model::{Address, Group};
+use super::parts::command::{command, shown};
+use super::parts::text::inert;
+use super::{Action, Actions};
+
+/// The first stuck partitions of a group, each with its record and the skip.
+pub(super) fn section(clients: &Address, group: &Group, actions: Actions<'_>) -> Markup {
+    let stuck = group.positions.iter().filter_map(|position| position.stuck.as_deref());
+    html! {
+        @for partition in stuck.take(NAMED_MAX) {
+            p.warning role="status" { "The group " (inert(&partition.text())) "." (record_link(partition, actions)) }
+            (skip(clients, &group.row.group, partition, actions))
+        }
+    }
+}
+
+/// Empty for a user who may not read the topic.
+pub(super) fn record_link(stuck: &StuckPartition, actions: Actions<'_>) -> Markup {
+    let query = format!("?partition={}&from={}&limit=1&order=oldest", stuck.partition, stuck.offset);
+    let link = path(&["topics", &stuck.topic, "messages"]) + &query;
+    html! { @if actions.may(Action::ReadRecords(&stuck.topic)) { " " a href=(link) { "Show the record" } } }
+}
+
+/// A caption and its command: the preview of the skip, or the group's offsets where none is offered.
+pub(super) fn next_command(clients: &Address, group: &str, stuck: &StuckPartition) -> (String, String) {
+    match stuck.skip_arguments() {
+        Some(arguments) => {
+            let caption = "To skip the record, stop the group and preview the reset:".to_owned();
+            (caption, command(clients, &arguments, Some(group)))
+        }
+        None => (format!("{} Its offsets:", no_skip(stuck)), command(clients, "groups describe", Some(group))),
+    }
+}
+
+fn skip(clients: &Address, group: &str, stuck: &StuckPartition, actions: Actions<'_>) -> Markup {
+    let Some(offset) = stuck.skip_to() else { return html! { p { (no_skip(stuck)) } } };
+    if !actions.may(Action::ResetOffsets(group)) || !actions.may(Action::ReadRecords(&stuck.topic)) {
+        return Markup::default();
+    }
+
+    let query = format!("?topic={}&partition={}&to=offset&offset={offset}", stuck.topic, stuck.partition);
+    let link = path(&["groups", group, "offsets"]) + &query;
+    let (_, command) = next_command(clients, group, stuck);
+    html! {
+        p {
+            "To skip the record, stop the group. Then " a href=(link) { "preview the reset" } ", here or with the CLI:"
+        }
+        (shown(&command))
+    }
+}
+
+fn no_skip(stuck: &StuckPartition) -> String {
+    format!("No skip is offered: {}.", stuck.no_skip_reason.as_deref().unwrap_or_default())
+}
