@@ -94,12 +94,29 @@ fn pem_needs_no_line_breaks() {
 
 #[test]
 fn damaged_stores_are_errors() {
-    for name in ["keytool.jks", "keytool.p12", "plain.pem", "encrypted.pem", "pbe-sha1-3des.pem"] {
+    for (name, key_password) in [
+        ("keytool.jks", "other-secret"),
+        ("keytool.p12", "changeit"),
+        ("keytool-trust.jks", "changeit"),
+        ("plain.pem", "changeit"),
+        ("encrypted.pem", "changeit"),
+        ("pbe-sha1-3des.pem", "changeit"),
+    ] {
         let bytes = store(name);
         for length in (0..bytes.len()).step_by(7) {
+            // PEM has no end of its own: a file that is cut between two blocks is a valid one with fewer of them.
+            let text = String::from_utf8_lossy(&bytes[..length]);
+            let has_only_whole_blocks = text.matches("-----BEGIN").count() == text.matches("-----END").count();
+            if name.ends_with(".pem") && text.contains("-----END") && has_only_whole_blocks {
+                continue;
+            }
+
             for kind in [StoreType::Pem, StoreType::Pkcs12, StoreType::Jks] {
-                let _ = read_key(kind, &bytes[..length], Some("changeit"), None);
-                let _ = read_trusted(kind, &bytes[..length], None);
+                let key = read_key(kind, &bytes[..length], Some("changeit"), Some(key_password));
+                assert!(key.is_err(), "a key from {length} bytes of {name} as {kind:?}");
+
+                let trusted = read_trusted(kind, &bytes[..length], Some("changeit"));
+                assert!(trusted.is_err(), "certificates from {length} bytes of {name} as {kind:?}");
             }
         }
     }
