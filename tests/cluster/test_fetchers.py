@@ -2,6 +2,7 @@
 
 import pytest
 from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
 
 from lib.broker import wait_for
 from lib.prometheus import scrape
@@ -28,8 +29,9 @@ def replicate(cluster, topic: str) -> None:
 def test_each_fetcher_has_a_session_and_their_number_can_change(own_cluster):
     cluster = own_cluster(settings={"num.replica.fetchers": "5", "min.insync.replicas": "2"})
     cluster.start()
-    assignment = ",".join(["1:2"] * PARTITIONS)
-    assert cluster.run("topics", "create", "orders", "--replica-assignment", assignment).returncode == 0
+    admin = cluster.admin()
+    admin.create_topics([NewTopic("orders", PARTITIONS, replica_assignment=[[1, 2]] * PARTITIONS)])["orders"].result(60)
+    cluster.sync()
 
     def await_sessions(count: int) -> None:
         replicate(cluster, "orders")
@@ -45,3 +47,23 @@ def test_each_fetcher_has_a_session_and_their_number_can_change(own_cluster):
 
     assert cluster.run("configs", "alter", "--broker", "2", "--set", "num.replica.fetchers=100").returncode == 0
     await_sessions(8)
+
+
+@pytest.mark.timeout(240)
+def test_no_fetcher_stays_empty_when_its_partitions_leave(own_cluster):
+    cluster = own_cluster(settings={"num.replica.fetchers": "2", "min.insync.replicas": "2"})
+    cluster.start()
+    admin = cluster.admin()
+
+    # The topics alternate between the two fetchers, so the first fetcher has just those that are deleted.
+    for topic in ("first", "second", "third", "fourth"):
+        admin.create_topics([NewTopic(topic, 1, replica_assignment=[[1, 2]])])[topic].result(60)
+        cluster.sync()
+    wait_for(lambda: follower_sessions(cluster, 1) == 2, 60, "both fetchers have a session")
+    for topic in ("first", "third"):
+        admin.delete_topics([topic])[topic].result(60)
+    cluster.sync()
+
+    # After a restart, the leader has only the sessions that are in use.
+    cluster.brokers[1].restart()
+    wait_for(lambda: follower_sessions(cluster, 1) == 2, 60, "both fetchers have a session again")

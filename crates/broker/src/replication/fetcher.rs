@@ -89,6 +89,11 @@ impl Fetcher {
         Arc::make_mut(&mut state.partitions).remove(&key);
     }
 
+    /// Any of its partitions.
+    pub(super) fn one_partition(&self) -> Option<(Key, Arc<Partition>)> {
+        self.state.lock().partitions.last_key_value().map(|(key, partition)| (*key, Arc::clone(partition)))
+    }
+
     pub(super) fn partition_count(&self) -> usize {
         self.state.lock().partitions.len()
     }

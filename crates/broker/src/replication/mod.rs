@@ -10,7 +10,7 @@ pub(crate) mod log_ranges;
 mod remote_starts;
 mod throttle;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -129,10 +129,21 @@ struct State {
 }
 
 impl State {
+    fn partition_count(&self, id: FetcherId) -> usize {
+        self.fetchers.get(&id).map_or(0, |fetcher| fetcher.partition_count())
+    }
+
     /// A hash would not do: a leader often has every third partition, and one of three fetchers would get them all.
     fn least_used_fetcher(&self, leader: NodeId) -> FetcherId {
-        let partitions = |id: &FetcherId| self.fetchers.get(id).map_or(0, |fetcher| fetcher.partition_count());
-        (0..self.fetchers_per_leader).map(|number| (leader, number)).min_by_key(partitions).unwrap_or((leader, 0))
+        let ids = (0..self.fetchers_per_leader).map(|number| (leader, number));
+        ids.min_by_key(|id| self.partition_count(*id)).unwrap_or((leader, 0))
+    }
+
+    /// One that has two partitions more than another, or has any although it is beyond the number of fetchers.
+    fn overloaded_fetcher(&self, leader: NodeId) -> Option<FetcherId> {
+        let even_share_max = self.partition_count(self.least_used_fetcher(leader)) + 1;
+        let mut ids = self.fetchers.range((leader, 0)..=(leader, usize::MAX)).map(|(id, _)| *id);
+        ids.find(|id| self.partition_count(*id) > if id.1 < self.fetchers_per_leader { even_share_max } else { 0 })
     }
 }
 
@@ -182,7 +193,7 @@ impl Replication {
         changes: &TopicChanges<'_>,
     ) {
         let state = &mut *self.state.lock();
-        self.resize(state, self.settings.fetchers_per_leader(config, image), partitions);
+        state.fetchers_per_leader = self.settings.fetchers_per_leader(config, image);
 
         for topic in &changes.gone {
             for index in topic.partitions.keys() {
@@ -206,6 +217,11 @@ impl Replication {
             }
         }
 
+        let leaders: BTreeSet<NodeId> = state.fetchers.keys().map(|(leader, _)| *leader).collect();
+        for leader in leaders {
+            self.balance(state, leader);
+        }
+
         for ((leader, _), fetcher) in &state.fetchers {
             fetcher.set_address(address_of(image, *leader, &self.settings.listener).ok());
             if !image.broker(*leader).is_some_and(|broker| broker.is_active()) {
@@ -215,23 +231,21 @@ impl Replication {
         }
     }
 
-    /// Spreads all partitions again if the number of fetchers has changed. One that is left without any disconnects.
-    fn resize(&self, state: &mut State, fetchers_per_leader: usize, partitions: &PartitionTable) {
-        if std::mem::replace(&mut state.fetchers_per_leader, fetchers_per_leader) == fetchers_per_leader {
-            return;
-        }
-
+    /// Evens out the partitions of one leader's fetchers, after their number has changed or partitions have left. A
+    /// fetcher that is left without any disconnects.
+    fn balance(&self, state: &mut State, leader: NodeId) {
         // A partition ignores a response that its former fetcher still gets: it is for an outdated offset.
-        let before = std::mem::take(&mut state.assigned);
-        for (key, id) in &before {
-            self.fetcher(state, *id).remove_partition(*key);
-        }
-        for (key, (leader, _)) in before {
-            self.assign(state, key, partitions.get(key.0, key.1).map(|partition| (leader, partition)));
+        while let Some(from) = state.overloaded_fetcher(leader)
+            && let Some((key, partition)) = self.fetcher(state, from).one_partition()
+        {
+            let to = state.least_used_fetcher(leader);
+            self.fetcher(state, from).remove_partition(key);
+            self.fetcher(state, to).add_partition(key, partition);
+            state.assigned.insert(key, to);
         }
     }
 
-    /// Lets the partition follow this leader, or none. It keeps its fetcher for as long as it keeps the leader.
+    /// Lets the partition follow this leader, or none. With the same leader, it keeps its fetcher.
     fn assign(&self, state: &mut State, key: Key, follows: Option<Following>) {
         let leader = follows.as_ref().map(|(leader, _)| *leader);
         if let Some(before) = state.assigned.get(&key).copied()
