@@ -317,6 +317,27 @@ def test_only_a_prefix_that_is_declared_expired_may_be_missing(archive, evidence
         assert archive.verify(DIFFERENT, *flags, *declaration) == [(0, 99, "expired"), (100, 199, "different"), (200, 309, matches)]
 
 
+def test_a_digest_expires_only_with_its_whole_day(archive):
+    first, *_ = archive.fill()
+    archive.with_digests(COMPLETE, "--save")
+    archive.expire_log()
+    archive.store.delete(first)
+
+    assert archive.with_digests(DIFFERENT, "--expired-before", "2025-12-01T23:00:00Z") == [(0, 99, "different"), (100, 309, DIGEST)]
+    assert "nothing was compared" in archive.run("--digests", archive.digests, "--expired-before", "2026-01-01").stdout
+
+
+def test_an_object_that_was_moved_to_another_date_is_found(archive):
+    _, second, _ = archive.fill()
+    archive.with_digests(COMPLETE, "--save")
+    moved = second.replace("2025-12-02", "2020-01-01")
+    archive.store.write(moved, archive.store.read(second))
+    archive.store.delete(second)
+
+    problem = {"key": moved.removeprefix("archive/"), "problem": "had another date when its digest was saved"}
+    assert archive.report(DIFFERENT, "--digests", archive.digests)["bad_objects"] == [problem]
+
+
 def test_a_time_does_not_excuse_a_prefix_of_unknown_age(archive):
     first, second, _ = archive.fill()
     archive.expire_log()
@@ -440,6 +461,7 @@ def test_errors_have_their_own_exit_statuses(archive, tmp_path):
     check(2, "--digests <FILE>", "--save")
     check(2, "write PARTITION:OFFSET", "--expired-below", "100")
     check(2, "has no partition 1", "--expired-below", "1:0")
+    check(2, "given twice", "--expired-below", "0:0,0:1")
     check(2, "ends at offset 1", "--expired-below", "0:2")
     check(2, "is not a time", "--expired-before", "soon")
     check(4, "is missing", "--set", f"hanzo.store.url=file://{tmp_path}/unmounted")

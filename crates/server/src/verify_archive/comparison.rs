@@ -102,6 +102,12 @@ impl<'a> Comparison<'a> {
         self.advance_to(object.first_offset).await?;
         self.close_unless_saved();
 
+        // Queries and lifecycle rules go by the date in the name.
+        let saved = self.open_digest().filter(|digest| digest.offsets.contains(&object.first_offset));
+        if saved.and_then(|digest| digest.day).is_some_and(|day| day != object.day) {
+            self.report_object(object, "had another date when its digest was saved".to_owned());
+        }
+
         let mut repeated = 0;
         for (Offset(offset), line) in lines {
             if offset >= self.position {

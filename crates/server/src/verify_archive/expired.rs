@@ -35,7 +35,9 @@ pub(super) fn by_partition(
         if offset > state.log.end {
             return Err(refuse(format!("partition {index} ends at offset {}", state.log.end)));
         }
-        offsets.insert(key, offset);
+        if offsets.insert(key, offset).is_some() {
+            return Err(refuse(format!("partition {index} is given twice")));
+        }
     }
     Ok(offsets)
 }
@@ -92,7 +94,7 @@ pub(super) fn prefix_end(time: i64, objects: &[Object], saved: &[Digest], in_log
 
     for digest in saved {
         match digest.day {
-            Some(day) if day < time => old_end = old_end.max(digest.offsets.end),
+            Some(day) if day + DAY_MS <= time => old_end = old_end.max(digest.offsets.end),
             Some(_) => new_start = new_start.min(digest.offsets.start),
             None => {}
         }

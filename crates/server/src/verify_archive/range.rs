@@ -156,9 +156,10 @@ impl OffsetRange {
             Verdict::MatchesDigest { was_unproven: true } => "it was unproven when the digest was saved".to_owned(),
             Verdict::MatchesLog | Verdict::MatchesDigest { .. } | Verdict::Expired => String::new(),
             Verdict::Different { saved_records } => self.differences(saved_records),
-            Verdict::Unproven(Doubt::NotInLog) => format!("not in the log; offsets without a record: {gaps}"),
+            Verdict::Unproven(Doubt::NotInLog) if gaps == 0 => "not in the log".to_owned(),
+            Verdict::Unproven(Doubt::NotInLog) => format!("not in the log; number of offsets without a record: {gaps}"),
             Verdict::Unproven(Doubt::CompactedGaps) => {
-                format!("offsets without a record in the archive or the compacted log: {gaps}")
+                format!("number of offsets without a record in the archive or the compacted log: {gaps}")
             }
             Verdict::Unproven(Doubt::LostInLog) => format!("archived records that the log lacks: {only_archived}"),
             Verdict::Unproven(Doubt::NoProgress) => {

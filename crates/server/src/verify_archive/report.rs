@@ -76,6 +76,9 @@ impl Report {
 
         let state = match self.status() {
             Status::Complete if self.ranges.is_empty() => "is empty, like the topic",
+            Status::Complete if self.ranges.iter().all(|(_, range)| range.verdict == Verdict::Expired) => {
+                "is declared expired, so nothing was compared"
+            }
             Status::Complete => "is complete",
             Status::Different => "has DIFFERENCES",
             Status::Unproven => "has no known difference, but unproven ranges",
