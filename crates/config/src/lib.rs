@@ -248,6 +248,15 @@ pub struct LogSettings {
     pub producer_id_expiration: Duration,
 }
 
+/// Constants of the backup that a simulation changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct BackupOverrides {
+    /// Smaller objects give a round of the tail several.
+    pub tail_object_bytes: Option<usize>,
+    /// In place of the week after which objects are rewritten, so that faults meet that.
+    pub rewrite_after: Option<Duration>,
+}
+
 /// The whole configuration of a server, checked.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ServerConfig {
@@ -307,10 +316,8 @@ pub struct ServerConfig {
     pub backup_interval: Option<Duration>,
     /// `hanzo.backup.continuous.interval.ms`, if `hanzo.backup.continuous` is on.
     pub backup_tail_interval: Option<Duration>,
-    /// No key sets this. A simulation makes the tail's objects small, so that its rounds have several.
-    pub backup_tail_object_bytes: Option<usize>,
-    /// No key sets this. A simulation shortens the week after which objects are rewritten, so that faults meet that.
-    pub backup_rewrite_after: Option<Duration>,
+    /// No key sets these.
+    pub backup_overrides: BackupOverrides,
     /// `hanzo.backup.retention.ms`.
     pub backup_retention: Duration,
     /// `hanzo.http.listener`; none for off.

@@ -437,8 +437,8 @@ impl Cluster {
         });
         let arguments = Arguments { set, data_dir, ignore_environment: true, ..Arguments::default() };
         let mut config = stream_broker::load_config(&arguments).unwrap_or_else(|error| panic!("{error}")).config;
-        config.backup_tail_object_bytes = tail_object_bytes.map(|bytes| bytes as usize);
-        config.backup_rewrite_after = rewrite_after_ms.map(Duration::from_millis);
+        config.backup_overrides.tail_object_bytes = tail_object_bytes.map(|bytes| bytes as usize);
+        config.backup_overrides.rewrite_after = rewrite_after_ms.map(Duration::from_millis);
         config
     }
 }

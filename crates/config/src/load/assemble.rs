@@ -11,8 +11,9 @@ use crate::machine::Machine;
 use crate::reader::Reader;
 use crate::settings::Settings;
 use crate::{
-    CaptureSettings, DiskSettings, Endpoint, HttpListener, RegistryListener, SaslSettings, ServerConfig,
-    ShareStateSettings, TlsSettings, authorizer, capture, cluster, http, network, registry, rest, sasl, ssl,
+    BackupOverrides, CaptureSettings, DiskSettings, Endpoint, HttpListener, RegistryListener, SaslSettings,
+    ServerConfig, ShareStateSettings, TlsSettings, authorizer, capture, cluster, http, network, registry, rest, sasl,
+    ssl,
 };
 
 /// The HTTP listeners, and the TLS settings of all listeners.
@@ -71,8 +72,7 @@ pub(super) fn build(
         start_wait: millis(reader, "hanzo.start.wait.ms")?,
         backup_interval: backup_interval(reader)?,
         backup_tail_interval: backup_tail_interval(reader)?,
-        backup_tail_object_bytes: None,
-        backup_rewrite_after: None,
+        backup_overrides: BackupOverrides::default(),
         backup_retention: millis(reader, "hanzo.backup.retention.ms")?,
         flush_policy: flush_policy(reader),
         memory_bytes: reader.long("hanzo.memory.bytes")? as u64,

@@ -43,8 +43,8 @@ pub(super) fn start(state: &Arc<StoreState>, store: &Store) {
         interval,
         tail_interval: config.backup_tail_interval,
         retention: config.backup_retention,
-        tail_object_bytes: config.backup_tail_object_bytes,
-        rewrite_after: config.backup_rewrite_after,
+        tail_object_bytes: config.backup_overrides.tail_object_bytes,
+        rewrite_after: config.backup_overrides.rewrite_after,
     };
 
     let host = BrokerHost { state: Arc::clone(state), encoded_image: EncodedImage::default() };
