@@ -16,7 +16,7 @@ from lib.terminal import Terminal, asked_again
 
 DAY_MS = 86_400_000
 # A new command either has --dry-run, or is added to one of these.
-READING_VERBS = {"list", "describe", "show", "get", "check", "status", "verify", "offsets", "problems"}
+READING_VERBS = {"list", "describe", "show", "get", "check", "status", "verify", "offsets", "problems", "stats"}
 WITHOUT_PREVIEW = {
     *("server", "capture", "produce", "consume", "dump", "export", "completions", "man"),
     *("groups delete", "schemas register", "users create", "users delete", "backup now"),

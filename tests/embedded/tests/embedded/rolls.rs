@@ -9,18 +9,18 @@ use stream_types::{Offset, PartitionIndex, TopicPartition};
 
 const INDEX: &str = "orders-0/00000000000000000000.index";
 
-/// The next record rolls the segment.
+/// The next large record rolls the segment. Its value is also in a header, so it has 600 KB.
 async fn with_old_segment() -> Cluster {
     let cluster = Cluster::new(&[1], &[1], "log.flush.offset.checkpoint.interval.ms=100");
     cluster.start_all().await;
     cluster.create_topic("orders", &[&[1]], "segment.bytes=1048576").await;
-    cluster.produce("orders", 0, &"x".repeat(600_000)).await;
+    cluster.produce("orders", 0, &"x".repeat(300_000)).await;
     cluster.produce("orders", 0, "in the journal").await;
     cluster
 }
 
 async fn roll(cluster: &Cluster) {
-    cluster.produce("orders", 0, &"y".repeat(600_000)).await;
+    cluster.produce("orders", 0, &"y".repeat(300_000)).await;
 }
 
 async fn wait_for_recovery_point_above(cluster: &Cluster, offset: i64) {

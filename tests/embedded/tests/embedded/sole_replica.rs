@@ -427,7 +427,7 @@ fn the_journal_keeps_its_entries_while_a_failed_fsync_is_not_reported_yet() {
             cluster.produce("orders", 0, value).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        let acknowledged = cluster.read("orders", 0).await;
+        let mut expected = cluster.read("orders", 0).await;
 
         // A roll makes the log sync the segment itself. That fails, and its thread stalls before it can say so.
         cluster.fail_next_sync(1, SEGMENT);
@@ -436,14 +436,14 @@ fn the_journal_keeps_its_entries_while_a_failed_fsync_is_not_reported_yet() {
             operation == Operation::Sync && is_done && path.ends_with(SEGMENT) && std::mem::take(&mut is_first)
         });
         let later = batch_at(BatchBuilder::new(), stream_client::wall_millis() + SEGMENT_STEP_MS, "key", "later");
-        cluster.append(1, "orders", &later).await;
+        expected.insert(cluster.append(1, "orders", &later).await, "later".to_owned());
         pause.reached().await;
 
         // For the journal's periodic checkpoint.
         tokio::time::sleep(Duration::from_secs(30)).await;
         cluster.lose_power_on(&[1], Loss::Everything).await;
         cluster.start(&[1]).await;
-        assert_eq!(cluster.read("orders", 0).await, acknowledged);
+        assert_eq!(cluster.read("orders", 0).await, expected);
     });
 }
 
