@@ -14,6 +14,7 @@ from .brokers import Brokers, Setup, touch_memory
 from .contestants import Contestants
 from .report import markdown
 from .runner import say
+from .volume.bulk import Connection
 from .volume.pod import uploads
 
 BATCH_BYTES, PARTITIONS = 16_000, 16
@@ -61,9 +62,8 @@ def thread_nanoseconds(pid: int) -> Counter[str]:
 def microseconds(brokers: Brokers, stages: list[Stage], seconds: float) -> list[float]:
     """For each batch, in one round. The first node leads every partition, so that the others only follow."""
     topic = f"stages_{time.monotonic_ns()}"
-    replicas = ":".join(str(node + 1) for node in range(brokers.setup.nodes))
-    placement = ["--replica-assignment", ",".join([replicas] * PARTITIONS)] if brokers.setup.nodes > 1 else ["--partitions", str(PARTITIONS)]
-    brokers.admin("topics", "create", topic, *placement)
+    with closing(Connection(brokers.plaintext[LEADER])) as connection:
+        connection.create_topic(topic, PARTITIONS, [node + 1 for node in range(brokers.setup.nodes)])
     brokers.await_writable(topic, PARTITIONS)
     touch_memory()
 
@@ -91,8 +91,9 @@ def one_round(contestants: Contestants, stages: list[Stage]) -> list[float]:
         cleanup.callback(shutil.rmtree, directory)
         setup = Setup(parent=directory)
         if stages is REPLICATED:
-            settings = (*cleanup.enter_context(uploads.new_bucket(is_light=True)), "hanzo.backup.continuous=true")
-            setup = Setup(nodes=3, settings=settings, has_metrics=True, launcher=uploads.LAUNCHER, parent=directory)
+            launcher, store_settings = cleanup.enter_context(uploads.new_bucket(is_light=True))
+            settings = (*store_settings, "hanzo.backup.continuous=true")
+            setup = Setup(nodes=3, settings=settings, has_metrics=True, launcher=launcher, parent=directory)
 
         brokers = cleanup.enter_context(closing(contestants.brokers("hanzo", setup)))
         brokers.start()

@@ -9,7 +9,7 @@ from functools import cache
 from ..clients import EVENT_BYTES, events_file
 from ..coordinator_clients import FETCH, PATIENCE_SECONDS, framed, host_and_port, next_offset
 
-PRODUCE, API_VERSIONS = 0, 18
+PRODUCE, API_VERSIONS, CREATE_TOPICS = 0, 18, 19
 # The default of max.partition.fetch.bytes.
 PARTITION_FETCH_BYTES = 1 << 20
 
@@ -37,6 +37,17 @@ class Connection:
     def api_versions(self) -> None:
         self.socket.sendall(framed(API_VERSIONS, 0, b""))
         self._receive()
+
+    def create_topic(self, topic: str, partitions: int, replicas: list[int]) -> None:
+        """Every partition gets these replicas, in this order."""
+        name = struct.pack(">h", len(topic)) + topic.encode()
+        assignments = [struct.pack(f">ii{len(replicas)}i", index, len(replicas), *replicas) for index in range(partitions)]
+        entry = name + struct.pack(">ihi", -1, -1, partitions) + b"".join(assignments) + struct.pack(">i", 0)
+        self.socket.sendall(framed(CREATE_TOPICS, 2, struct.pack(">i", 1) + entry + struct.pack(">i?", 60_000, False)))
+
+        (error,) = struct.unpack_from(">h", self._receive(), 8 + len(name))
+        if error:
+            raise RuntimeError(f"CreateTopics failed with error {error}")
 
     def produce(self, requests: Iterable[bytes], in_flight_max: int) -> Iterator[Offsets]:
         """Yields the base offsets of each response."""
