@@ -41,10 +41,6 @@ impl KeyField {
         self.ways.iter().find_map(|path| scalar::find(json, path))
     }
 
-    pub(super) fn paths(&self) -> &[Vec<String>] {
-        &self.ways
-    }
-
     pub(crate) fn is_declared(&self, outline: &Outline) -> bool {
         self.ways.iter().any(|way| outline.declares(way))
     }

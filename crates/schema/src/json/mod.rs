@@ -5,7 +5,6 @@ mod compatibility;
 mod extent;
 mod field;
 mod narrower;
-mod one_pass;
 mod outline;
 mod references;
 mod scalar;
@@ -15,7 +14,6 @@ use jsonschema::Draft;
 use serde_json::Value;
 
 use self::extent::Extent;
-use self::validate::library_validator;
 use crate::document::Document;
 use crate::error::SchemaError;
 use crate::schema::Dependency;
@@ -52,10 +50,10 @@ impl JsonSchema {
         let extent = Extent::of(&whole)?;
         let linear = backtracking::without_backtracking(&whole);
         let mut schema = JsonSchema { document, whole, draft, schemas, extent };
-        if let Err(error) = library_validator(&linear, &linear, draft) {
+        if let Err(error) = JsonValidator::new(&linear, draft, extent) {
             // Who names no draft may write as people did before the newest one.
             schema.draft = Draft::Draft7;
-            if named.is_some() || library_validator(&linear, &linear, schema.draft).is_err() {
+            if named.is_some() || JsonValidator::new(&linear, schema.draft, extent).is_err() {
                 return Err(error);
             }
         }

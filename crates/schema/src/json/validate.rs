@@ -8,7 +8,6 @@ use stream_types::limits::VIOLATIONS_MAX;
 
 use super::extent::Extent;
 use super::field::KeyCheck;
-use super::one_pass::OnePass;
 use crate::error::SchemaError;
 use crate::surrogates;
 use crate::validator::Violation;
@@ -39,20 +38,26 @@ const REASONS_BYTES_MAX: usize = 32 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct JsonValidator {
     rules: jsonschema::Validator<JsonText>,
-    one_pass: Option<OnePass>,
     extent: Extent,
     quick_bytes_max: usize,
 }
 
 impl JsonValidator {
+    /// Formats are rules, whatever the draft says. Patterns take linear time: those that could not are refused.
     pub(super) fn new(schema: &Value, draft: Draft, extent: Extent) -> Result<JsonValidator, SchemaError> {
-        let rules = library_validator(schema, schema, draft)?;
+        let rules = jsonschema::options_for::<JsonText>()
+            .with_draft(draft)
+            .with_pattern_options(patterns(schema))
+            .should_validate_formats(true)
+            .offline()
+            .build(schema)
+            .map_err(|error| SchemaError::part(error.instance_path().as_str(), problem(&error)))?;
 
         let met = extent.met.all;
         let is_quick = met <= QUICK_MET_MAX && count(schema) <= QUICK_VALUES_MAX && are_quick(schema);
         let quick_bytes_max = if is_quick { QUICK_BYTES_MAX.min(QUICK_WORK_MAX / met.max(1)) } else { 0 };
 
-        Ok(JsonValidator { rules, one_pass: OnePass::new(schema, draft), extent, quick_bytes_max })
+        Ok(JsonValidator { rules, extent, quick_bytes_max })
     }
 
     /// No payload below this size takes long.
@@ -62,13 +67,6 @@ impl JsonValidator {
 
     /// Validates a payload, and if there is a field that the record's key has to be equal to, that key.
     pub(crate) fn check(&self, payload: &[u8], key: Option<KeyCheck<'_>>) -> Result<(), Vec<Violation>> {
-        if let Some(one_pass) = &self.one_pass
-            && !self.is_too_much(payload)
-            && one_pass.accepts(payload, key)
-        {
-            return Ok(());
-        }
-
         let document = match JsonText::parse(payload) {
             Ok(document) => document,
             Err(error) => {
@@ -158,22 +156,6 @@ impl Measure {
         }
         measure
     }
-}
-
-/// Compiles a `part` of the `whole` schema, whose patterns share one limit. Formats are rules, whatever the draft says.
-/// Patterns take linear time: those that could not are refused.
-pub(super) fn library_validator(
-    part: &Value,
-    whole: &Value,
-    draft: Draft,
-) -> Result<jsonschema::Validator<JsonText>, SchemaError> {
-    jsonschema::options_for::<JsonText>()
-        .with_draft(draft)
-        .with_pattern_options(patterns(whole))
-        .should_validate_formats(true)
-        .offline()
-        .build(part)
-        .map_err(|error| SchemaError::part(error.instance_path().as_str(), problem(&error)))
 }
 
 /// The engine whose time grows with the text alone.

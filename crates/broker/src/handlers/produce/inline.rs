@@ -1,5 +1,5 @@
-//! The checks that run on the connection's thread: authorization, the partition's state, and the validation of small and
-//! medium requests. Handing a request to another thread and back costs as much as decompressing 100 KB.
+//! The checks that run on the connection's thread: authorization, the partition's state, and the validation of
+//! small and medium requests. Handing those to another thread and back would cost two wake-ups each.
 
 use std::sync::Arc;
 use std::time::Duration;
