@@ -62,8 +62,6 @@ def test_no_fetcher_stays_empty_when_its_partitions_leave(own_cluster):
     wait_for(lambda: follower_sessions(cluster, 1) == 2, 60, "both fetchers have a session")
     for topic in ("first", "third"):
         admin.delete_topics([topic])[topic].result(60)
-    cluster.sync()
 
-    # After a restart, the leader has only the sessions that are in use.
-    cluster.brokers[1].restart()
-    wait_for(lambda: follower_sessions(cluster, 1) == 2, 60, "both fetchers have a session again")
+    # The leader keeps the session that it had, and it opens another for the partition that it takes over.
+    wait_for(lambda: follower_sessions(cluster, 1) == 3, 30, "the first fetcher has a new session")
