@@ -110,7 +110,8 @@ fn configuration(repository: &Repository) -> Vec<Offence> {
     let mut in_document = code_spans(&document.text);
     in_document.retain(|span| {
         let is_ours = span.starts_with("hanzo.") && !span.contains(['=', ' ', '*']) && !of_resources.contains(span);
-        in_code.contains(span) || is_ours
+        // It is a feature level, which a key's description may name.
+        in_code.contains(span) || (is_ours && span != "hanzo.version")
     });
     agree(CONFIGURATION, "key", &in_code, &in_document)
 }
