@@ -270,7 +270,7 @@ spec:
 
         - alert: KafkaConsumerGroupStuck
           # A group that starts after a long pause is stuck until its first commit.
-          expr: count by (job, namespace, group, topic) (hanzo_consumer_group_stuck) > 0
+          expr: max by (job, namespace, group, topic) (hanzo_consumer_group_stuck) > 0
           for: 2m
           labels: {severity: warning}
           annotations:
