@@ -146,7 +146,7 @@ def test_a_change_costs_the_same_with_many_acls(own_node):
 
 
 def test_followers_get_a_fetch_session_from_a_cache_full_of_consumers(own_production):
-    cluster = own_production({"max.incremental.fetch.session.cache.slots": "20"})
+    cluster = own_production({"max.incremental.fetch.session.cache.slots": "20", "num.replica.fetchers": "1"})
     cluster.start()
     place(cluster, "alone", [[1]])
     row = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 100}
