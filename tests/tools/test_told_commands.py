@@ -24,6 +24,7 @@ LEFT_OUT = {
     "hanzo-stream adopt": "takes over a directory of Apache Kafka: the suite adopt",
     "hanzo-stream cluster check": "fails for an open broker: cluster/test_check.py",
     "hanzo-stream backup": "needs an object store: the suite store",
+    "hanzo-stream archive verify": "needs an object store: store/test_archive_verify.py",
     "hanzo-stream store": "needs an object store: store/test_store_check.py",
     "hanzo-stream topics restore": "needs an object store: the suite store",
     "remote.storage.enable=true": "needs an object store: store/test_disk_full_remedies.py",
@@ -71,8 +72,8 @@ PLACES = {
     "{{ $labels.topic }}": "orders", "{{ $labels.group }}": "billing", "topics create NAME": "topics create new", "NAME": "orders",
     "SUBJECT FILE": "new-value order.json", "SEGMENT": "data/payments-0/00000000000000000000.log",
 }  # fmt: skip
-TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 1, "load": 4, "lat": 1, "copy": 8, "not_needed_any_more": 1}
-TOPICS |= {"debug_log": 1, "page_views": 1}
+TOPICS = {"orders": 4, "payments": 1, "usage": 1, "llm_usage": 2, "load": 4, "lat": 1, "copy": 8, "not_needed_any_more": 1}
+TOPICS |= {"debug_log": 1, "page_views": 1, "billing_events": 1, "broker_audit": 1}
 # Subjects and their versions, in the order of their ids.
 SCHEMAS = {"common": ["common.proto"], "orders-value": ["order.json", "wider.json"], "llm_usage-value": ["llm_usage.json"]}
 FILES = {
@@ -121,7 +122,7 @@ def documented() -> list[tuple[str, bool]]:
     """Commands of the documents, and whether an error is shown below."""
     found = []
     for document in DOCUMENTS:
-        text = (REPOSITORY / document).read_text()
+        text = (REPOSITORY / document).read_text().replace("\\\n", "")
         # A block is indented further inside a numbered step.
         for command, below in re.findall(r"^ {4,}\$ (.+)\n(?= *(.*))", text, re.MULTILINE):
             is_error = below.startswith("hanzo-stream: ") and not below.startswith("hanzo-stream: warning: ")
