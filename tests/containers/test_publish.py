@@ -37,7 +37,7 @@ def publish(tmp_path):
     return run
 
 
-@pytest.mark.parametrize("name", ["release", "pull-request"])
+@pytest.mark.parametrize("name", ["release", "pull-request", "hunt"])
 def test_actionlint_accepts_the_workflow(name):
     workflow = REPOSITORY / f".github/workflows/{name}.yaml"
     checked = subprocess.run([TOOLS / "containers/bin/actionlint", workflow], capture_output=True, text=True, timeout=60, check=False)
