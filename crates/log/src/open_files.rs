@@ -77,9 +77,13 @@ pub(crate) fn with_room<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Resul
     open()
 }
 
-/// Opens something that has to be synced. Whoever is told that a sync failed has to believe that it was the disk, and lack of
-/// descriptors says nothing of the disk: they are waited for, as a slow disk is.
-pub(crate) fn wait_for_descriptor<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+/// Opens a file for a caller that would take an error for a failed disk: an fsync, or the metadata log. A lack of
+/// descriptors says nothing about the disk, so this waits for one, as for a slow disk.
+///
+/// # Errors
+///
+/// Any other error of `open`.
+pub fn wait_for_descriptor<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
         match with_room(&mut open) {
             Err(error) if is_out_of_descriptors(&error) => FILES.wait_for_closing(),

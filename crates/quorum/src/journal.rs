@@ -25,6 +25,7 @@ use bytes::{Buf, BufMut, Bytes};
 use raft::eraftpb::Entry;
 use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, HEADER_BYTES};
 use stream_log::disk::{Disk, DiskFile};
+use stream_log::wait_for_descriptor;
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use crate::entry::{Kind, payload};
@@ -240,7 +241,7 @@ impl Journal {
 
     fn start_segment(&mut self, base: u64) -> Result<(), QuorumError> {
         let path = self.dir.join(format!("{:020}{SUFFIX}", base - 1));
-        let file = self.disk.create(&path).map_err(|error| self.error("creating", error))?;
+        let file = wait_for_descriptor(|| self.disk.create(&path)).map_err(|error| self.error("creating", error))?;
         self.sync_dir()?;
         self.segments.push(Segment { base, path, len: 0 });
         self.active = Some(file);
@@ -250,7 +251,8 @@ impl Journal {
 
     fn open_active(&mut self) -> Result<(), QuorumError> {
         let segment = self.segments.last().expect("there is a segment to open");
-        let file = self.disk.open(&segment.path).map_err(|error| self.error("opening", error))?;
+        let file =
+            wait_for_descriptor(|| self.disk.open(&segment.path)).map_err(|error| self.error("opening", error))?;
         self.allocated = segment.len;
         self.active = Some(file);
         Ok(())

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_log::disk::Disk;
+use stream_log::wait_for_descriptor;
 
 use crate::error::QuorumError;
 
@@ -31,7 +32,7 @@ impl StateFiles {
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Option<Bytes>, QuorumError> {
-        match self.disk.read(&self.dir.join(name), FILE_BYTES_MAX) {
+        match wait_for_descriptor(|| self.disk.read(&self.dir.join(name), FILE_BYTES_MAX)) {
             Ok(content) => Ok(Some(content.into())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(self.error("reading", name, error)),
@@ -39,10 +40,9 @@ impl StateFiles {
     }
 
     pub(crate) fn replace(&self, name: &str, content: &[u8]) -> Result<(), QuorumError> {
-        let path = self.dir.join(name);
-        let mut replaced = self.disk.replace(&path, content);
+        let mut replaced = self.write(name, content);
         if matches!(&replaced, Err(error) if is_no_space(error)) && self.disk.remove(&self.dir.join(BALLAST)).is_ok() {
-            replaced = self.disk.replace(&path, content);
+            replaced = self.write(name, content);
             // The file that was replaced has left its space.
             self.hold_ballast();
         }
@@ -51,7 +51,7 @@ impl StateFiles {
 
     /// As `replace`, but a full disk loses nothing: the log still has the entries. The ballast is left for the vote.
     pub(crate) fn write_snapshot(&self, name: &str, content: &[u8]) -> Result<(), QuorumError> {
-        match self.disk.replace(&self.dir.join(name), content) {
+        match self.write(name, content) {
             Err(error) if is_no_space(&error) => {
                 // It may not have been created.
                 let _ = self.disk.remove(&self.dir.join(format!("{name}.tmp")));
@@ -59,6 +59,10 @@ impl StateFiles {
             }
             written => written.map_err(|error| self.error("replacing", name, error)),
         }
+    }
+
+    fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        wait_for_descriptor(|| self.disk.replace(&self.dir.join(name), content))
     }
 
     /// Takes some space, if there is any, for a time when there is none.
@@ -76,7 +80,8 @@ impl StateFiles {
     }
 
     pub(crate) fn names(&self) -> Result<Vec<String>, QuorumError> {
-        let entries = self.disk.list(&self.dir).map_err(|error| self.error("listing", ".", error))?;
+        let entries =
+            wait_for_descriptor(|| self.disk.list(&self.dir)).map_err(|error| self.error("listing", ".", error))?;
         Ok(entries.into_iter().map(|entry| entry.name).collect())
     }
 

@@ -30,7 +30,7 @@ pub enum LogPresence {
 /// Changes nothing. A directory that cannot be read is for [`crate::Node::open`] to report.
 pub fn log_presence(disk: &dyn Disk, dir: &Path) -> LogPresence {
     let Ok(entries) = disk.list(dir) else { return LogPresence::Present };
-    let has_content = |name: &str| disk.file_len(&dir.join(name)).is_ok_and(|bytes| bytes > 0);
+    let has_content = |name: &str| !matches!(disk.file_len(&dir.join(name)), Ok(0));
     if entries.iter().any(|entry| !entry.is_dir && is_state(&entry.name) && has_content(&entry.name)) {
         return LogPresence::Present;
     }

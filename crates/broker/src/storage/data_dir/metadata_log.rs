@@ -1,8 +1,10 @@
 //! Where the metadata log is.
 
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
-use stream_log::disk::Disk;
+use stream_log::disk::{DirEntry, Disk};
+use stream_log::wait_for_descriptor;
 use stream_partition::dirs::known::KNOWN_DIRS;
 use stream_quorum::{LogPresence, log_presence};
 
@@ -21,10 +23,10 @@ pub(super) fn find(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Option<usize>, D
     let mut is_formatted = Vec::new();
     for (index, dir) in dirs.iter().enumerate() {
         // One that is not there yet, or cannot be read, is for whoever opens it.
-        let listed = disk.list(dir);
+        let listed = list(disk, dir);
         let is_there = listed.is_ok();
         let entries = listed.unwrap_or_default();
-        if entries.iter().any(|entry| entry.is_dir && entry.name == METADATA_DIR)
+        if entries.iter().any(is_metadata_log)
             && let Some(other) = holder.replace(index)
         {
             return Err(DataDirError::TwoMetadataLogs { one: dirs[other].clone(), other: dir.clone() });
@@ -49,19 +51,31 @@ pub(super) fn find(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Option<usize>, D
 
 /// The directory that gets a copy of the metadata log, if this node has lost its own: a replaced disk, or else the first.
 pub(super) fn place_for_copy(disk: &dyn Disk, dirs: &[PathBuf]) -> Option<usize> {
-    let has = |dir: &PathBuf, is_wanted: fn(&str) -> bool| {
-        disk.list(dir).is_ok_and(|entries| entries.iter().any(|entry| is_wanted(&entry.name)))
+    let has = |dir: &PathBuf, is_wanted: fn(&DirEntry) -> bool| {
+        list(disk, dir).is_ok_and(|entries| entries.iter().any(is_wanted))
     };
-    let has_partitions = || dirs.iter().any(|dir| has(dir, is_partition));
-    let Some(holder) = dirs.iter().position(|dir| disk.list(&dir.join(METADATA_DIR)).is_ok()) else {
-        let unformatted = dirs.iter().position(|dir| !has(dir, |name| name == META_PROPERTIES));
-        let previous = dirs.iter().position(|dir| has(dir, |name| name == KNOWN_DIRS));
+    let has_partitions = || dirs.iter().any(|dir| has(dir, |entry| is_partition(&entry.name)));
+
+    // Its name counts. A log that cannot be read now may be readable later, and then needs its directory's old id.
+    let Some(holder) = dirs.iter().position(|dir| has(dir, is_metadata_log)) else {
+        let unformatted = dirs.iter().position(|dir| !has(dir, |entry| entry.name == META_PROPERTIES));
+        let previous = dirs.iter().position(|dir| has(dir, |entry| entry.name == KNOWN_DIRS));
         return has_partitions().then_some(previous.or(unformatted).unwrap_or(0));
     };
+
     let is_lost = match log_presence(disk, &dirs[holder].join(METADATA_DIR)) {
         LogPresence::Present => false,
         LogPresence::Absent => has_partitions(),
         LogPresence::SetAside => true,
     };
     Some(holder).filter(|_| is_lost && find(disk, dirs).is_ok())
+}
+
+fn is_metadata_log(entry: &DirEntry) -> bool {
+    entry.is_dir && entry.name == METADATA_DIR
+}
+
+/// The callers take an error for a directory that is missing or has failed, which a lack of descriptors does not show.
+fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<DirEntry>> {
+    wait_for_descriptor(|| disk.list(dir))
 }

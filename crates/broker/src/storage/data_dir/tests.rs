@@ -185,6 +185,22 @@ fn the_metadata_log_is_found_wherever_it_is() {
 }
 
 #[test]
+fn a_metadata_log_that_cannot_be_listed_is_not_taken_for_lost() {
+    let disk = Scratch::new("unlisted");
+    drop(disk.open(&["a"]).unwrap());
+    disk.write("a/orders-3/partition.metadata", "");
+    let meta = disk.meta("a");
+
+    // Unlike a missing permission, a loop also stops root.
+    std::os::unix::fs::symlink(METADATA_DIR, disk.0.join("a").join(METADATA_DIR)).unwrap();
+    let mut new_id = || Uuid::from_random([9; 16]);
+    let opened = open_on(&FileDisk, &Wanted { has_peers: true, ..disk.wanted(&["a"]) }, &mut new_id).unwrap();
+
+    assert!(!opened.copies_metadata);
+    assert_eq!(disk.meta("a"), meta);
+}
+
+#[test]
 fn a_directory_that_was_there_is_missed() {
     let disk = Scratch::new("missed");
     let first = disk.open(&["a", "b"]).unwrap();
