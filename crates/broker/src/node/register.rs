@@ -64,6 +64,7 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         Ok(Reply::RegisterBroker(Ok(epoch))) => {
             broker.current_epoch.store(epoch, Ordering::Relaxed);
             // Not earlier: every registration must report what a power loss took, until the controller has recorded it.
+            broker.log_dirs.forget_removed_logs();
             if command.fenced {
                 let log_dirs = Arc::clone(&broker.log_dirs);
                 tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch))

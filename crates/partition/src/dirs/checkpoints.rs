@@ -124,7 +124,8 @@ impl LogDirs {
         }
         let mut result = Ok(());
         for (index, ((before, mut after), dir)) in notes.iter_mut().zip(changed).zip(&self.dirs).enumerate() {
-            after.retain(|id| found.get(id).is_some_and(|found| found.dir == index));
+            let is_here = |id: &TopicPartition| found.get(id).is_some_and(|found| found.dir == index);
+            after.retain(is_here, &dir.previous.removed_logs.lock());
             // What another directory's disk does is no reason to leave the others' notes as they are.
             if let Err(error) = self.write_notes(dir, before, after) {
                 result = Err(error);

@@ -1,5 +1,6 @@
 //! Reading the log directories at startup. Each is loaded by itself, so that a broker can start without one that fails.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -10,7 +11,7 @@ use stream_types::TopicPartition;
 
 use super::extents_file;
 use super::missing::MissingDirs;
-use super::notes::{Notes, load_notes};
+use super::notes::Notes;
 use super::previous_run::PreviousRun;
 use super::{Found, HeldDir, KnownDir, LogDirListener, LogDirs, OneDir, Places, ReassignedLog, replay_journal};
 
@@ -42,10 +43,10 @@ impl LoadedDir {
         listener.remove(marked.deleted);
 
         let partitions = log_dir::partitions(&**disk, path)?;
-        let mut damaged_checkpoints = Vec::new();
-        let (notes, removed_logs) = load_notes(&**disk, path, &partitions, &mut damaged_checkpoints)?;
-        extents_file::reserve(&**disk, path)?;
-        let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs);
+        let (mut notes, damaged_checkpoints) = Notes::load(&**disk, path, &partitions)?;
+        let here: HashSet<&TopicPartition> = partitions.iter().map(|(id, _)| id).collect();
+        let removed_logs = notes.removed_logs(|id| here.contains(id));
+        let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs.clone());
 
         let volume = disk.volume(path).map_err(|source| DiskError {
             operation: "open the volume of",
@@ -56,6 +57,15 @@ impl LoadedDir {
         let health = Arc::new(DirHealth::new(move || notified.dir_failed()));
         let clean = log_dir::take_clean_shutdown(&**disk, path)?;
         let journal = Arc::new(Journal::new(disk, path, &health));
+
+        // Only now: beside the mark of a clean shutdown, files that a crash has left different would count as damaged.
+        let mut remaining = notes.clone();
+        remaining.retain(|id| here.contains(id), &removed_logs);
+        match notes.write(&**disk, path, remaining) {
+            Err(error) if !error.is_no_space() => return Err(error),
+            // On a full disk, a later checkpoint does it.
+            _ => extents_file::reserve(&**disk, path)?,
+        }
 
         Ok(LoadedDir {
             dir: OneDir { held, clean, previous, volume, health, journal, replayed },

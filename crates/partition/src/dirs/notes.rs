@@ -8,7 +8,7 @@
 //!
 //! `extents_file` is written before all of them, and decides where they differ from it.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,6 +27,9 @@ pub const TOPIC_IDS: &str = "hanzo-checkpoint-topic-ids";
 /// Largest file that is read (bytes).
 pub(super) const FILE_BYTES_MAX: usize = 256 * 1024 * 1024;
 const FILES: [&str; 4] = [RECOVERY_POINT, LOG_START, REPLICATION, CLEANER];
+
+/// Topic ids and partition indexes.
+pub(super) type RemovedLogs = BTreeSet<(Uuid, PartitionIndex)>;
 
 /// One of the offsets that are noted of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -210,10 +213,17 @@ impl Notes {
         self.set(Noted::LogStart, id, topic_id, offset);
     }
 
-    /// Keeps what is noted of these partitions only.
-    pub(super) fn retain(&mut self, mut is_here: impl FnMut(&TopicPartition) -> bool) {
+    /// The logs that have an entry, but are not among these.
+    pub(super) fn removed_logs(&self, is_here: impl Fn(&TopicPartition) -> bool) -> RemovedLogs {
+        let removed = self.topic_ids.iter().filter(|(id, _)| !is_here(id));
+        removed.map(|(id, topic_id)| (*topic_id, id.partition)).collect()
+    }
+
+    /// Keeps the entries of these partitions only. An `unreported` log keeps its topic id, which is the only evidence of
+    /// its loss, but no offsets: they would not be true of a log that begins in its place.
+    pub(super) fn retain(&mut self, is_here: impl Fn(&TopicPartition) -> bool, unreported: &RemovedLogs) {
         self.offsets.iter_mut().for_each(|offsets| offsets.retain(|id, _| is_here(id)));
-        self.topic_ids.retain(|id, _| is_here(id));
+        self.topic_ids.retain(|id, topic_id| is_here(id) || unreported.contains(&(*topic_id, id.partition)));
         self.extents.retain(|id, _| is_here(id));
     }
 
@@ -375,26 +385,4 @@ fn write_topic_ids(disk: &dyn Disk, dir: &Path, ids: &BTreeMap<TopicPartition, U
     let path = dir.join(TOPIC_IDS);
     disk.replace(&path, text.as_bytes())
         .map_err(|source| DiskError { operation: "replace", path, source: Arc::new(source) }.into())
-}
-
-/// What is noted of the logs of one directory, and those of them that are gone. A log that begins in its place is not to be measured by what
-/// was noted of it. Adds the files that are damaged to `damaged`.
-pub(super) fn load_notes(
-    disk: &dyn Disk,
-    path: &Path,
-    partitions: &[(TopicPartition, PathBuf)],
-    damaged: &mut Vec<LogError>,
-) -> Result<(Notes, Vec<(Uuid, PartitionIndex)>), LogError> {
-    let (mut notes, found_damaged) = Notes::load(disk, path, partitions)?;
-    damaged.extend(found_damaged);
-    let there: HashSet<&TopicPartition> = partitions.iter().map(|(id, _)| id).collect();
-    let mut left = notes.clone();
-    let gone = notes.topic_ids.iter().filter(|(id, _)| !there.contains(id));
-    let removed_logs = gone.map(|(id, topic_id)| (*topic_id, id.partition)).collect();
-    left.retain(|id| there.contains(id));
-    match notes.write(disk, path, left) {
-        // They are tidied up when there is room.
-        Err(error) if !error.is_no_space() => Err(error),
-        _ => Ok((notes, removed_logs)),
-    }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use stream_log::delete::remove_auxiliary;
 use stream_log::disk::Disk;
 use stream_log::log_dir::CLEAN_SHUTDOWN;
@@ -16,6 +17,7 @@ use stream_log::{DiskError, LogError};
 use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
 
+use super::notes::RemovedLogs;
 use super::{LogDirs, OneDir, spare};
 use crate::Replica;
 
@@ -65,7 +67,8 @@ pub(super) struct PreviousRun {
     /// Whether the run marker on the disk is still that of the previous process.
     has_old_marker: AtomicBool,
     logs: BTreeMap<String, BTreeSet<PartitionIndex>>,
-    removed_logs: Vec<(Uuid, PartitionIndex)>,
+    /// Empty once the controller has recorded their loss.
+    pub(super) removed_logs: Mutex<RemovedLogs>,
 }
 
 impl PreviousRun {
@@ -74,7 +77,7 @@ impl PreviousRun {
         disk: &dyn Disk,
         dir: &Path,
         partitions: &[(TopicPartition, PathBuf)],
-        removed_logs: Vec<(Uuid, PartitionIndex)>,
+        removed_logs: RemovedLogs,
     ) -> PreviousRun {
         let text = |name: &str| {
             let bytes = disk.read(&dir.join(name), FILE_BYTES_MAX).ok()?;
@@ -93,7 +96,7 @@ impl PreviousRun {
             failed_starts,
             has_old_marker: AtomicBool::new(marker.is_some()),
             logs,
-            removed_logs,
+            removed_logs: Mutex::new(removed_logs),
         }
     }
 }
@@ -122,7 +125,8 @@ impl LogDirs {
             }
         });
         let has_missing_directories = !self.missing().is_empty();
-        let removed_logs: BTreeSet<_> = self.dirs.iter().flat_map(|dir| &dir.previous.removed_logs).copied().collect();
+        let removed_logs: RemovedLogs =
+            self.dirs.iter().flat_map(|dir| dir.previous.removed_logs.lock().clone()).collect();
         let is_clean = self.dirs.iter().all(|dir| dir.clean) && !has_missing_directories;
         let is_whole = removed_logs.is_empty() && (is_clean || (0..self.dirs.len()).all(has_cache));
         DiskClaim { directories: directories.collect(), has_missing_directories, removed_logs, is_whole }
@@ -139,6 +143,11 @@ impl LogDirs {
                 self.remove_old_marker(dir);
             }
         }
+    }
+
+    /// The controller has processed the claim, so the next checkpoint may drop the evidence of removed logs.
+    pub fn forget_removed_logs(&self) {
+        self.dirs.iter().for_each(|dir| dir.previous.removed_logs.lock().clear());
     }
 
     /// Writes the run markers, once the controller has processed the claim. Without a marker the next process is only trusted less.
