@@ -102,6 +102,14 @@ impl LogReader {
         verified.map(|_| (scanner.position() - position) as usize)
     }
 
+    /// Verifies the one field of a stored batch that neither its checksum nor its neighbours confirm.
+    ///
+    /// # Errors
+    /// When the log had another leader epoch at the batch's offsets.
+    pub fn verify_epoch(&self, header: &BatchHeader) -> Result<(), RangeError> {
+        check_epoch(header, self.epoch_of(header.last_offset())).inspect_err(|_| self.suspect(header.base_offset))
+    }
+
     fn verify_range(
         &self,
         offset: Offset,

@@ -9,11 +9,16 @@ use crate::role::{ReplicaState, Role, end_of};
 
 impl<Token> Writer<'_, Token> {
     /// See [`Log::reject_unissued_epoch`]. Call it with current metadata, before the log is reported for an election.
+    /// A log that is not open yet is checked when it opens.
     ///
     /// # Errors
     /// When the disk refuses.
     pub fn reject_unissued_epoch(&mut self, issued: LeaderEpoch) -> Result<Option<EpochStart>, LogError> {
-        let Some(log) = self.log.as_mut() else { return Ok(None) };
+        let Some(log) = self.log.as_mut() else {
+            self.replica.state.lock().issued_epoch = Some(issued);
+            return Ok(None);
+        };
+
         let rejected = log.reject_unissued_epoch(issued);
         if let Role::Following(follower) = &mut self.replica.state.lock().role
             && !matches!(rejected, Ok(None))

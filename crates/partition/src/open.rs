@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stream_log::disk::Disk;
 use stream_log::journal::Journal;
-use stream_log::{Cut, DirHealth, Log, LogConfig, LogError, MemoryBudget, Recovery, SyncWork};
+use stream_log::{Cut, DirHealth, EpochStart, Log, LogConfig, LogError, MemoryBudget, Recovery, SyncWork};
 use stream_replica::FlushPolicy;
 use stream_types::{Monotonic, NodeId, Now, Offset};
 
@@ -64,6 +64,8 @@ pub struct Opened {
     pub cut: Option<Cut>,
     /// See [`Log::take_rebuilt`].
     pub rebuilt: Vec<PathBuf>,
+    /// See [`Log::reject_unissued_epoch`].
+    pub unissued_epoch: Option<EpochStart>,
     /// `None` where the replica takes part already.
     pub unsynced: Option<Unsynced>,
 }
@@ -108,6 +110,10 @@ impl<Token> Replica<Token> {
         self.dedup.configure(now, &mut log);
         self.set_saved_log_start(plan.recovery.log_start);
         let (cut, rebuilt) = (log.cut_off().cloned(), log.take_rebuilt());
+
+        let issued = self.state.lock().issued_epoch;
+        let unissued_epoch = issued.map_or(Ok(None), |issued| log.reject_unissued_epoch(issued))?;
+
         let mut work = None;
         // Without syncs, files that a recovery has left to be synced would stay open.
         let syncs = shared.flush_policy != FlushPolicy::Never || plan.flush_messages < i64::MAX;
@@ -124,10 +130,10 @@ impl<Token> Replica<Token> {
         let Some(work) = work else {
             let log_end = log.reader().log_end();
             self.activate(now.monotonic, log, replica_config, log_end);
-            return Ok(Opened { cut, rebuilt, unsynced: None });
+            return Ok(Opened { cut, rebuilt, unissued_epoch, unsynced: None });
         };
         *self.writer().log = Some(log);
-        Ok(Opened { cut, rebuilt, unsynced: Some(Unsynced { work, replica_config }) })
+        Ok(Opened { cut, rebuilt, unissued_epoch, unsynced: Some(Unsynced { work, replica_config }) })
     }
 
     /// Applies the role to a log that was opened with others and is synced now. The caller wakes the requests that wait for the log.

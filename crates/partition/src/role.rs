@@ -100,6 +100,8 @@ pub(crate) struct ReplicaState<Token> {
     pub(crate) recovery: RecoveryState,
     /// The last accepted loss for which this process has truncated the log.
     pub(crate) applied_loss: Option<AcceptedLoss>,
+    /// The partition's newest leader epoch when the broker registered, if the log was not open by then.
+    pub(crate) issued_epoch: Option<LeaderEpoch>,
 }
 
 impl<Token> ReplicaState<Token> {
@@ -114,6 +116,7 @@ impl<Token> ReplicaState<Token> {
             is_resetting: false,
             recovery: RecoveryState::default(),
             applied_loss: None,
+            issued_epoch: None,
         }
     }
 

@@ -96,11 +96,12 @@ impl SegmentCopy {
             }
 
             check_checksum(&out[position..], header).map_err(damaged)?;
-            // The checksum does not cover the base offset.
+            // The checksum covers neither the base offset nor the leader epoch.
             if !(offset..self.id.end).contains(&header.last_offset()) {
                 let text = format!("the batch at offset {offset} claims offset {}", header.base_offset);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text).into());
             }
+            self.log.verify_epoch(header).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
 
             // Indexed first, because an entry has the position and the largest timestamp before its batch.
             self.index.add(header, self.size, self.max_timestamp);

@@ -100,11 +100,18 @@ impl Partition {
         let rejected = self.writer().reject_unissued_epoch(issued);
         match rejected {
             Ok(None) => {}
-            Ok(Some(EpochStart { epoch, start_offset })) => self.found_damaged(&format!(
-                "records are corrupt on disk: the batch at offset {start_offset} has the leader epoch {epoch}, which was never issued"
-            )),
-            Err(error) => self.found_damaged(&format!("a leader epoch that was never issued cannot be removed: {error}")),
+            Ok(Some(start)) => self.report_unissued_epoch(start),
+            Err(error) => {
+                self.found_damaged(&format!("a leader epoch that was never issued cannot be removed: {error}"))
+            }
         }
+    }
+
+    pub(super) fn report_unissued_epoch(&self, EpochStart { epoch, start_offset }: EpochStart) {
+        self.found_damaged(&format!(
+            "records are corrupt on disk: the batch at offset {start_offset} has the leader epoch {epoch}, \
+             which was never issued"
+        ));
     }
 
     /// As [`Partition::found_damaged`], where somebody else says why; whether it is news.

@@ -260,6 +260,12 @@ impl Partition {
         self.recovery(|state| state.lacks_tail |= lacks_tail && state.phase().delays_leadership());
         // Requests may be waiting for the log to open.
         self.fetch_waiters.wake_all();
+
+        self.clear_unopened();
+        // The operator may have brought its files back.
+        self.clear_damage_report();
+        self.report_missing();
+        opened.unissued_epoch.into_iter().for_each(|start| self.report_unissued_epoch(start));
         Ok(opened.unsynced)
     }
 

@@ -443,14 +443,8 @@ fn open(context: &WorkerContext, partition: &Arc<Partition>, plan: OpenPlan, rep
 
     let retry_plan = Box::new(OpenPlan { with_many: false, ..plan.clone() });
     let result = partition.open(context, plan);
-    match &result {
-        Ok(_) => {
-            partition.clear_unopened();
-            // The operator may have brought its files back.
-            partition.clear_damage_report();
-            partition.report_missing();
-        }
-        Err(error) => partition.report_open_error(error, retry_plan, context.clock.monotonic()),
+    if let Err(error) = &result {
+        partition.report_open_error(error, retry_plan, context.clock.monotonic());
     }
 
     // A retry has no receiver.
