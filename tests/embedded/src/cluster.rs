@@ -13,7 +13,7 @@ use stream_config::{Arguments, ServerConfig};
 use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 
-use crate::disk::{DirFailure, Jitter, Operation, Pause};
+use crate::disk::{DirFailure, FailingOpens, Jitter, Operation, Pause};
 use crate::eventually;
 use crate::host::EmbeddedHost;
 use crate::process::Process;
@@ -144,8 +144,20 @@ impl Cluster {
         self.wait_until_serving(nodes).await;
     }
 
+    /// Like a service manager, it starts a node again whose start has failed for lack of descriptors.
     pub async fn wait_until_serving(&self, nodes: &[i32]) {
-        self.wait_for(nodes, "the nodes serve", Process::is_ready).await;
+        eventually("the nodes serve", async || {
+            for node in nodes.iter().copied().filter(|node| self.has_failed_to_start(*node)) {
+                self.forget_process(node);
+                self.launch(&[node]);
+            }
+            self.all_are(nodes, Process::is_ready)
+        })
+        .await;
+    }
+
+    fn has_failed_to_start(&self, node: i32) -> bool {
+        self.all_are(&[node], |process| process.has_ended() && !process.is_ready()) && self.has_failed_open(node)
     }
 
     /// Starts these nodes without waiting.
@@ -329,6 +341,17 @@ impl Cluster {
         self.machine(node, |machine| machine.host.gate.has_failed_sync())
     }
 
+    /// Opens fail with EMFILE, also after a restart, until `None` ends it.
+    pub fn set_failing_opens(&self, node: i32, failing: Option<FailingOpens>) {
+        self.note(format_args!("failing opens on {node}, per mille: {:?}", failing.as_ref().map(|it| it.per_mille)));
+        self.machine(node, |machine| machine.host.gate.set_failing_opens(failing));
+    }
+
+    /// Whether one has failed in the node's running process.
+    pub fn has_failed_open(&self, node: i32) -> bool {
+        self.machine(node, |machine| machine.host.gate.has_failed_open())
+    }
+
     /// While it is full, the running process can neither create nor extend a file, except for its metadata log.
     pub fn set_disk_full(&self, node: i32, is_full: bool) {
         self.note(format_args!("the disk of {node} {}", if is_full { "is full" } else { "has room" }));
@@ -389,21 +412,21 @@ impl Cluster {
         for node in nodes {
             self.machine(*node, |machine| signal(machine.process.as_ref().expect("the node runs")));
         }
-        self.wait_for(nodes, "the nodes exit", Process::has_ended).await;
-        for node in nodes {
-            self.machine(*node, |machine| {
-                machine.process = None;
-                machine.host.gate = Arc::new(machine.host.gate.successor());
-            });
-        }
+        eventually("the nodes exit", async || self.all_are(nodes, Process::has_ended)).await;
+        nodes.iter().for_each(|node| self.forget_process(*node));
     }
 
-    async fn wait_for(&self, nodes: &[i32], what: &str, holds: fn(&Process) -> bool) {
-        eventually(what, async || {
-            self.assert_no_failure();
-            nodes.iter().all(|node| self.machine(*node, |machine| machine.process.as_ref().is_some_and(holds)))
-        })
-        .await;
+    fn forget_process(&self, node: i32) {
+        self.machine(node, |machine| {
+            machine.process = None;
+            machine.host.gate = Arc::new(machine.host.gate.successor());
+        });
+    }
+
+    /// Panics if a node has failed.
+    fn all_are(&self, nodes: &[i32], holds: fn(&Process) -> bool) -> bool {
+        self.assert_no_failure();
+        nodes.iter().all(|node| self.machine(*node, |machine| machine.process.as_ref().is_some_and(holds)))
     }
 
     fn machine<T>(&self, node: i32, with: impl FnOnce(&mut Machine) -> T) -> T {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stream_log::disk::memory::{Fault, MemoryDisk};
 use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
-use stream_sim::random::Random;
+use stream_sim::random::{Random, Stream};
 use tokio::sync::Notify;
 
 use crate::eventually;
@@ -18,6 +18,7 @@ use crate::eventually;
 /// In real time a sync in memory is instant. In virtual time nothing else could then happen during one.
 const VIRTUAL_SYNC_MAX: Duration = Duration::from_millis(1);
 const EIO: i32 = 5;
+const EMFILE: i32 = 24;
 
 /// What is done to a file or a directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -70,6 +71,30 @@ struct State {
     /// The next fsync of a file whose path contains this text fails on this disk.
     failing_sync: Option<(&'static str, MemoryDisk, Fault)>,
     has_failed_sync: bool,
+    failing_opens: Option<FailingOpens>,
+    has_failed_open: bool,
+}
+
+/// The process is out of descriptors at its next open, and later now and then.
+#[derive(Clone, Debug)]
+pub struct FailingOpens {
+    random: Random,
+    pub(crate) per_mille: u64,
+    is_next_failing: bool,
+}
+
+impl FailingOpens {
+    pub(crate) fn new(random: Random, per_mille: u64) -> FailingOpens {
+        FailingOpens { random, per_mille, is_next_failing: true }
+    }
+
+    pub fn only_the_next() -> FailingOpens {
+        FailingOpens::new(Random::new(0, Stream::Scheduler), 0)
+    }
+
+    pub fn all() -> FailingOpens {
+        FailingOpens::new(Random::new(0, Stream::Scheduler), 1_000)
+    }
 }
 
 /// Returns whether to pause. It sees each operation twice: before it runs, and with `true` after it.
@@ -142,13 +167,14 @@ impl Gate {
         self.state.lock().jitter = jitter;
     }
 
-    /// For the next process on the same disk, which keeps its speed, its free space and its failed directory.
+    /// For the next process on the same disk, which keeps its speed, its free space and its lasting failures.
     pub(crate) fn successor(&self) -> Gate {
         let state = self.state.lock();
         let next = State {
             sync_max: state.sync_max,
             free_bytes: state.free_bytes,
             failed_dir: state.failed_dir.clone(),
+            failing_opens: state.failing_opens.clone(),
             ..State::default()
         };
         Gate { state: Mutex::new(next), ..Gate::default() }
@@ -166,6 +192,14 @@ impl Gate {
 
     pub(crate) fn has_failed_sync(&self) -> bool {
         self.state.lock().has_failed_sync
+    }
+
+    pub(crate) fn set_failing_opens(&self, failing: Option<FailingOpens>) {
+        self.state.lock().failing_opens = failing;
+    }
+
+    pub(crate) fn has_failed_open(&self) -> bool {
+        self.state.lock().has_failed_open
     }
 
     pub(crate) fn set_full(&self, is_full: bool) {
@@ -192,6 +226,20 @@ impl Gate {
     fn check_space(&self, path: &Path) -> io::Result<()> {
         let is_refused = self.state.lock().is_full && !path.to_string_lossy().contains("hanzo-metadata");
         if is_refused { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    }
+
+    /// As [`Gate::run`], for an operation that needs a new descriptor.
+    fn open<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let mut state = self.state.lock();
+        if !state.is_closed
+            && let Some(opens) = &mut state.failing_opens
+            && (std::mem::take(&mut opens.is_next_failing) || opens.random.chance(opens.per_mille))
+        {
+            state.has_failed_open = true;
+            return Err(io::Error::from_raw_os_error(EMFILE));
+        }
+        drop(state);
+        self.run(operation, path, run)
     }
 
     fn check_dir(&self, operation: Operation, path: &Path) -> io::Result<()> {
@@ -276,13 +324,13 @@ impl<T: ?Sized> Gated<T> {
 
 impl Disk for Gated<dyn Disk> {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let inner = self.gate.run(Operation::Open, path, || self.inner.open(path))?;
+        let inner = self.gate.open(Operation::Open, path, || self.inner.open(path))?;
         Ok(self.opened(path, inner))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.gate.check_space(path)?;
-        let inner = self.gate.run(Operation::Create, path, || self.inner.create(path))?;
+        let inner = self.gate.open(Operation::Create, path, || self.inner.create(path))?;
         Ok(self.opened(path, inner))
     }
 
@@ -291,7 +339,7 @@ impl Disk for Gated<dyn Disk> {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
-        self.gate.run(Operation::List, dir, || self.inner.list(dir))
+        self.gate.open(Operation::List, dir, || self.inner.list(dir))
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
@@ -315,21 +363,22 @@ impl Disk for Gated<dyn Disk> {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        // The real disk waits for this descriptor.
         self.gate.run(Operation::Sync, dir, || self.inner.sync_dir(dir))
     }
 
     fn open_dir(&self, dir: &Path) -> io::Result<Arc<dyn DiskDir>> {
-        let inner = self.gate.run(Operation::Open, dir, || self.inner.open_dir(dir))?;
+        let inner = self.gate.open(Operation::Open, dir, || self.inner.open_dir(dir))?;
         Ok(self.opened(dir, inner))
     }
 
     fn volume(&self, dir: &Path) -> io::Result<Arc<dyn DiskVolume>> {
-        let inner = self.gate.run(Operation::Open, dir, || self.inner.volume(dir))?;
+        let inner = self.gate.open(Operation::Open, dir, || self.inner.volume(dir))?;
         Ok(self.opened(dir, inner))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
-        self.gate.run(Operation::Open, path, || self.inner.lock(path))
+        self.gate.open(Operation::Open, path, || self.inner.lock(path))
     }
 
     fn free_bytes(&self, dir: &Path) -> Option<u64> {
@@ -345,13 +394,13 @@ impl DiskVolume for Gated<dyn DiskVolume> {
 
 impl DiskDir for Gated<dyn DiskDir> {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let inner = self.gate.run(Operation::Open, &self.path.join(name), || self.inner.open(name))?;
+        let inner = self.gate.open(Operation::Open, &self.path.join(name), || self.inner.open(name))?;
         Ok(self.opened(&self.path.join(name), inner))
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         self.gate.check_space(&self.path)?;
-        let inner = self.gate.run(Operation::Create, &self.path.join(name), || self.inner.create(name))?;
+        let inner = self.gate.open(Operation::Create, &self.path.join(name), || self.inner.create(name))?;
         Ok(self.opened(&self.path.join(name), inner))
     }
 

@@ -19,7 +19,7 @@ mod virtual_host;
 mod wait;
 
 pub use cluster::Cluster;
-pub use disk::{Operation, Pause};
+pub use disk::{FailingOpens, Operation, Pause};
 pub use files::Files;
 pub use mirrors::PROMOTE;
 pub use requests::{fetch_request, produce_request, record, values_of};

@@ -74,8 +74,13 @@ fn main(config: ServerConfig, host: &EmbeddedHost, signals: &Signals) {
             () = host.gate.closed() => Ok(()),
         }
     });
-    if let Err(error) = result {
-        host.fail(format_args!("exited: {error}"));
+    match result {
+        // The disk refused a start or a clean stop, which then has to say so.
+        Err(error) if host.gate.has_failed_open() || host.gate.has_failed_sync() => {
+            host.trace.add(format_args!("node {} exits after an error of its disk: {error}", host.node));
+        }
+        Err(error) => host.fail(format_args!("exited: {error}")),
+        Ok(()) => {}
     }
     host.gate.close();
     // As in the binary, this waits for blocking work. A node that would not exit therefore fails its test.

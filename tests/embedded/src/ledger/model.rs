@@ -415,10 +415,13 @@ impl Model {
         values: impl Iterator<Item = (&'a i64, &'a String)>,
     ) -> Result<(), String> {
         for (offset, value) in values {
-            let acknowledged = self.partitions[partition as usize].records.get(offset);
+            let records = &self.partitions[partition as usize].records;
+            let acknowledged = records.get(offset);
             if acknowledged.is_none_or(|record| record.value != *value) {
+                let elsewhere = records.iter().find(|(_, record)| record.value == *value);
                 return Err(format!(
-                    "rule 1: {value} was read at offset {offset} of partition {partition}, and {acknowledged:?} acknowledged"
+                    "rule 1: {value} was read at offset {offset} of partition {partition}, and {acknowledged:?} \
+                     acknowledged; that value was acknowledged as {elsewhere:?}"
                 ));
             }
         }

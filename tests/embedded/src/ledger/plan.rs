@@ -5,7 +5,7 @@ use stream_sim::random::{Random, Stream};
 use self::Feature::*;
 use super::clients::RetryLimit;
 use super::exclusions::{EXCLUDED, Part, REFUSED, forced_parts};
-use super::faults::Fault;
+use super::faults::{Fault, Step};
 use super::operator::Action;
 use super::procedures::Complication;
 use super::settings::Settings;
@@ -87,9 +87,6 @@ impl Feature {
         matches!(self, Undo | Recreation | Restore | RestoreToTime | Snapshot | UncleanElection | Switchover | Failover)
     }
 }
-
-/// A fault, and perhaps a second one at the same time.
-pub(super) type Step = (Fault, Option<Fault>);
 
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -178,7 +175,7 @@ impl Plan {
     }
 
     pub fn meets(&self, fault: Fault) -> bool {
-        self.steps.iter().any(|(first, second)| *first == fault || *second == Some(fault))
+        self.steps.iter().any(|step| step.has(fault))
     }
 
     pub(super) fn has_store(&self) -> bool {
@@ -199,7 +196,7 @@ impl Plan {
         let mut procedures: Vec<Feature> = self.features.iter().copied().filter(|it| it.is_procedure()).collect();
         // It needs three brokers, and the others may leave one.
         procedures.sort_by_key(|procedure| *procedure != UncleanElection);
-        procedures.into_iter().zip(self.steps.iter().copied().cycle())
+        procedures.into_iter().zip(self.steps.iter().cloned().cycle())
     }
 
     /// Whether this plan may run on so many brokers.
@@ -226,7 +223,6 @@ impl Plan {
             match part {
                 Part::Has(feature) => _ = self.add(&[*feature], random),
                 Part::Meets(fault) => {
-                    self.steps.extend([(*fault, None); 3]);
                     self.settings.segment_ms = Some(300);
                     // These would hide much of the damage.
                     self.settings.journal_bytes = 0;
@@ -294,21 +290,26 @@ impl Plan {
         let brokers = self.brokers.len();
         let mut aimed: Vec<&[Fault]> = self.features.iter().map(|feature| Fault::aimed_at(*feature)).collect();
         aimed.retain(|faults| !faults.is_empty() && random.chance(700));
+        for part in forced_parts(self.seed) {
+            if let Part::Meets(fault) = part {
+                aimed.extend([std::slice::from_ref(fault); 3]);
+            }
+        }
         while self.steps.len() < count {
-            let others: &[Fault] = if random.chance(200) { &Fault::COMMON } else { &Fault::ALL };
-            let first = *random.pick(aimed.pop().unwrap_or(others));
-            let second = Some(*random.pick(&Fault::CONCURRENT));
-            let second =
-                second.filter(|it| Fault::COMMON.contains(&first) && it.applies(self, brokers) && random.chance(300));
-            self.steps.push((first, second));
-            if !first.applies(self, brokers) || !self.is_allowed(brokers) {
+            let step = match aimed.pop() {
+                Some(faults) => Step::draw_with(*random.pick(faults), self, random),
+                None => Step::draw(self, random),
+            };
+            let is_empty = step.is_empty();
+            self.steps.push(step);
+            if is_empty || !self.is_allowed(brokers) {
                 self.steps.pop();
             }
         }
         // The first steps meet logs that are nearly empty.
         self.steps.rotate_left(random.between(1, 3) as usize);
         let specific: Vec<Fault> = Fault::SPECIFIC.into_iter().filter(|fault| fault.applies(self, brokers)).collect();
-        self.steps.extend(specific.into_iter().map(|fault| (fault, None)));
+        self.steps.extend(specific.into_iter().map(Step::of));
     }
 
     /// Each takes as long as several other faults, so a plan has it at most once.
@@ -323,7 +324,7 @@ impl Plan {
                 _ => 200,
             };
             if random.chance(per_mille) && fault.applies(self, self.brokers.len()) {
-                self.steps.push((fault, None));
+                self.steps.push(Step::of(fault));
             }
         }
     }

@@ -18,6 +18,7 @@ pub(super) struct Settings {
     pub(super) delete_retention_ms: u64,
     pub(super) backup_interval_ms: u64,
     pub(super) tail_interval_ms: u64,
+    pub(super) replica_fetchers: u64,
     pub(super) replica_fetch_bytes: u64,
     pub(super) replica_fetch_wait_ms: u64,
     pub(super) has_two_log_dirs: bool,
@@ -54,6 +55,7 @@ impl Settings {
             delete_retention_ms: *random.pick(&[1_200, 1_200, 2_000, 86_400_000]),
             backup_interval_ms: *random.pick(&[1_000, 2_000, 2_500]),
             tail_interval_ms: *random.pick(&[100, 200, 500]),
+            replica_fetchers: random.between(1, 3),
             replica_fetch_bytes: *random.pick(&[200, 1_000, 100_000]),
             replica_fetch_wait_ms: *random.pick(&[100, 500]),
             has_two_log_dirs: random.chance(250),
@@ -70,5 +72,27 @@ impl Settings {
             has_classic_group: random.chance(500),
             has_old_transactions: random.chance(500),
         }
+    }
+
+    /// Other settings for the same disks and the same fsync policy.
+    pub(super) fn redrawn(&self, random: &mut Random) -> Settings {
+        Settings { flush_policy: self.flush_policy, sync_ms_max: self.sync_ms_max, ..Settings::draw(random) }
+    }
+
+    /// The brokers' keys that no rule depends on, so that any restart may change them.
+    pub(super) fn of_storage(&self) -> String {
+        // A follower that waits for a slow fsync after every batch is no faster than the producers.
+        let syncs_slowly = self.flush_policy == "always" && self.sync_ms_max >= 10;
+        let fetch_bytes = if syncs_slowly { self.replica_fetch_bytes.max(5_000) } else { self.replica_fetch_bytes };
+
+        let numbers = [
+            ("hanzo.journal.bytes", self.journal_bytes),
+            ("log.index.interval.bytes", self.index_interval_bytes),
+            ("log.flush.offset.checkpoint.interval.ms", self.recovery_point_interval_ms),
+            ("metadata.log.max.record.bytes.between.snapshots", self.metadata_snapshot_bytes),
+            ("num.replica.fetchers", self.replica_fetchers),
+            ("replica.fetch.max.bytes", fetch_bytes),
+        ];
+        numbers.map(|(key, value)| format!("{key}={value}")).join(" ")
     }
 }

@@ -161,14 +161,8 @@ fn drawn_settings(plan: &Plan) -> String {
         ("min.insync.replicas", brokers.min(2)),
         ("broker.session.timeout.ms", 3_000),
         ("replica.lag.time.max.ms", 2_000),
-        ("replica.fetch.max.bytes", settings.replica_fetch_bytes),
         ("replica.fetch.wait.max.ms", settings.replica_fetch_wait_ms),
-        ("num.replica.fetchers", 1 + plan.seed % 3),
-        ("hanzo.journal.bytes", settings.journal_bytes),
-        ("log.index.interval.bytes", settings.index_interval_bytes),
-        ("log.flush.offset.checkpoint.interval.ms", settings.recovery_point_interval_ms),
         ("log.cleaner.delete.retention.ms", settings.delete_retention_ms),
-        ("metadata.log.max.record.bytes.between.snapshots", settings.metadata_snapshot_bytes),
         ("share.coordinator.write.timeout.ms", 1_000),
         ("group.min.session.timeout.ms", SESSION_TIMEOUT_MS),
         ("group.consumer.min.session.timeout.ms", SESSION_TIMEOUT_MS),
@@ -196,6 +190,7 @@ fn drawn_settings(plan: &Plan) -> String {
         (Fault::SILENT.iter().any(|fault| plan.meets(*fault)), "hanzo.scrub.bytes.per.second=4294967296"),
     ];
     let mut text = format!("hanzo.flush.policy={} log.cleaner.min.cleanable.ratio=0.01", settings.flush_policy);
+    text.extend([" ", &settings.of_storage()]);
     text.extend(numbers.map(|(key, value)| format!(" {key}={value}")));
     text.extend(switches.into_iter().filter(|(is_on, _)| *is_on).flat_map(|(_, keys)| [" ", keys]));
     text

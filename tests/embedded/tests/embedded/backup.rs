@@ -5,7 +5,8 @@ use std::os::unix::fs::symlink;
 
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{Batch, BatchBuilder, Marker};
-use stream_embedded::{Cluster, Scratch, eventually, fetch_request, on_virtual_host, retry};
+use stream_embedded::{Cluster, Operation, Scratch, eventually, fetch_request, on_virtual_host, retry};
+use stream_log::disk::memory::Loss;
 
 use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node};
 
@@ -220,6 +221,39 @@ fn a_lost_partition_keeps_its_log_start_through_a_crash() {
             cluster.produce("orders", 0, "next").await;
             assert_eq!(cluster.fetch_from(1, &fetch_request("orders", 0, 6)).await.log_start_offset, 4);
             cluster.kill(&[1]).await;
+        }
+    });
+}
+
+#[test]
+fn a_lost_partition_is_restored_wherever_a_power_loss_interrupts_the_start() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = with_deleted_records(&scratch, 1).await;
+        let before = values(&cluster, "orders").await;
+
+        // The fsyncs of a start divide it into the states that a power loss can leave.
+        for sync in 1.. {
+            cluster.stop(&[1]).await;
+            cluster.remove_partition(1, "orders-0");
+            let mut count = 0;
+            let pause = cluster.pause_disk(1, move |operation, _, is_done| {
+                count += usize::from(operation == Operation::Sync && is_done);
+                count == sync
+            });
+            let is_interrupted = tokio::select! {
+                () = pause.reached() => true,
+                () = cluster.start(&[1]) => false,
+            };
+            cluster.lose_power_on(&[1], Loss::Everything).await;
+
+            cluster.start(&[1]).await;
+            cluster.wait_until_healthy().await;
+            assert_eq!(values(&cluster, "orders").await, before, "after fsync {sync}");
+            assert_eq!(cluster.logged("checkpoint file is damaged"), [""; 0], "after fsync {sync}");
+            if !is_interrupted {
+                break;
+            }
         }
     });
 }

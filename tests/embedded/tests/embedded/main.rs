@@ -13,6 +13,7 @@ mod divergence;
 mod elections;
 mod erasure;
 mod failed_fsync;
+mod failed_open;
 mod full_disk;
 mod groups;
 mod idle_partitions;

@@ -23,7 +23,7 @@ fn the_ledger_finds_an_empty_replica_that_leads() {
 #[test]
 fn the_ledger_finds_a_released_hold() {
     hunt("an-unreachable-group-holds-nothing", "rule 1: lost", |plan| {
-        plan.has(Feature::Holds) && plan.meets(Fault::KillAll)
+        plan.has(Feature::Holds) && plan.meets(Fault::AllNodes)
     });
 }
 

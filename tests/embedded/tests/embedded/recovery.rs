@@ -208,6 +208,27 @@ fn a_leader_epoch_that_later_batches_contradict_is_damage() {
 }
 
 #[test]
+fn a_leader_epoch_that_was_never_issued_is_damage_in_a_log_that_opens_late() {
+    on_virtual_host(async || {
+        let (cluster, mut values) = (one_node("").await, Values::new());
+        cluster.create_topic("orders", &[&[1]], "").await;
+        write(&cluster, 0, &mut values).await;
+        write(&cluster, 0, &mut values).await;
+        cluster.kill(&[1]).await;
+        damage_epoch(&cluster, 1, 3);
+
+        cluster.deny_file(1, Some(&cluster.partition_dir(1, LOG).join("partition.metadata")));
+        cluster.start(&[1]).await;
+        cluster.wait_for_line("its partition is offline").await;
+        cluster.deny_file(1, None);
+
+        cluster.wait_for_line("which was never issued").await;
+        cluster.wait_until_healthy().await;
+        assert_eq!(cluster.read("orders", 0).await, values);
+    });
+}
+
+#[test]
 fn a_sole_replica_corrects_a_leader_epoch_that_was_never_issued() {
     on_virtual_host(async || {
         let (cluster, mut values) = (one_node("").await, Values::new());

@@ -1,4 +1,4 @@
-//! The status of a tiered partition names no problem that it does not have.
+//! The status of a tiered partition names the problems that it has, and no others.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use stream_embedded::{Cluster, Scratch, eventually, fetch_request, on_virtual_ho
 use stream_scheduler::{FileFault, set_file_fault};
 
 use crate::backup::TIERING;
+use crate::recovery::damage_epoch;
 use crate::repair::{one_node, write_segments};
 
 const NO_SCRUB: &str = "hanzo.scrub.bytes.per.second=0";
@@ -57,5 +58,23 @@ fn a_missing_segment_that_had_expired_is_no_loss() {
         wait_for_offset(&cluster, OffsetSpec::Earliest, 4).await;
         assert_eq!(cluster.logged("are lost"), [""; 0]);
         cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn a_batch_with_a_damaged_leader_epoch_is_not_uploaded() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{TIERING} {} {NO_SCRUB}", scratch.store("store"))).await;
+        write_segments(&cluster, &[1], "").await;
+        cluster.stop(&[1]).await;
+        damage_epoch(&cluster, 1, 1);
+
+        cluster.start(&[1]).await;
+        cluster.alter_config(&ConfigResource::topic("orders"), "remote.storage.enable=true").await;
+        tokio::select! {
+            () = cluster.wait_for_problem(&["the batch at offset 1 has the leader epoch"]) => {}
+            () = wait_for_offset(&cluster, OffsetSpec::LatestTiered, 11) => panic!("the damaged batch is uploaded"),
+        }
     });
 }

@@ -10,8 +10,8 @@ use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use stream_wire::fetch::FetchRequest;
 
 use super::link::{Link, REQUEST_TIMEOUT, tolerate};
-use crate::ledger::Run;
 use crate::ledger::state::DEBUGGING_REPLICA_ID;
+use crate::ledger::{Fault, Run};
 use crate::requests::{BY_NAME, batches, describe, fetch};
 use crate::{fetch_request, produce_request};
 
@@ -69,7 +69,10 @@ impl Run {
             let is_known = |id: &&i64| known.iter().any(|producer| producer.producer_id == **id);
             let forgotten = written.iter().take_while(|id| !is_known(id)).count();
             let lacking: Vec<_> = written[forgotten..].iter().filter(|id| !is_known(id)).collect();
-            assert!(lacking.is_empty(), "rule 6: broker {broker} has forgotten {lacking:?} before older producers");
+
+            // A producer that wrote while the clock was ahead counts as recent until the clock gets there.
+            let is_in_order = lacking.is_empty() || self.plan.meets(Fault::WrongClock);
+            assert!(is_in_order, "rule 6: broker {broker} has forgotten {lacking:?} before older producers");
             if 0 < forgotten && forgotten < written.len() {
                 self.reach("evicted producer");
             }

@@ -8,8 +8,7 @@ use crate::ledger::{Feature, Run, TOPIC, sleep_ms};
 use crate::requests::unless;
 use crate::retry;
 
-pub(super) const TOGGLED: [Feature; 4] =
-    [Feature::Compaction, Feature::Tiering, Feature::Deduplication, Feature::Continuous];
+pub(super) const TOGGLED_ON_THE_TOPIC: [Feature; 3] = [Feature::Compaction, Feature::Tiering, Feature::Deduplication];
 
 impl Run {
     /// A node loses its vote, may restart without it, and gets it back.
@@ -32,8 +31,10 @@ impl Run {
         retry("rule 4: a voter is added", add).await;
     }
 
-    pub(super) async fn toggle_feature(&self, random: &mut Random) {
-        let features: Vec<Feature> = TOGGLED.into_iter().filter(|feature| self.plan.has(*feature)).collect();
+    /// The backup is changed by a restart of all brokers, and so only if the step has no other fault.
+    pub(super) async fn toggle_feature(&self, is_alone: bool, random: &mut Random) {
+        let features = TOGGLED_ON_THE_TOPIC.into_iter().chain(is_alone.then_some(Feature::Continuous));
+        let features: Vec<Feature> = features.filter(|feature| self.plan.has(*feature)).collect();
         let feature = *random.pick(&features);
         let configs = match feature {
             Feature::Compaction => ["cleanup.policy=delete", "cleanup.policy=compact,delete"],
@@ -58,7 +59,6 @@ impl Run {
                 self.cluster.alter_config(&ConfigResource::topic(TOPIC), config).await;
             }
         }
-        self.resume_event_ids().await;
     }
 
     /// Once every replica has the change, and the batches that were in flight are acknowledged.

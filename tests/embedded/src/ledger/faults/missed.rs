@@ -6,7 +6,7 @@ use stream_sim::random::Random;
 use super::for_at_most;
 use crate::disk::Operation;
 use crate::ledger::operator::Action;
-use crate::ledger::{PARTITIONS, Run, TOPIC, log_name, sleep_ms};
+use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, log_name, sleep_ms};
 use crate::requests::describe;
 use crate::virtual_host::is_virtual;
 use crate::{Cluster, retry};
@@ -97,13 +97,20 @@ impl Run {
         .await;
     }
 
-    /// A broker of the standby is down during `outage`. It must report the records that its source has deleted before it had them.
-    pub(super) async fn pass_standby(&self, standby: &Cluster, down: &[i32], outage: impl Future) {
+    /// A broker of the standby is down for long. It must report the records that its source has deleted before it had them.
+    pub(super) async fn pass_standby(&self, random: &mut Random) {
+        let standby = self.standby.as_ref().expect("the plan has a standby");
+        let down = &[*random.pick(standby.brokers())];
+        // The standby lists no end while it copies a partition again. If that takes longer than `delete.retention.ms`,
+        // it starts over until the producers pause.
+        self.is_idle.set([self.plan.has(Feature::Compaction); 2]);
+
         // A mirror begins wherever its source does, and other brokers would go on copying.
         let is_due = offsets(standby, OffsetSpec::Latest).await.map(|end| end > 0 && standby.brokers() == down);
         standby.kill(down).await;
         let copied_max = offsets(&self.cluster, OffsetSpec::Latest).await;
-        outage.await;
+        self.is_idle.take();
+        sleep_ms(random.between(3_500, 5_000)).await;
         if self.plan.actions.contains(&Action::DeleteRecords) {
             self.delete_records(&self.cluster.client, 0, (copied_max[0] + 1).min(self.ends()[0])).await;
         }

@@ -1,13 +1,17 @@
 //! What happens to the machines, the network and the object store. Only [`Fault::LostSegment`] destroys the last copy of a record.
 
-mod crashes;
 mod damage;
+mod disturbances;
 mod failed_disk;
 mod full_disks;
 mod half_alive;
 mod maintenance;
 mod missed;
-mod outages;
+mod objects;
+mod outage;
+mod repairs;
+mod shrinking_isr;
+mod step;
 
 use std::time::Duration;
 
@@ -15,38 +19,66 @@ use stream_sim::random::Random;
 
 use self::Fault::*;
 pub(super) use self::full_disks::{ANALYTICS, HEADROOM_BYTES, RESERVE_BYTES};
+pub(super) use self::step::Step;
 use super::operator::Action;
-use super::plan::Step;
 use super::{Feature, PARTITIONS, Plan, Run, TOPIC, sleep_ms};
 use crate::disk::Jitter;
 use crate::virtual_host::is_virtual;
 use crate::{eventually, retry};
 
+/// The first three groups are the parts of an outage, which a [`Step`] combines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    Restart,
-    RestartAll,
+    /// A controlled shutdown.
+    Stop,
+    /// It ends with kill -9, as when it outlasts its grace period.
+    InterruptedStop,
     Kill,
-    KillTwo,
-    KillAll,
     PowerLoss,
-    PowerLossAll,
-    /// A leader dies with records that its followers have not fetched.
-    OrphanedLeader,
+
+    /// Instead of one.
+    TwoNodes,
+    AllNodes,
+    /// The victim is a leader with records that its followers have not fetched.
+    Orphaned,
+    /// The victim goes down before it has room again.
+    FilledDisk,
+    FailedSync,
+    /// It lasts so long that compaction and retention pass the replicas.
+    LongOutage,
+    /// The nodes return with other sizes and intervals.
+    Reconfigured,
+    /// The victim crashes during its recovery.
+    InterruptedStart,
+
+    LostDisk,
+    /// The victim returns with an earlier copy of its volume.
+    OldSnapshot,
+    RemovedPartition,
+    /// One of each partition.
+    RemovedSegments,
+    /// A flipped bit in a record or in a header field, or a zeroed block, in a closed segment.
+    DamagedSegment,
+    /// The same in the active segment.
+    DamagedTail,
+    /// The leader epoch of the last batch.
+    DamagedEpoch,
+    /// Several indexes, snapshots and checkpoints of one replica.
+    DamagedDerivedFiles,
+
     /// Two brokers that cannot replicate from each other lead in turn.
     RivalLeaders,
     /// The replicas of a partition fail one after the other, one of them with a loss, and the first returns first.
     ShrinkingIsr,
-    /// A replica or the standby is down for so long that compaction and retention pass it.
-    LongOutage,
-    /// The broker is killed before it has room again.
-    FullDiskCrash,
-    FailedSync,
+    /// The standby is down for so long that compaction and retention pass it.
+    StandbyOutage,
 
     /// Writes to the topic hang for long enough that a follower leaves the ISR.
     StalledDisk,
     SlowDisk,
     FullDisk,
+    /// A node's next open fails for lack of descriptors, and perhaps later ones.
+    FailedOpen,
     /// SIGSTOP. This and the next three can outlast a broker's session.
     Freeze,
     /// The other nodes do not reach it, but clients do.
@@ -58,24 +90,8 @@ pub enum Fault {
     FailingStore,
     HangingStore,
 
-    LostDisk,
-    /// An operator frees space by hand, and wants the broker to lead again while it is repaired.
-    RemovedSegments,
-    RemovedPartition,
-    /// A broker returns with an earlier copy of its volume.
-    OldSnapshot,
     /// A flipped bit in each replica.
     DamagedReplicas,
-    /// A flipped bit in a record or in a header field, or a zeroed block, in a closed segment.
-    DamagedSegment,
-    /// Several indexes, snapshots and checkpoints of one replica.
-    DamagedDerivedFiles,
-    /// Those files and a segment at once.
-    DamagedFiles,
-    /// In the active segment, right after kill -9.
-    DamageAfterCrash,
-    /// The leader epoch of a recent batch, right after kill -9 of all nodes. Its plans also damage the epoch checkpoint after a crash.
-    DamagedEpoch,
     DamagedTieredIndex,
     DamagedBackup,
     /// The oldest segment of a partition that has no other replica and no backup. The operator accepts the loss.
@@ -106,7 +122,7 @@ pub enum Fault {
     /// One of a broker's two disks fails and stays failed, perhaps through a restart.
     FailedDisk,
 
-    /// This and the next are the operator's, but must not overlap with a fault.
+    /// This and the next are the operator's.
     VoterChange,
     /// One of the plan's features is turned off, and on again.
     Toggle,
@@ -114,23 +130,34 @@ pub enum Fault {
 
 impl Fault {
     /// Without [`Fault::SPECIFIC`] and [`Fault::LASTING_ON_DISKS`].
-    pub const ALL: [Fault; 38] = [
-        ShrinkingIsr,
-        LongOutage,
-        FullDiskCrash,
-        RivalLeaders,
-        Restart,
-        RestartAll,
+    pub const ALL: [Fault; 40] = [
+        Stop,
+        InterruptedStop,
         Kill,
-        KillTwo,
-        KillAll,
         PowerLoss,
-        PowerLossAll,
-        OrphanedLeader,
+        TwoNodes,
+        AllNodes,
+        Orphaned,
+        FilledDisk,
         FailedSync,
+        LongOutage,
+        Reconfigured,
+        InterruptedStart,
+        LostDisk,
+        OldSnapshot,
+        RemovedPartition,
+        RemovedSegments,
+        DamagedSegment,
+        DamagedTail,
+        DamagedEpoch,
+        DamagedDerivedFiles,
+        RivalLeaders,
+        ShrinkingIsr,
+        StandbyOutage,
         StalledDisk,
         SlowDisk,
         FullDisk,
+        FailedOpen,
         Freeze,
         Isolation,
         OneWayCut,
@@ -138,16 +165,7 @@ impl Fault {
         WrongClock,
         FailingStore,
         HangingStore,
-        LostDisk,
-        RemovedSegments,
-        RemovedPartition,
-        OldSnapshot,
         DamagedReplicas,
-        DamagedSegment,
-        DamagedDerivedFiles,
-        DamagedFiles,
-        DamageAfterCrash,
-        DamagedEpoch,
         DamagedTieredIndex,
         DamagedBackup,
         LostSegment,
@@ -168,17 +186,19 @@ impl Fault {
     /// These last until the ledger has seen what must go on meanwhile. They come last in some plans.
     pub const LASTING_ON_DISKS: [Fault; 3] = [Headroom, FullDisks, FailedDisk];
     /// Crashes and restarts, power loss, network faults and full disks.
-    pub const PLAIN: [Fault; 20] = [
-        Restart,
-        RestartAll,
+    pub const PLAIN: [Fault; 21] = [
+        Stop,
+        InterruptedStop,
         Kill,
-        KillTwo,
-        KillAll,
-        LongOutage,
         PowerLoss,
-        PowerLossAll,
+        TwoNodes,
+        AllNodes,
+        Orphaned,
+        FilledDisk,
+        LongOutage,
+        InterruptedStart,
+        StandbyOutage,
         ShrinkingIsr,
-        OrphanedLeader,
         RivalLeaders,
         Isolation,
         OneWayCut,
@@ -186,34 +206,24 @@ impl Fault {
         SilentLeader,
         CutLink,
         FullDisk,
-        FullDiskCrash,
         FullDisks,
         Headroom,
     ];
-    /// These are picked more often, and may coincide with one of [`Fault::CONCURRENT`].
-    pub(super) const COMMON: [Fault; 6] = [RivalLeaders, Restart, Kill, PowerLoss, PowerLossAll, OrphanedLeader];
-    pub(super) const CONCURRENT: [Fault; 6] = [SlowDisk, OneWayCut, SilentPort, WrongClock, FailingStore, HangingStore];
     /// These deliver a request long after its sender has given up.
     pub(super) const DELAYING: [Fault; 5] = [RivalLeaders, Freeze, Isolation, OneWayCut, SilentPort];
     /// Only the scrub finds these.
-    pub(super) const SILENT: [Fault; 7] = [
-        DamagedReplicas,
-        DamagedSegment,
-        DamagedFiles,
-        DamageAfterCrash,
-        DamagedEpoch,
-        DamagedTieredIndex,
-        DamagedBackup,
-    ];
+    pub(super) const SILENT: [Fault; 6] =
+        [DamagedReplicas, DamagedSegment, DamagedTail, DamagedEpoch, DamagedTieredIndex, DamagedBackup];
 
     /// The faults that a feature's own code has to handle. Most of its plans have one.
     pub(super) fn aimed_at(feature: Feature) -> &'static [Fault] {
         match feature {
-            Feature::Compaction | Feature::Standby => &[LongOutage],
-            Feature::Retention | Feature::Holds => &[LongOutage, WrongClock, KillAll],
+            Feature::Compaction => &[LongOutage],
+            Feature::Standby => &[StandbyOutage],
+            Feature::Retention | Feature::Holds => &[LongOutage, WrongClock, AllNodes],
             Feature::Tiering => &[LongOutage, FailingStore, HangingStore, DamagedTieredIndex],
             Feature::Continuous => &[FailingStore, HangingStore, DamagedBackup, DamagedSegment],
-            Feature::Queue | Feature::Validation => &[FullDiskCrash],
+            Feature::Queue | Feature::Validation => &[FilledDisk],
             Feature::Transactions | Feature::Aggregator | Feature::Group | Feature::Deduplication => {
                 &[ShrinkingIsr, RivalLeaders]
             }
@@ -234,19 +244,20 @@ impl Fault {
         let keeps_leaders =
             is_replicated && !plan.actions.iter().any(|action| matches!(action, Action::Elect | Action::Reassign));
         match self {
-            Restart | Kill | PowerLoss | FailedSync | StalledDisk | SlowDisk | FullDisk | FullDiskCrash | Freeze
-            | WrongClock | DamagedDerivedFiles | Headroom => true,
+            Stop | InterruptedStop | Kill | PowerLoss | FilledDisk | FailedSync | Reconfigured | InterruptedStart
+            | DamagedDerivedFiles | StalledDisk | SlowDisk | FullDisk | FailedOpen | Freeze | WrongClock | Headroom => {
+                true
+            }
             // A full disk ends a hold.
             FullDisks => !plan.has(Feature::Holds),
             FailedDisk => plan.settings.has_two_log_dirs,
-            PowerLossAll => brokers == 1 || plan.settings.flush_policy == "always",
-            RestartAll | KillTwo | KillAll | OrphanedLeader | Isolation | OneWayCut | SilentPort => brokers > 1,
+            TwoNodes | AllNodes | Orphaned | Isolation | OneWayCut | SilentPort => brokers > 1,
             FailingStore | HangingStore | DamagedBackup => plan.has_store(),
             LostDisk => brokers > 1 && has_other_copy,
-            RemovedPartition | DamageAfterCrash | DamagedEpoch => has_other_copy,
-            RemovedSegments | DamagedSegment | DamagedFiles => has_other_copy && has_closed_segments,
-            OldSnapshot | RivalLeaders | ShrinkingIsr => is_replicated,
-            LongOutage => is_replicated || plan.has(Feature::Standby),
+            RemovedPartition | DamagedTail | DamagedEpoch => has_other_copy,
+            RemovedSegments | DamagedSegment => has_other_copy && has_closed_segments,
+            LongOutage | OldSnapshot | RivalLeaders | ShrinkingIsr => is_replicated,
+            StandbyOutage => plan.has(Feature::Standby),
             DamagedReplicas => is_replicated && has_closed_segments,
             DamagedTieredIndex => plan.has(Feature::Tiering),
             LostSegment => !is_replicated && !plan.has_store() && has_closed_segments,
@@ -266,7 +277,7 @@ impl Fault {
                 is_replicated && has_closed_segments && !removing.iter().any(|feature| plan.has(*feature))
             }
             VoterChange => brokers > 1 && plan.voters.len() > 1,
-            Toggle => maintenance::TOGGLED.iter().any(|feature| plan.has(*feature)),
+            Toggle => plan.has(Feature::Continuous) || maintenance::TOGGLED_ON_THE_TOPIC.iter().any(|it| plan.has(*it)),
         }
     }
 
@@ -279,8 +290,7 @@ impl Fault {
                 | OldSnapshot
                 | DamagedReplicas
                 | DamagedSegment
-                | DamagedFiles
-                | DamageAfterCrash
+                | DamagedTail
                 | DamagedEpoch
                 | LostSegment
                 | PartialRepair
@@ -290,7 +300,7 @@ impl Fault {
     fn needs_virtual_host(self) -> bool {
         matches!(
             self,
-            OrphanedLeader
+            Orphaned
                 | RivalLeaders
                 | Freeze
                 | Isolation
@@ -315,9 +325,8 @@ impl Run {
     pub(super) async fn inject_faults(&self, steps: &[Step]) {
         let mut random = self.new_random();
         self.wait_for_progress().await;
-        for (first, second) in steps {
-            let first = if self.is_possible(*first) { *first } else { Kill };
-            let second = second.filter(|fault| self.is_possible(*fault));
+        for step in steps {
+            let step = &step.restricted(&self.plan, self.cluster.brokers().len(), |fault| self.is_possible(fault));
             for node in self.cluster.nodes() {
                 self.cluster.set_jitter(
                     node,
@@ -332,20 +341,18 @@ impl Run {
                 self.wait_for_progress().await;
             }
             Box::pin(self.compare_state()).await;
-            self.prepare_for(first, &mut random).await;
-            self.cluster.note(format_args!("{first:?} and {second:?}; idle: {:?}", self.is_idle.get()));
-            // The second begins first.
-            let faults = second.into_iter().chain([first]).map(|fault| self.inject(fault));
-            futures_util::future::join_all(faults).await;
+            self.prepare_for(step, &mut random).await;
+            self.cluster.note(format_args!("{step:?}; idle: {:?}", self.is_idle.get()));
+            Box::pin(self.inject_step(step)).await;
             self.keeps_replicas.set(false);
 
             // Now, because a producer's next batch would correct its state.
-            let may_lose_state = first.destroys_a_copy() || first == Fault::DamagedDerivedFiles;
+            let may_lose_state = step.destroys_a_copy() || step.has(DamagedDerivedFiles);
             self.may_be_repairing.set(self.may_be_repairing.get() || may_lose_state);
             Box::pin(self.compare_state()).await;
 
             // A batch that is retried after a restore may be stored twice.
-            let is_restored = self.has_sole_replicas() && matches!(first, LostDisk | RemovedPartition);
+            let is_restored = self.has_sole_replicas() && (step.has(LostDisk) || step.has(RemovedPartition));
             self.lost_responses.set([!is_restored; 2]);
             if is_restored {
                 self.is_idle.take();
@@ -386,21 +393,18 @@ impl Run {
         self.is_idle.take();
     }
 
-    /// A procedure may have left a smaller cluster than the plan's.
     fn is_possible(&self, fault: Fault) -> bool {
-        let brokers = self.cluster.brokers().len();
-        fault.applies(&self.plan, brokers)
-            && (self.plan.is_allowed(brokers) || !fault.destroys_a_copy())
+        (self.plan.is_allowed(self.cluster.brokers().len()) || !fault.destroys_a_copy())
             && (is_virtual() || !fault.needs_virtual_host())
     }
 
-    async fn prepare_for(&self, fault: Fault, random: &mut Random) {
+    async fn prepare_for(&self, step: &Step, random: &mut Random) {
         // Durability is promised for one loss at a time.
-        let loses_writes = matches!(fault, PowerLoss | FailedSync | ShrinkingIsr) && self.cluster.brokers().len() > 1;
-        if fault.destroys_a_copy() || loses_writes {
+        let loses_writes = [PowerLoss, FailedSync, ShrinkingIsr].iter().any(|fault| step.has(*fault));
+        if step.destroys_a_copy() || (loses_writes && self.cluster.brokers().len() > 1) {
             self.cluster.wait_until_healthy().await;
         }
-        if fault.destroys_a_copy() && self.has_sole_replicas() && fault != LostSegment {
+        if step.destroys_a_copy() && self.has_sole_replicas() && !step.has(LostSegment) {
             self.is_idle.set([true; 2]);
             self.wait_for_backup().await;
             self.model.borrow_mut().forget_event_ids();
@@ -411,18 +415,41 @@ impl Run {
         }
     }
 
-    async fn inject(&self, fault: Fault) {
+    /// The outage and the other faults begin in any order, at most a second apart.
+    async fn inject_step(&self, step: &Step) {
+        let is_alone = step.faults().count() == 1;
+        let wait_for_moment = async || {
+            let random = &mut self.new_random();
+            if !is_alone && random.chance(500) {
+                sleep_ms(random.below(1_000)).await;
+            }
+        };
+        let outage = async {
+            if step.is_outage() {
+                wait_for_moment().await;
+                Box::pin(self.outage(step, &mut self.new_random())).await;
+            }
+        };
+        let others = step.faults().filter(|fault| !fault.is_part_of_outage()).map(async |fault| {
+            wait_for_moment().await;
+            self.inject(fault, is_alone).await;
+        });
+        tokio::join!(futures_util::future::join_all(others), outage);
+
+        // Only now, so that the end of one fault does not end what another one suspends.
+        if step.damages_files() || step.has(WrongClock) || step.has(Toggle) {
+            self.resume_event_ids().await;
+        }
+    }
+
+    async fn inject(&self, fault: Fault, is_alone: bool) {
         let random = &mut self.new_random();
         match fault {
-            Restart | RestartAll | Kill | KillTwo | KillAll | PowerLoss | PowerLossAll | OrphanedLeader
-            | FailedSync | FullDiskCrash => Box::pin(self.crash(fault, random)).await,
-            StalledDisk | SlowDisk | FullDisk | Freeze | Isolation | OneWayCut | SilentPort | WrongClock => {
-                Box::pin(self.disturb(fault, random)).await
-            }
+            StalledDisk | SlowDisk | FullDisk | FailedOpen | Freeze | Isolation | OneWayCut | SilentPort
+            | WrongClock => Box::pin(self.disturb(fault, random)).await,
             FailingStore | HangingStore => Box::pin(self.disturb_store(fault, random)).await,
-            LostDisk | RemovedPartition | OldSnapshot => Box::pin(self.lose_replica(fault, random)).await,
             ShrinkingIsr => Box::pin(self.shrink_isr(random)).await,
-            LongOutage => Box::pin(self.stay_down(random)).await,
+            StandbyOutage => Box::pin(self.pass_standby(random)).await,
             RivalLeaders => Box::pin(self.alternate_leaders(random)).await,
             LaggingMetadata => Box::pin(self.outrun_metadata(random)).await,
             MissedDeletion => Box::pin(self.miss_deletion(random)).await,
@@ -432,17 +459,14 @@ impl Run {
             FullDisks => Box::pin(self.fill_to_reserve(random)).await,
             Headroom => Box::pin(self.fill_to_headroom(random)).await,
             FailedDisk => Box::pin(self.fail_disk(random)).await,
-            RemovedSegments => Box::pin(self.remove_segments(random)).await,
             DamagedReplicas => Box::pin(self.damage_replicas(random)).await,
             PartialRepair => Box::pin(self.repair_partially(random)).await,
-            DamagedSegment | DamagedDerivedFiles | DamagedFiles | DamageAfterCrash | DamagedEpoch => {
-                Box::pin(self.damage_files(fault, random)).await
-            }
             DamagedTieredIndex => Box::pin(self.damage_tiered_index(random)).await,
             DamagedBackup => self.damage_backup(random),
             LostSegment => Box::pin(self.lose_segment(random)).await,
             VoterChange => Box::pin(self.change_voters(random)).await,
-            Toggle => Box::pin(self.toggle_feature(random)).await,
+            Toggle => Box::pin(self.toggle_feature(is_alone, random)).await,
+            part => unreachable!("{part:?} is part of an outage"),
         }
     }
 

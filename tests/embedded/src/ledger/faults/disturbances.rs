@@ -7,7 +7,7 @@ use stream_sim::random::Random;
 use tokio::time::Instant;
 
 use super::{Fault, for_at_most};
-use crate::disk::Operation;
+use crate::disk::{FailingOpens, Operation};
 use crate::ledger::{Feature, PARTITIONS, Run, TOPIC, sleep_ms};
 
 /// Longer than a broker's session.
@@ -40,6 +40,7 @@ impl Run {
                 cluster.set_sync_latency(node, Duration::from_millis(self.plan.settings.sync_ms_max));
             }
             Fault::FullDisk => self.fill_disk(Some(broker), millis).await,
+            Fault::FailedOpen => self.fail_opens(node, millis / 2, random).await,
             Fault::Freeze => {
                 cluster.freeze(node);
                 sleep_ms(millis).await;
@@ -60,7 +61,7 @@ impl Run {
                 cluster.set_silent(port, false);
             }
             Fault::WrongClock => self.set_clock_ahead(node, *random.pick(&CLOCK_LEADS_MS), millis / 2).await,
-            other => unreachable!("{other:?} is no outage"),
+            other => unreachable!("{other:?} is no disturbance"),
         }
     }
 
@@ -111,6 +112,20 @@ impl Run {
         self.forget_unsaved_event_ids();
     }
 
+    async fn fail_opens(&self, node: i32, millis: u64, random: &mut Random) {
+        let cluster = &self.cluster;
+        let per_mille = *random.pick(&[0, 20, 200, 1_000]);
+        cluster.set_failing_opens(node, Some(FailingOpens::new(self.new_random(), per_mille)));
+        sleep_ms(millis).await;
+        cluster.set_failing_opens(node, None);
+
+        if cluster.has_failed_open(node) {
+            self.reach("failed open");
+        }
+        // The broker treats it as a full disk.
+        self.forget_unsaved_event_ids();
+    }
+
     /// Tiering frees a full disk even though the event ids of the deleted segments cannot be saved.
     pub(super) fn forget_unsaved_event_ids(&self) {
         if self.plan.has(Feature::Tiering) {
@@ -127,6 +142,5 @@ impl Run {
         self.cluster.set_clock_lead(node, Duration::from_millis(lead_ms));
         sleep_ms(millis).await;
         self.cluster.set_clock_lead(node, Duration::ZERO);
-        self.resume_event_ids().await;
     }
 }
