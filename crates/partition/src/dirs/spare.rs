@@ -10,9 +10,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_log::DiskError;
 use stream_log::delete::remove_auxiliary;
 use stream_log::disk::{Disk, DiskFile};
-use stream_log::{DiskError, wait_for_descriptor};
 
 /// Appended to the name of the file that the space is for.
 pub const SPARE_SUFFIX: &str = ".spare";
@@ -21,8 +21,7 @@ const SPARE_BYTES_MIN: u64 = 4096;
 
 /// As [`Disk::replace`], with the file's spare if the disk is full.
 pub(super) fn replace(disk: &dyn Disk, path: &Path, content: &[u8]) -> Result<(), DiskError> {
-    // Callers give the file up if there is no space. A lack of descriptors is no reason for that.
-    let no_space = match wait_for_descriptor(|| disk.replace(path, content)).map_err(failed("replace", path)) {
+    let no_space = match disk.replace(path, content).map_err(failed("replace", path)) {
         Err(error) if error.is_no_space() => error,
         result => return result,
     };
