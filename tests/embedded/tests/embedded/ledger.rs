@@ -9,7 +9,7 @@ use stream_embedded::{Report, VirtualHost, on_threaded_host, seeds_in};
 
 const SEEDS_VARIABLE: &str = "STREAM_LEDGER_SEEDS";
 /// Any range that has every fault will do.
-const CI_SEEDS: Range<u64> = 40..96;
+const CI_SEEDS: Range<u64> = 32..96;
 const DEFAULT_SEEDS: Range<u64> = 1..2;
 const REACHED: &str = "reached: ";
 

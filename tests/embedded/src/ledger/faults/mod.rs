@@ -26,7 +26,7 @@ use crate::disk::Jitter;
 use crate::virtual_host::is_virtual;
 use crate::{eventually, retry};
 
-/// The first three groups are the parts of an outage, which a [`Step`] combines.
+/// The first three groups are the parts of an outage, which a `Step` combines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
     /// A controlled shutdown.
