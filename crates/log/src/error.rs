@@ -47,7 +47,7 @@ pub(crate) fn is_no_space(error: &io::Error) -> bool {
 }
 
 /// Whether this process, or the machine, may open no more files.
-pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
+pub fn is_out_of_descriptors(error: &io::Error) -> bool {
     /// EMFILE and ENFILE.
     const TOO_MANY_OPEN_FILES: [i32; 2] = [24, 23];
     error.raw_os_error().is_some_and(|code| TOO_MANY_OPEN_FILES.contains(&code))

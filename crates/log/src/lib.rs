@@ -79,7 +79,7 @@ pub use derive::{PRODUCER_HOLD, Unknown};
 pub use dir_health::DirHealth;
 pub use empty_offsets::Expiry;
 pub use epoch::{EpochStart, check_epochs, checkpointed_epoch};
-pub use error::{AppendError, DiskError, LogError, ReadError};
+pub use error::{AppendError, DiskError, LogError, ReadError, is_out_of_descriptors};
 pub use extent::Extent;
 pub use forecast::{RetentionLimits, forecast_retention};
 pub use last_batch::{BatchMatch, LastBatch};

@@ -7,6 +7,7 @@
 //!   replace a small file; clients should leave some more ([`is_for_logs`]).
 //! - Using a file that is open takes the lock of that file and no other. The lock that all share is taken to open one.
 
+use std::cell::Cell;
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -90,6 +91,29 @@ pub fn wait_for_descriptor<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Re
             done => return done,
         }
     }
+}
+
+thread_local! {
+    static AWAITS_DESCRIPTORS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a change of several files that cannot be left half done. Meanwhile, each open of this thread on a
+/// [`WatchedDisk`](crate::disk::watched::WatchedDisk) is a [`wait_for_descriptor`].
+pub(crate) fn awaiting_descriptors<T>(change: impl FnOnce() -> T) -> T {
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            AWAITS_DESCRIPTORS.set(self.0);
+        }
+    }
+
+    let _restore = Restore(AWAITS_DESCRIPTORS.replace(true));
+    change()
+}
+
+/// The disk's half of [`awaiting_descriptors`].
+pub(crate) fn open_or_await<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    if AWAITS_DESCRIPTORS.get() { wait_for_descriptor(open) } else { open() }
 }
 
 /// The place of a file that may be closed at any moment, because it can be opened again by its name.

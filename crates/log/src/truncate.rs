@@ -16,6 +16,7 @@ use crate::extent::Continuity;
 use crate::gaps;
 use crate::log::{Active, Log};
 use crate::name;
+use crate::open_files::awaiting_descriptors;
 use crate::reader::{Mark, Place};
 use crate::repair::Hole;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
@@ -100,7 +101,7 @@ impl Log {
                 return Ok(());
             }
             self.stage_settle(&mut files, self.log_end()).map_err(|error| self.storage_failed(error))?;
-            return self.settle(self.log_end(), None, &mut files).map_err(|error| self.fail(error));
+            return self.finish_or_fail(|log| log.settle(log.log_end(), None, &mut files));
         }
         self.prepare_truncation()?;
         let boundary = self.boundary(offset).map_err(|error| self.fail_unless_damaged(error))?;
@@ -127,8 +128,10 @@ impl Log {
         }
         self.forget_synced(boundary.end);
         let result = lower_checkpoints(boundary.end).and_then(|()| {
-            let cut = self.cut(deletion, &boundary, &mut writer, now);
-            cut.and_then(|()| self.settle(boundary.end, Some(derivation), &mut files)).map_err(|error| self.fail(error))
+            self.finish_or_fail(|log| {
+                log.cut(deletion, &boundary, &mut writer, now)?;
+                log.settle(boundary.end, Some(derivation), &mut files)
+            })
         });
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
@@ -194,7 +197,7 @@ impl Log {
             let continuity = &mut self.reader.view.write().continuity;
             (continuity.expiring_end, continuity.is_restarting) = (expiring_end, false);
         })?;
-        let result = self.restart(deletion, offset, &mut writer, files, now).map_err(|error| self.fail(error));
+        let result = self.finish_or_fail(|log| log.restart(deletion, offset, &mut writer, files, now));
         self.set_aside.extend(writer.and_then(SetAsideWriter::finish));
         result
     }
@@ -273,7 +276,16 @@ impl Log {
         (first_whole.base_offset.max(first) < unknown_end).then_some(SetAsideReason::Diverged)
     }
 
-    pub(crate) fn fail(&mut self, error: LogError) -> LogError {
+    /// Runs steps that leave the log unusable if they stop halfway. They wait for file descriptors, and any error takes
+    /// the log offline.
+    pub(crate) fn finish_or_fail(
+        &mut self,
+        steps: impl FnOnce(&mut Log) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        awaiting_descriptors(|| steps(self)).map_err(|error| self.fail(error))
+    }
+
+    fn fail(&mut self, error: LogError) -> LogError {
         self.set_offline(&error.to_string());
         error
     }

@@ -80,20 +80,27 @@ struct State {
 pub struct FailingOpens {
     random: Random,
     pub(crate) per_mille: u64,
-    is_next_failing: bool,
+    /// So many opens succeed before one fails for certain.
+    countdown: Option<u64>,
 }
 
 impl FailingOpens {
     pub(crate) fn new(random: Random, per_mille: u64) -> FailingOpens {
-        FailingOpens { random, per_mille, is_next_failing: true }
+        FailingOpens { random, per_mille, countdown: Some(0) }
     }
 
-    pub fn only_the_next() -> FailingOpens {
-        FailingOpens::new(Random::new(0, Stream::Scheduler), 0)
+    pub fn one_after(successes: u64) -> FailingOpens {
+        FailingOpens { countdown: Some(successes), ..FailingOpens::new(Random::new(0, Stream::Scheduler), 0) }
     }
 
     pub fn all() -> FailingOpens {
         FailingOpens::new(Random::new(0, Stream::Scheduler), 1_000)
+    }
+
+    fn fails_next(&mut self) -> bool {
+        let is_due = self.countdown == Some(0);
+        self.countdown = self.countdown.and_then(|left| left.checked_sub(1));
+        is_due || self.random.chance(self.per_mille)
     }
 }
 
@@ -231,10 +238,7 @@ impl Gate {
     /// As [`Gate::run`], for an operation that needs a new descriptor.
     fn open<T>(&self, operation: Operation, path: &Path, run: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         let mut state = self.state.lock();
-        if !state.is_closed
-            && let Some(opens) = &mut state.failing_opens
-            && (std::mem::take(&mut opens.is_next_failing) || opens.random.chance(opens.per_mille))
-        {
+        if !state.is_closed && state.failing_opens.as_mut().is_some_and(FailingOpens::fails_next) {
             state.has_failed_open = true;
             return Err(io::Error::from_raw_os_error(EMFILE));
         }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rustix::io::Errno;
 use stream_config::BindAddress;
+use stream_log::is_out_of_descriptors;
 use stream_types::panics::isolated;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -122,10 +122,6 @@ async fn accept<S: Service>(socket: TcpListener, info: Arc<ListenerInfo>, servic
             }
         }
     }
-}
-
-fn is_out_of_descriptors(error: &io::Error) -> bool {
-    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
 /// Moves a connection off a descriptor that is reserved for logs. `None`, which closes it, if established connections have all the others.

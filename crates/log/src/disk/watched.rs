@@ -20,6 +20,7 @@ use stream_types::WallMillis;
 
 use super::throttle::DiskThrottle;
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId, TrustedRanges};
+use crate::open_files::open_or_await;
 use fsyncs::{Fsync, Fsyncs, Target};
 
 pub(crate) use fsyncs::is_earlier_failure;
@@ -147,7 +148,7 @@ impl Disk for WatchedDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
-        self.at(dir).run(|| self.inner.list(dir))
+        self.at(dir).run(|| open_or_await(|| self.inner.list(dir)))
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
@@ -180,7 +181,7 @@ impl Disk for WatchedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.at(dir).run(|| self.inner.sync_dir(dir))
+        self.at(dir).run(|| open_or_await(|| self.inner.sync_dir(dir)))
     }
 
     fn open_dir(&self, dir: &Path) -> io::Result<Arc<dyn DiskDir>> {
@@ -237,9 +238,9 @@ struct Watched<T: ?Sized> {
 }
 
 impl<T: ?Sized> Watched<T> {
-    fn opened(in_flight: &Arc<InFlight>, open: impl FnOnce() -> io::Result<Arc<T>>) -> io::Result<Watched<T>> {
+    fn opened(in_flight: &Arc<InFlight>, open: impl FnMut() -> io::Result<Arc<T>>) -> io::Result<Watched<T>> {
         Ok(Watched {
-            inner: in_flight.run(open)?,
+            inner: in_flight.run(|| open_or_await(open))?,
             in_flight: Arc::clone(in_flight),
             reads_ahead: AtomicBool::new(true),
             id: OnceLock::new(),
@@ -274,7 +275,7 @@ impl DiskDir for Watched<dyn DiskDir> {
 
 impl Watched<dyn DiskFile> {
     /// The file is new or emptied, so it has no contents that a failure could stick to.
-    fn created(in_flight: &Arc<InFlight>, create: impl FnOnce() -> io::Result<Arc<dyn DiskFile>>) -> io::Result<Self> {
+    fn created(in_flight: &Arc<InFlight>, create: impl FnMut() -> io::Result<Arc<dyn DiskFile>>) -> io::Result<Self> {
         let file = Watched::opened(in_flight, create)?;
         file.forget_failure();
         Ok(file)

@@ -21,6 +21,7 @@ use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
 use crate::name;
+use crate::open_files::awaiting_descriptors;
 use crate::placed::{IntactBatch, IntactBatches};
 use crate::roll::Finished;
 use crate::segment::{Segment, sync_segment_file};
@@ -298,7 +299,7 @@ impl Log {
         }
         let split =
             plan.stage(&dir, &original, (self.reader.topic_id, SetAsideReason::Damaged), &mut self.set_aside)?;
-        if let Err(error) = plan.commit(&dir, &original, &split) {
+        if let Err(error) = awaiting_descriptors(|| plan.commit(&dir, &original, &split)) {
             // Half done: the segments in memory no longer match the files. Opening the log again finishes it.
             match error.is_no_space() || error.is_damage() {
                 true => self.set_alone_offline(&error.to_string()),

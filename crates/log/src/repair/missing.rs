@@ -108,15 +108,18 @@ impl Log {
         file.save(&*disk, &dir)?;
         let deletion = Cause::Copied.permit(start..end, &dir)?;
         self.replace_segments(0..count, Vec::new(), file.holes);
-        let moved = old.iter().try_for_each(|segment| {
-            writer.move_segment(segment.base_offset)?;
-            deletion.remove_segment(&*disk, &dir, segment.base_offset)?;
-            // Its open transactions may have no marker in the other copy.
-            remove_auxiliary(&*disk, &name::path(&dir, segment.base_offset, name::SNAPSHOT))
+        let moved = self.finish_or_fail(|_| {
+            for segment in &old {
+                writer.move_segment(segment.base_offset)?;
+                deletion.remove_segment(&*disk, &dir, segment.base_offset)?;
+                // Its open transactions may have no marker in the other copy.
+                remove_auxiliary(&*disk, &name::path(&dir, segment.base_offset, name::SNAPSHOT))?;
+            }
+            Ok(disk.sync_dir(&dir).context("sync", &dir)?)
         });
         self.set_aside.extend(writer.finish());
         self.update_unknown_outcomes();
-        moved.and_then(|()| disk.sync_dir(&dir).context("sync", &dir)).map_err(|error| self.fail(error.into()))?;
+        moved?;
         Ok(true)
     }
 

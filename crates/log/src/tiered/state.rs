@@ -148,7 +148,7 @@ impl Log {
         let mut files = StagedFiles::new(&*disk, &dir);
         stage_skip(&mut files, log_start, state, epochs.clone()).map_err(|error| self.storage_failed(error))?;
         self.restart_with(&mut files, Cause::Uploaded { end: state.offset }, log_start, None, now, lower_checkpoints)?;
-        self.skip_to(state.offset, Some(state.snapshot()), epochs, &mut files, now).map_err(|error| self.fail(error))
+        self.finish_or_fail(|log| log.skip_to(state.offset, Some(state.snapshot()), epochs, &mut files, now))
     }
 
     /// Takes the producers and the leader epochs from the state of a tiered segment that ends within the local log.
@@ -213,12 +213,12 @@ impl Log {
         let epochs = [last].into_iter().filter(|last| last.epoch != LeaderEpoch::NONE).collect();
         let state = LogState { offset: range.end, epochs, producers: Bytes::new() };
         let (disk, dir) = (Arc::clone(self.disk()), Arc::clone(self.dir()));
-        let skipped = state.check(&dir, log_start).and_then(|epochs| {
-            self.remove_snapshots_after(Offset::NONE)?;
-            self.reader.view.write().unknown.wants_tiered_state = true;
-            self.skip_to(state.offset, None, epochs, &mut StagedFiles::new(&*disk, &dir), self.active.created)
-        });
-        skipped.map_err(|error| self.fail(error))
+        self.finish_or_fail(|log| {
+            let epochs = state.check(&dir, log_start)?;
+            log.remove_snapshots_after(Offset::NONE)?;
+            log.reader.view.write().unknown.wants_tiered_state = true;
+            log.skip_to(state.offset, None, epochs, &mut StagedFiles::new(&*disk, &dir), log.active.created)
+        })
     }
 
     /// Moves the end of an empty log. Renaming its segment is the one step that counts: after a crash before it, recovery drops the

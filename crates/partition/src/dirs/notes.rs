@@ -146,7 +146,7 @@ impl Notes {
             match read_topic_id(disk, &path) {
                 Ok(Some(topic_id)) => drop(settled.topic_ids.insert(id.clone(), topic_id)),
                 // Its topic was deleted.
-                _ if disk.list(&path).is_err() => settled.forget(id),
+                _ if disk.list(&path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound) => settled.forget(id),
                 // Opening the log writes the id, or reports the error.
                 _ => {}
             }

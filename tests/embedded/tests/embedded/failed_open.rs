@@ -2,6 +2,8 @@
 
 use stream_embedded::{Cluster, FailingOpens, never, on_virtual_host};
 
+use crate::repair::one_node;
+
 #[test]
 fn a_voter_waits_for_a_descriptor_to_store_its_vote() {
     on_virtual_host(async || {
@@ -31,10 +33,39 @@ fn a_failed_open_at_the_start_is_not_taken_for_a_lost_metadata_log() {
         cluster.produce("orders", 0, "record").await;
         cluster.stop(&[2]).await;
 
-        cluster.set_failing_opens(2, Some(FailingOpens::only_the_next()));
+        cluster.set_failing_opens(2, Some(FailingOpens::one_after(0)));
         cluster.start(&[2]).await;
 
         cluster.wait_until_healthy().await;
         assert_eq!(cluster.logged("this node has no metadata log"), [""; 0]);
+    });
+}
+
+#[test]
+fn no_failed_open_of_a_start_takes_a_log_directory_offline() {
+    on_virtual_host(async || {
+        let cluster = one_node("log.dirs={dir}/a,{dir}/b").await;
+        cluster.create_topic("orders", &[&[1], &[1]], "").await;
+        for partition in [0, 1] {
+            cluster.produce("orders", partition, "record").await;
+        }
+
+        let exits = || cluster.logged("exits after an error").len();
+        for successes in 0.. {
+            cluster.kill(&[1]).await;
+            let earlier_exits = exits();
+            cluster.set_failing_opens(1, Some(FailingOpens::one_after(successes)));
+            cluster.start(&[1]).await;
+            cluster.set_failing_opens(1, None);
+            let has_failed = cluster.has_failed_open(1) || exits() > earlier_exits;
+
+            cluster.wait_until_healthy().await;
+            for partition in [0, 1] {
+                assert_eq!(cluster.read("orders", partition).await.len(), 1, "after {successes} opens");
+            }
+            if !has_failed {
+                return assert!(successes > 30, "a start opens only {successes} files");
+            }
+        }
     });
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use stream_client::ConfigResource;
 use stream_codec::batch::BatchBuilder;
-use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host, record, script_finds};
+use stream_embedded::{Cluster, FailingOpens, Operation, eventually, never, on_virtual_host, record, script_finds};
 use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
 
@@ -45,6 +45,27 @@ async fn refuse_and_fill_halfway(cluster: &Cluster, node: i32, removal: Operatio
     drop(halfway);
     never("a full disk ends the broker", cluster.wait_for_line("exited")).await;
     cluster.set_disk_full(node, false);
+}
+
+#[test]
+fn a_truncation_that_has_begun_waits_for_a_file_descriptor() {
+    on_virtual_host(async || {
+        let cluster = with_orders(NO_TIMEOUTS, &[1, 2], "").await;
+        orphan_a_record(&cluster).await;
+        let halfway = cluster.pause_disk(1, |operation, path, _| {
+            operation == Operation::Write && path.ends_with("orders-0/00000000000000000000.log")
+        });
+        halfway.reached().await;
+
+        cluster.set_failing_opens(1, Some(FailingOpens::all()));
+        drop(halfway);
+        never("a lack of descriptors ends the broker", cluster.wait_for_line("exited")).await;
+        assert!(cluster.has_failed_open(1));
+        cluster.set_failing_opens(1, None);
+
+        cluster.produce("orders", 0, "second").await;
+        assert_every_replica_has(&cluster, &["first", "second"]).await;
+    });
 }
 
 #[test]

@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 use stream_config::{ServerConfig, Source};
 use stream_host::Host;
 use stream_log::disk::{Disk, DiskLock};
+use stream_log::is_out_of_descriptors;
 use stream_partition::KnownDir;
 use stream_partition::dirs::known;
 use stream_quorum::{LogPresence, log_presence};
@@ -415,7 +416,11 @@ fn inspect_all(
     let mut failed = Vec::new();
     for dir in dirs {
         match inspect(disk, dir) {
-            Err(DataDirError::Unusable { dir, action, error }) if !is_needed(&dir) => failed.push((dir, action, error)),
+            Err(DataDirError::Unusable { dir, action, error })
+                if !is_needed(&dir) && !is_out_of_descriptors(&error) =>
+            {
+                failed.push((dir, action, error));
+            }
             inspected => candidates.push(inspected?),
         }
     }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_host::Host;
-use stream_log::LogError;
 use stream_log::disk::Disk;
 use stream_log::journal::JournalConfig;
+use stream_log::{LogError, is_out_of_descriptors};
 use stream_metadata::MetadataImage;
 use stream_partition::dirs::LoadedDir;
 use stream_partition::{GiveUpError, HeldDir, LogDirListener, Unsynced};
@@ -71,7 +71,8 @@ impl LogDirs {
     /// One whose disk fails becomes a missing directory of `data_dir`.
     ///
     /// # Errors
-    /// When that is the directory of the metadata log, or a new one.
+    /// When that is the directory of the metadata log, or a new one. Also for a lack of file descriptors, which says
+    /// nothing about the disk.
     pub(crate) fn load(
         host: &Arc<dyn Host>,
         disk: &Arc<dyn Disk>,
@@ -86,7 +87,9 @@ impl LogDirs {
             let is_needed = index == data_dir.metadata_index || !dir.is_known;
             let held = HeldDir { path: dir.path.clone(), id: dir.id, is_known: dir.is_known };
             match LoadedDir::load(disk, held, &listener) {
-                Err(LogError::Disk(error)) if !is_needed => data_dir.set_failed(index, error.to_string()),
+                Err(LogError::Disk(error)) if !is_needed && !is_out_of_descriptors(&error.source) => {
+                    data_dir.set_failed(index, error.to_string());
+                }
                 result => loaded.push(result?),
             }
         }
