@@ -122,6 +122,8 @@ pub struct Recovery {
     pub log_start: Offset,
     /// From replication-offset-checkpoint: recovery deletes nothing below.
     pub high_watermark: Offset,
+    /// Records below may have been acknowledged. Those that recovery sets aside are marked as committed.
+    pub committed_end: Offset,
     /// From cleaner-offset-checkpoint: gaps below are left by compaction.
     pub first_dirty: Offset,
     /// Release 2ddb31d may have copied abort markers into this log. If it wrote the log last, all of it is read to complete its indexes.

@@ -1,7 +1,8 @@
 //! What a starting broker asks the object store before it serves.
 //!
 //! Sole replicas that have crashed wait for the comparison with their backup. Without an answer in time they serve, unless they are
-//! known to lack records. The comparison then follows later, and no new backup supersedes the stored one before that.
+//! known to lack records, or their log has not opened. The comparison then follows later, and no new backup supersedes
+//! the stored one before that.
 //!
 //! What cannot be repaired shows that the volume was rolled back. The backup never follows that by itself: the cluster gives up its claim.
 
@@ -59,17 +60,21 @@ async fn end_of_wait(broker: &Broker) {
     }
 }
 
-/// Lets those lead that are not known to lack records. `repair` takes over the others.
+/// Lets those lead whose log is open, and not known to lack records. `repair` takes over the others.
 async fn release(broker: &Arc<Broker>, held: Vec<Arc<Partition>>, backups: Option<Arc<Backups>>) {
     let (broker, mut unchecked) = (Arc::clone(broker), 0);
     let release = move || {
         let image = broker.image();
         for partition in held {
             let is_backed_up = is_only_backed_up(&broker, &image, &partition);
+
+            // First, because a retry may open the log at any moment, and `compare` finds nothing in a closed one.
+            let is_open = partition.reader().is_some();
             let compared = backups.as_ref().and_then(|backups| compare(&broker, &partition, backups));
-            let waits = partition.has_proven_damage()
+            let waits = !is_open
+                || partition.has_proven_damage()
                 || compared.is_some_and(|(_, comparison)| comparison != Comparison::Complete)
-                || (partition.reader().is_some() && has_lost_disk(&broker, &partition));
+                || has_lost_disk(&broker, &partition);
             if !(is_backed_up && waits) {
                 unchecked += usize::from(is_backed_up && backups.is_none());
                 partition.advance(broker.clock.monotonic(), Phase::AwaitsBackup, Phase::Serving);

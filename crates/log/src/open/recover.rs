@@ -312,6 +312,12 @@ impl Opening<'_> {
         let (disk, dir) = (&*self.source.disk, &self.source.dir);
         let bytes = later.iter().map(|segment| segment.size()).sum();
         let mut writer = SetAsideWriter::new(disk, dir, self.topic_id, SetAsideReason::Recovery, end)?;
+        if end < self.recovery.committed_end && (bytes > 0 || tail.is_some()) {
+            // Whole segments move without space, so the mark must not keep the log from opening. The caller repeats it.
+            let marked = writer.mark_committed(self.recovery.committed_end);
+            marked.or_else(|error| if error.is_no_space() { Ok(()) } else { Err(error) })?;
+        }
+
         if let Some((file, position)) = tail {
             // The log has to open on a full disk, or retention could free none.
             writer.copy_tail(file, position, 0)?;

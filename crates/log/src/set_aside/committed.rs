@@ -70,9 +70,13 @@ impl CommittedRecords {
 impl LogReader {
     /// Marks the records of an entry that are below `end`, durably.
     pub fn mark_committed(&self, set_aside: &SetAside, end: Offset) -> Result<(), DiskError> {
-        let path = name::path(&set_aside.dir, end.min(name::OFFSET_MAX), name::COMMITTED);
-        self.disk.replace(&path, &[]).context("write", &path)
+        mark(&*self.disk, set_aside, end)
     }
+}
+
+pub(super) fn mark(disk: &dyn Disk, set_aside: &SetAside, end: Offset) -> Result<(), DiskError> {
+    let path = name::path(&set_aside.dir, end.min(name::OFFSET_MAX), name::COMMITTED);
+    disk.replace(&path, &[]).context("write", &path)
 }
 
 /// Removes the mark: the log has the records again.

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use stream_types::{Offset, Uuid};
 
+use super::committed::mark;
 use super::{DIR, SetAside, SetAsideReason, entries, unless_removed};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::disk::{Disk, DiskFile, copy_range};
@@ -80,6 +81,12 @@ impl<'a> SetAsideWriter<'a> {
     pub(crate) fn reserve(self) -> Result<Self, DiskError> {
         self.disk.create_dir(&self.report.dir).context("create", &self.report.dir)?;
         Ok(self)
+    }
+
+    /// Marks the records below `end` before they arrive, so that no crash leaves them without the mark.
+    pub(crate) fn mark_committed(&self, end: Offset) -> Result<(), DiskError> {
+        self.create_entry().context("create", &self.report.dir)?;
+        mark(self.disk, &self.report, end)
     }
 
     /// Moves a segment's `.log` file, unless it is empty or missing.

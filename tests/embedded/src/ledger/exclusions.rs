@@ -26,10 +26,7 @@ pub(super) const REFUSED: &[&[Part]] = &[
 ];
 
 /// Combinations that are known to break a rule, and how. This is the only such list, and a fix removes its row.
-pub const EXCLUDED: &[(&[Part], &str)] = &[(
-    &[Has(Continuous), SoleReplica, Meets(RemovedSegments), Meets(FailedOpen)],
-    "after a crash, a log that opens only at a retry is not compared with its backup, and serves without its lost tail",
-)];
+pub const EXCLUDED: &[(&[Part], &str)] = &[];
 
 const FIRST_EXCLUDED_SEED: u64 = 9_000_000_000;
 const SEEDS_PER_ROW: u64 = 1_000;

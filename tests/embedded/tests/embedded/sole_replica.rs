@@ -77,6 +77,59 @@ fn a_crash_that_takes_the_end_of_the_log_loses_nothing() {
 }
 
 #[test]
+fn a_log_that_opens_late_is_compared_with_its_backup_before_it_serves() {
+    on_virtual_host(async || {
+        for (harm, is_store_down) in [(Harm::CutBetweenBatches, false), (Harm::ZeroedBlock, true)] {
+            let scratch = Scratch::create();
+            let (cluster, mut values) = crashed(&scratch, harm).await;
+            if is_store_down {
+                set_store_down(&scratch, "store", true);
+            }
+            cluster.deny_file(1, Some(&cluster.partition_dir(1, LOG).join("partition.metadata")));
+            cluster.start(&[1]).await;
+            cluster.wait_for_problem(&["partition.metadata"]).await;
+            let problems = cluster.problems().await;
+            assert!(!format!("{problems:?}").contains("accept-loss"), "no backup would open the log: {problems:?}");
+
+            cluster.deny_file(1, None);
+            if is_store_down {
+                cluster.wait_for_problem(&["awaited-backup"]).await;
+                set_store_down(&scratch, "store", false);
+            }
+            assert_eq!(cluster.produce("orders", 0, "next").await, 40, "offsets are reused after {harm:?}");
+            values.insert(40, "next".to_owned());
+            cluster.wait_until_healthy().await;
+            assert_eq!(cluster.read("orders", 0).await, values);
+        }
+    });
+}
+
+#[test]
+fn records_that_an_interrupted_recovery_has_set_aside_are_a_problem() {
+    on_virtual_host(async || {
+        let cluster = one_node("hanzo.journal.bytes=0 log.flush.offset.checkpoint.interval.ms=3600000").await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+        for number in 0..40 {
+            cluster.produce("orders", 0, &format!("{number:0100}")).await;
+        }
+        cluster.kill(&[1]).await;
+        let segment = cluster.segments(1, LOG).pop().expect("a log has a segment");
+        cluster.disk(1).damage(&segment, |content| content[4096..4608].fill(0)).expect("it is there");
+
+        // The next start finds a log that looks whole.
+        let truncated =
+            cluster.pause_disk(1, move |operation, path, _| operation == Operation::Sync && path == segment);
+        cluster.launch(&[1]);
+        truncated.reached().await;
+        cluster.kill(&[1]).await;
+        cluster.start(&[1]).await;
+
+        assert!(cluster.read("orders", 0).await.len() < 40);
+        cluster.wait_for_problem(&["records-set-aside"]).await;
+    });
+}
+
+#[test]
 fn without_the_store_a_log_that_looks_whole_serves_and_the_overlap_is_reported_later() {
     on_virtual_host(async || {
         let scratch = Scratch::create();

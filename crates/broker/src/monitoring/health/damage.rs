@@ -41,7 +41,8 @@ pub(super) fn findings(broker: &Broker, _: &MetadataImage) -> Vec<Finding> {
             (damage, unknown) => damage.map(String::from).or(unknown),
         };
         let Some(reason) = reason else {
-            if phase.delays_leadership() {
+            // A log that does not open is a problem of its own, and no backup would help.
+            if phase.delays_leadership() && partition.unopened().is_none() {
                 let message = format!(
                     "{id} waits on broker {node} for records that its backup may have; {obstacles}it serves once that has been \
                      read; to go on without them, run {force}"

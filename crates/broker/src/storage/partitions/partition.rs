@@ -238,8 +238,14 @@ impl Partition {
     ///
     /// # Errors
     /// When the log cannot be opened.
-    pub(super) fn open(&self, context: &WorkerContext, plan: OpenPlan) -> Result<Option<Unsynced>, LogError> {
+    pub(super) fn open(&self, context: &WorkerContext, mut plan: OpenPlan) -> Result<Option<Unsynced>, LogError> {
+        // The checkpoint is seconds old. Without a reboot no write was lost, so a sole replica may have acknowledged
+        // any of them.
         let high_watermark = plan.high_watermark;
+        let committed_end =
+            if context.is_same_boot && self.is_sole_replica() { Offset(i64::MAX) } else { high_watermark };
+        plan.recovery.committed_end = committed_end;
+
         let opened = self.replica.open(&context.shared, plan, context.clock.now())?;
         if let Some(Cut { offset, bytes, reason }) = opened.cut {
             tracing::info!(
@@ -250,9 +256,7 @@ impl Partition {
         for path in opened.rebuilt {
             tracing::warn!(partition = %self.id, "{} was damaged or contradicted the log's batches, and was rebuilt", path.display());
         }
-        // The checkpoint is seconds old. Without a reboot no write was lost, so a sole replica may have acknowledged any of them.
-        let committed_end =
-            if context.is_same_boot && self.is_sole_replica() { Offset(i64::MAX) } else { high_watermark };
+
         let mut writer = self.writer();
         let lacks_tail = self.report_set_aside_unasked(writer.log(), committed_end)
             || writer.log().is_some_and(|log| log.reader().log_end() < high_watermark);
