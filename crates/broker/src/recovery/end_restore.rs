@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_log::{Log, LogError, OpenTransaction, TransactionFate};
-use stream_remote::backup::{AppendTimes, LastTransaction, Outcome};
+use stream_remote::backup::{AppendTimes, BackupTimes, LastTransaction, Outcome};
 use stream_replica::Phase;
 use stream_store::tier::Manifests;
 use stream_types::{Now, ProducerId, WallMillis};
@@ -45,8 +45,9 @@ pub(super) async fn run(
         if reader.holes().iter().any(|hole| hole.is_tail) {
             return Ok(());
         }
+        let times = BackupTimes { log: *backed_up..=*backed_up, coordinator: None };
         let decide =
-            |open: &OpenTransaction| Outcome::of(open, &partition.id, last.get(&open.producer_id), Some(*backed_up));
+            |open: &OpenTransaction| Outcome::of(open, &partition.id, last.get(&open.producer_id), Some(&times));
         for (open, outcome) in end_open_transactions(log, &partition.id, now, tiered, decide)? {
             let ending = if outcome == Outcome::Commit { "committed" } else { "aborted" };
             tracing::info!(partition = %partition.id,

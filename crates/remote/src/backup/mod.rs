@@ -46,7 +46,7 @@ pub use keys::{BackupId, Key, KeySet, MANIFESTS, Writer};
 pub use manifest::{
     AppendTimes, Blob, Entry, FormatError, Latest, Manifest, PartitionId, Piece, decode, decompress_image, encode,
 };
-pub use plan::{Comparison, LastTransaction, Outcome, RestorePlan};
+pub use plan::{BackupTimes, Comparison, LastTransaction, Outcome, RestorePlan};
 pub use restored::Restored;
 pub use select::{Selection, select};
 pub use tail::{Coverage, Tail, TailUpload};

@@ -4,6 +4,7 @@
 //! and a transaction that it does not know would stay open for ever.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::disk::Disk;
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::backup::{LastTransaction, Outcome};
+use stream_remote::backup::{BackupTimes, LastTransaction, Outcome};
 use stream_remote::tier::PartitionKey;
 use stream_store::Store;
 use stream_store::tier::Manifests;
@@ -44,8 +45,8 @@ pub(super) struct Ended {
 
 #[derive(Debug, Default)]
 struct Transactions {
-    /// Those that the coordinator had decided to commit.
-    prepared: BTreeMap<ProducerId, LastTransaction>,
+    /// Those that the coordinator had decided to commit, each with the time of its coordinator's backup.
+    prepared: BTreeMap<ProducerId, (LastTransaction, RangeInclusive<WallMillis>)>,
     /// The producers that got markers, and whether these commit.
     ended: BTreeSet<(ProducerId, bool)>,
 }
@@ -90,7 +91,7 @@ pub(super) fn write_all(
         let outcomes = tiered_outcomes(store, plan, partition, &log)?;
         transactions.end_open(&mut log, partition, &outcomes, now)?;
         if is_state(&partition.name) {
-            transactions.note_prepared(newest_states(&**disk, &log)?.into_values());
+            transactions.note_prepared(partition, newest_states(&**disk, &log)?.into_values());
         }
 
         written.load = (written.load.0 + partition.records.piece_bytes(), written.load.1 + 1);
@@ -196,9 +197,17 @@ fn fill(
 }
 
 impl Transactions {
-    fn note_prepared(&mut self, states: impl Iterator<Item = TransactionLogValue>) {
-        let prepared = states.filter(|state| state.transaction_status == TxnState::PrepareCommit as i8);
-        self.prepared.extend(prepared.map(|state| (ProducerId(state.producer_id), prepared_commit(&state))));
+    fn note_prepared(&mut self, partition: &PartitionPlan, states: impl Iterator<Item = TransactionLogValue>) {
+        for state in states.filter(|state| state.transaction_status == TxnState::PrepareCommit as i8) {
+            self.prepared.insert(ProducerId(state.producer_id), (prepared_commit(&state), partition.backed_up.clone()));
+        }
+    }
+
+    /// In a backup of another time than the coordinator's, the open transaction may be an earlier or a later one.
+    fn outcome(&self, partition: &PartitionPlan, open: &OpenTransaction) -> Outcome {
+        let Some((last, coordinator)) = self.prepared.get(&open.producer_id) else { return Outcome::Abort };
+        let times = BackupTimes { log: partition.backed_up.clone(), coordinator: Some(*coordinator.end()) };
+        Outcome::of(open, &partition.name, Some(last), (*coordinator != partition.backed_up).then_some(&times))
     }
 
     fn end_open(
@@ -208,11 +217,7 @@ impl Transactions {
         tiered: &TieredOutcomes,
         now: Now,
     ) -> Result<(), OfflineError> {
-        let name = &partition.name;
-        // In a log that is older than the coordinator's, the open transaction may be an earlier one, which was aborted.
-        let last =
-            |open: &OpenTransaction| Outcome::of(open, name, self.prepared.get(&open.producer_id), partition.as_of);
-        let ended = end_open_transactions(log, name, now, tiered, last)?;
+        let ended = end_open_transactions(log, &partition.name, now, tiered, |open| self.outcome(partition, open))?;
         self.ended.extend(ended.iter().map(|(open, outcome)| (open.producer_id, *outcome == Outcome::Commit)));
         Ok(())
     }

@@ -2,7 +2,7 @@
 //! manifest and one state object for each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use stream_admin::time::format_moment;
 use stream_broker::offline::TRANSACTIONS_TOPIC;
@@ -78,6 +78,8 @@ pub(super) struct PartitionPlan {
     pub(super) has_backup: bool,
     /// The time of its backup, if that is older than the broker's.
     pub(super) as_of: Option<WallMillis>,
+    /// It was as in its backup during this time.
+    pub(super) backed_up: RangeInclusive<WallMillis>,
 }
 
 /// A failure, and the broker whose backup needs the object.
@@ -188,9 +190,11 @@ impl Plan {
     }
 
     /// Adds every partition of the image. Returns the brokers whose backups are used.
-    fn add_partitions(&mut self, selection: &Selection<'_>) -> BTreeSet<Writer> {
+    fn add_partitions(&mut self, selection: &Selection<'_>, backups: &Backups) -> BTreeSet<Writer> {
         let metadata = selection.metadata.writer;
         let mut writers = BTreeSet::from([metadata]);
+        let periods: BTreeMap<Writer, RangeInclusive<WallMillis>> =
+            backups.found().map(|found| (found.manifest.writer, found.manifest.time..=found.time)).collect();
 
         for topic in self.image.topics().iter() {
             for index in topic.partitions.keys().copied() {
@@ -208,7 +212,9 @@ impl Plan {
                          selects an earlier backup"
                     ));
                 }
-                self.partitions.push(unverified(id, name, chosen));
+
+                let writer = chosen.map_or(metadata, |(writer, _)| writer);
+                self.partitions.push(unverified(id, name, chosen, periods[&writer].clone()));
             }
         }
         writers
@@ -263,7 +269,7 @@ impl Verifier<'_> {
             unused_logs: Vec::new(),
         };
 
-        let writers = plan.add_partitions(&selection);
+        let writers = plan.add_partitions(&selection, backups);
 
         // Before the pieces are measured and verified, because this drops those whose records are tiered.
         self.add_remote(&mut plan).await.map_err(|error| Failure(metadata, error))?;
@@ -390,8 +396,15 @@ impl Verifier<'_> {
     }
 }
 
-fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &Entry)>) -> PartitionPlan {
+/// The broker's backup was current during `period`.
+fn unverified(
+    id: PartitionId,
+    name: TopicPartition,
+    chosen: Option<(Writer, &Entry)>,
+    period: RangeInclusive<WallMillis>,
+) -> PartitionPlan {
     let entry = chosen.map(|(_, entry)| entry);
+    let as_of = entry.and_then(|entry| entry.as_of);
     PartitionPlan {
         id,
         name,
@@ -399,7 +412,8 @@ fn unverified(id: PartitionId, name: TopicPartition, chosen: Option<(Writer, &En
         archived_end: Offset::ZERO,
         remote: None,
         has_backup: entry.is_some(),
-        as_of: entry.and_then(|entry| entry.as_of),
+        as_of,
+        backed_up: as_of.map_or(period, |time| time..=time),
     }
 }
 
