@@ -52,7 +52,7 @@ pub(crate) struct Continuity {
     pub(crate) gaps_end: Offset,
     /// The segments below may be deleted after the next checkpoint.
     pub(crate) expiring_end: Offset,
-    /// The log is about to be emptied, and to begin again at `expiring_end`.
+    /// The log is being emptied, to begin again at `expiring_end`. Nothing can be read meanwhile.
     pub(crate) is_restarting: bool,
 }
 

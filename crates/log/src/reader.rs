@@ -439,6 +439,8 @@ impl LogReader {
         }
         match self.offline_in(view) {
             Some(reason) => Err(ReadError::Offline { reason }),
+            // A reader would take the segments that are gone already for a gap, and skip their records.
+            None if view.continuity.is_restarting => Err(ReadError::Offline { reason: "it is being reset".to_owned() }),
             None => Ok(()),
         }
     }

@@ -332,7 +332,7 @@ impl Log {
         self.active = Active::new(Arc::clone(&segment), now);
         self.reader.view.write().segments.push(segment);
         let lost = self.reader.unacknowledged_losses();
-        self.reader.view.write().continuity = Continuity { lost, ..Continuity::default() };
+        self.reader.view.write().continuity = Continuity { lost, is_restarting: true, ..Continuity::default() };
         self.reader.view.write().log_start = offset;
         if holes_file.is_some() {
             // An outdated line does no harm once the log start is in the checkpoint.
@@ -507,7 +507,8 @@ impl Log {
             let mut view = self.reader.view.write();
             view.tail.clear();
             view.ends.clear();
-            let Continuity { missing, gaps_end, expiring_end, .. } = &mut view.continuity;
+            let Continuity { missing, gaps_end, expiring_end, is_restarting, .. } = &mut view.continuity;
+            *is_restarting = false;
             missing.retain(|hole| hole.offsets.end <= end);
             (*gaps_end, *expiring_end) = (end.min(*gaps_end), end.min(*expiring_end));
             view.end =

@@ -296,6 +296,25 @@ fn a_compacted_range_is_not_spliced_in() {
 }
 
 #[test]
+fn a_consumer_skips_no_records_of_a_follower_that_is_being_reset() {
+    on_virtual_host(async || {
+        let selector = "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
+        let cluster = Cluster::with_controller(&format!("{ALONE} {selector}")).await;
+        write_compacted(&cluster, &[1, 2]).await;
+        cluster.stop(&[2]).await;
+        assert!(cluster.flip_bit(2, LOG, 2));
+        let halfway = cluster.pause_disk(2, |operation, path, _| {
+            operation == Operation::Rename && path.extension().is_some_and(|extension| extension == "log")
+        });
+        cluster.start(&[2]).await;
+        cluster.fetch_from(2, &fetch_request("orders", 0, 2)).await;
+        halfway.reached().await;
+
+        assert_eq!(cluster.fetch_from(2, &fetch_request("orders", 0, 5)).await.error_code, STORAGE_ERROR);
+    });
+}
+
+#[test]
 fn a_replica_keeps_its_intact_records_until_the_whole_copy_is_staged() {
     script_finds(&[("a-whole-copy-is-not-staged", "the leader was needed")], async || {
         let cluster = Cluster::with_controller(ALONE).await;
