@@ -29,7 +29,12 @@ impl<Token> ReplicaState<Token> {
     /// Whether a follower may truncate its log to `offset`. Otherwise it has diverged.
     pub(crate) fn may_truncate(&mut self, log: &LogReader, offset: Offset, leader_start: Offset) -> bool {
         let (leader_epoch, last_epoch) = (self.assignment.leader_epoch, log.latest_epoch());
-        let offset = offset.max(leader_start).max(log.log_start());
+
+        // The high watermark is never below the local start. That proves nothing if the tier has another history there,
+        // which is so when the segment with this replica's uncommitted records is lost.
+        let start = if log.agrees_with_remote() { log.log_start() } else { log.local_start() };
+        let offset = offset.max(leader_start).max(start);
+
         let has_cause = self.assignment.truncation.permitted_before.is_none_or(|end| last_epoch < Some(end));
         // Only restored metadata is behind a log. The epochs of a damaged log may be wrong.
         let is_untrusted =

@@ -59,6 +59,11 @@ impl LogReader {
         self.view.read().agreed_remote().map_or(Offset::ZERO, |range| range.start)
     }
 
+    /// Whether this log continues the remote range. Otherwise it is shorter, or has another history.
+    pub fn agrees_with_remote(&self) -> bool {
+        self.view.read().agreed_remote().is_some()
+    }
+
     /// Takes over the committed remote range, and moves the log start to the first offset that either tier has. `None` gives up
     /// everything below the local start, so it must not come from metadata that is older than this log.
     pub fn set_remote(&self, range: Option<RemoteRange>) {

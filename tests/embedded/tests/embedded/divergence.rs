@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use stream_codec::batch::BatchBuilder;
 use stream_embedded::{Cluster, Scratch, eventually, fetch_request, never, on_virtual_host};
 use stream_log::disk::Disk;
 
 use crate::backup::TIERING;
-use crate::repair::{one_node, write_segments};
+use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node, write_segments};
 
 const LOG: &str = "orders-0";
 const SETTINGS: &str = "hanzo.journal.bytes=0 hanzo.scrub.bytes.per.second=0";
@@ -131,6 +132,37 @@ fn a_tiered_segment_is_verified_before_local_retention_deletes_its_other_copy() 
         cluster.alter_config(&stream_client::ConfigResource::topic("orders"), "local.retention.bytes=1").await;
         eventually("local retention has run", async || cluster.segments(1, LOG).len() == 1).await;
         assert!(std::fs::read(&object).is_ok_and(|content| content == intact), "the only copy is damaged");
+        assert_eq!(cluster.read("orders", 0).await, values);
+    });
+}
+
+#[test]
+fn a_former_leader_that_has_lost_the_segment_of_its_uncommitted_records_follows_the_tier() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = Cluster::with_controller(&format!("{TIERING} {SETTINGS} {}", scratch.store("store"))).await;
+        let mut values = write_segments(&cluster, &[1, 2], "remote.storage.enable=true local.retention.bytes=1").await;
+        eventually("three segments are only in the tier", async || cluster.segments(1, LOG).len() == 1).await;
+        let batch = |segment: i64, value: &str| {
+            batch_at(BatchBuilder::new(), stream_client::wall_millis() + segment * SEGMENT_STEP_MS, "key", value)
+        };
+
+        // Its high watermark then starts at the second of these, although neither is committed.
+        cluster.cut(&[1], &[2]);
+        assert_eq!(cluster.append(1, "orders", &batch(3, "orphan")).await, 16);
+        assert_eq!(cluster.append(1, "orders", &batch(4, "orphan in the next segment")).await, 17);
+        cluster.kill(&[1]).await;
+        cluster.heal_network();
+        assert!(cluster.remove_segment(1, LOG, 16));
+
+        for (segment, value) in [(3, "a"), (3, "b"), (3, "c"), (4, "d")] {
+            values.insert(cluster.produce_batch("orders", 0, &batch(segment, value)).await, value.to_owned());
+        }
+        eventually("those offsets are tiered", async || scratch.tiered_records("store").len() == 19).await;
+        cluster.start(&[1]).await;
+
+        cluster.wait_until_healthy().await;
+        cluster.elect("orders", 0, 1).await;
         assert_eq!(cluster.read("orders", 0).await, values);
     });
 }
