@@ -27,7 +27,7 @@ pub struct Extent {
     pub(crate) last_segment: Offset,
     /// Its size, if the log ended at `end`.
     pub(crate) last_segment_bytes: Option<u64>,
-    /// The epoch of the last record.
+    /// The epoch of the last record, if that is known.
     pub(crate) last_epoch: LeaderEpoch,
     /// Gaps between segments up to here were there when the log got its first extent.
     pub(crate) gaps_end: Offset,
@@ -174,12 +174,14 @@ impl LogReader {
         let (first, missing) = (view.segments[0].base_offset, view.missing().next());
         let expiring_end = view.continuity.expiring_end;
         let is_going_remote = expiring_end > view.log_start && view.has_remote_records();
+        // A guess would contradict the batches that fill the hole.
+        let lacks_last_epoch = view.holes().any(|hole| hole.lacks_epochs && hole.offsets.contains(&end.plus(-1)));
         let mut extent = Extent {
             start: missing.map_or(first, |missing| missing.start.min(first)).max(expiring_end),
             end,
             last_segment: last.base_offset,
             last_segment_bytes: (end == view.end.offset).then_some(view.end.position),
-            last_epoch: view.epochs.epoch_of(end.plus(-1)).unwrap_or(LeaderEpoch::NONE),
+            last_epoch: view.epochs.epoch_of(end.plus(-1)).filter(|_| !lacks_last_epoch).unwrap_or(LeaderEpoch::NONE),
             gaps_end: view.continuity.gaps_end,
             tombstone_horizon: self.tombstone_horizon.get(),
             has_remote_part: (view.has_remote_part() || is_going_remote) && end >= first,

@@ -57,6 +57,8 @@ pub(crate) struct PlacedBatches<'a> {
     /// Where the last batch that was returned ends.
     position: u64,
     end: Offset,
+    /// See [`PlacedBatches::with_recovery_point`].
+    recovery_point: Offset,
 }
 
 impl Limits {
@@ -98,7 +100,13 @@ impl<'a> IntactBatches<'a> {
 impl<'a> PlacedBatches<'a> {
     /// No batch begins below `start`.
     pub(crate) fn new(segment: &'a SegmentFile, start: Offset, limits: Limits) -> Self {
-        PlacedBatches { intact: IntactBatches::from(segment, 0), limits, peeked: None, position: 0, end: start }
+        let intact = IntactBatches::from(segment, 0);
+        PlacedBatches { intact, limits, peeked: None, position: 0, end: start, recovery_point: Offset::ZERO }
+    }
+
+    /// A batch once ended at this offset. As in recovery, a segment's last batch must not follow a gap across it.
+    pub(crate) fn with_recovery_point(self, recovery_point: Offset) -> Self {
+        PlacedBatches { recovery_point, ..self }
     }
 
     /// The damage before the next batch, and that batch. There is none at the end of the file.
@@ -144,11 +152,17 @@ impl<'a> PlacedBatches<'a> {
             return Ok(false);
         }
         let headers = follows_damage.then(|| self.damaged_headers(batch.position)).transpose()?;
-        if headers == Some(DamagedHeaders::EndAt(base)) {
+        if matches!(headers, Some(DamagedHeaders::EndAt { offset, .. }) if offset == base) {
             return Ok(true);
         }
         self.peeked = self.intact.next()?;
-        if self.peeked.is_some_and(|next| spans(next.header.base_offset)) {
+        let is_active = self.limits.next_segment.is_none();
+        let may_be_compacted = !is_active && base <= self.limits.gap_limit;
+        let is_too_high = match self.peeked {
+            Some(next) => spans(next.header.base_offset),
+            None => spans(self.recovery_point) && !follows_damage && !may_be_compacted,
+        };
+        if is_too_high {
             return Ok(false);
         }
 
@@ -160,14 +174,39 @@ impl<'a> PlacedBatches<'a> {
         }
 
         // Nothing can confirm the log's last batch behind a lost sector, and it may be acknowledged.
-        let is_last = self.limits.next_segment.is_none() && self.peeked.is_none() && end > self.limits.log_end;
+        let is_last = is_active && self.peeked.is_none() && end > self.limits.log_end;
         if is_last && base > previous_end && headers == Some(DamagedHeaders::Destroyed) {
             return Ok(true);
         }
 
+        // The log may reach further than is known, so its end confirms less than the checksums of the damaged batches.
+        if is_active
+            && self.peeked.is_none()
+            && matches!(headers, Some(DamagedHeaders::EndAt { is_verified: true, .. }))
+        {
+            return Ok(false);
+        }
+
         // Stray bytes have no offsets. A damaged batch has, and the log's end may be known only to reach further.
-        let is_taken = base == previous_end && self.fields_at(self.position)?.is_some_and(|it| it.base_offset == base);
-        Ok(self.offset_behind(batch)? == Some(end) && (is_followed || !is_taken))
+        Ok(self.offset_behind(batch)? == Some(end) && (is_followed || !self.is_taken(batch)?))
+    }
+
+    /// Whether the first or the last of the damaged batches before this one has its base offset.
+    fn is_taken(&self, batch: &IntactBatch) -> io::Result<bool> {
+        const BYTES_MAX: u64 = 1 << 20;
+        let base = batch.header.base_offset;
+        if base == self.end && self.fields_at(self.position)?.is_some_and(|first| first.base_offset == base) {
+            return Ok(true);
+        }
+
+        // Damaged lengths may not lead to the last one, but its own leads to this batch.
+        let start = self.position.max(batch.position.saturating_sub(BYTES_MAX));
+        let mut bytes = vec![0; (batch.position - start) as usize];
+        read_up_to(&*self.intact.segment.file, &mut bytes, start)?;
+        let mut rests = (0..bytes.len()).map(|at| &bytes[at..]);
+        Ok(rests.any(|rest| {
+            HeaderFields::parse(rest).is_some_and(|it| it.base_offset == base && it.size == rest.len() as u64)
+        }))
     }
 
     /// The base offset of what follows the batch, whatever else is damaged of that.
@@ -181,7 +220,7 @@ impl<'a> PlacedBatches<'a> {
     /// Follows the headers of the damaged batches before `position`.
     fn damaged_headers(&self, position: u64) -> io::Result<DamagedHeaders> {
         const BYTES_MAX: u64 = 16 << 20;
-        let (mut at, mut offset) = (self.position, self.end);
+        let (mut at, mut offset, mut is_verified) = (self.position, self.end, true);
         while at < position {
             let Some(fields) = self.fields_at(at)?.filter(|fields| fields.size >= HEADER_BYTES as u64) else {
                 return Ok(DamagedHeaders::Destroyed);
@@ -189,13 +228,15 @@ impl<'a> PlacedBatches<'a> {
 
             // A length that is too large may hide further batches.
             let end = at + fields.size;
-            if end > position && !self.intact.segment.is_one_batch(at..position, BYTES_MAX)? {
+            let has_checksum = self.intact.segment.is_one_batch(at..end.min(position), BYTES_MAX)?;
+            if end > position && !has_checksum {
                 let is_header = fields.base_offset == offset;
                 return Ok(if is_header { DamagedHeaders::Ambiguous } else { DamagedHeaders::Destroyed });
             }
+            is_verified &= has_checksum;
             (at, offset) = (end, offset.plus(i64::from(fields.last_offset_delta) + 1));
         }
-        Ok(DamagedHeaders::EndAt(offset))
+        Ok(DamagedHeaders::EndAt { offset, is_verified })
     }
 
     fn fields_at(&self, position: u64) -> io::Result<Option<HeaderFields>> {
@@ -208,7 +249,8 @@ impl<'a> PlacedBatches<'a> {
 /// What the headers within damaged bytes say about the offset behind them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum DamagedHeaders {
-    EndAt(Offset),
+    /// `is_verified` if their checksums match, which cover their counts of offsets.
+    EndAt { offset: Offset, is_verified: bool },
     /// One of them has a wrong length, and its batch has further damage.
     Ambiguous,
     /// One of them is overwritten.

@@ -28,6 +28,8 @@ pub struct ScrubRange {
     segment: Weak<Segment>,
     size: u64,
     end: Offset,
+    /// The log ended in it, so its last batch ends at `end`. A gap may follow a closed segment.
+    is_last: bool,
 }
 
 /// The first damage in a segment.
@@ -48,7 +50,11 @@ impl Log {
         let closed_ends = view.segments.iter().skip(1).map(|next| next.base_offset);
         let ends = closed_ends.chain((view.end.position > 0).then_some(view.end.offset));
         let kept = view.segments.iter().zip(ends).filter(|(_, end)| *end > view.log_start);
-        kept.map(|(segment, end)| ScrubRange { segment: Arc::downgrade(segment), size: segment.size(), end }).collect()
+        let range = |(segment, end): (&Arc<Segment>, Offset)| {
+            let is_last = segment.base_offset == view.end.segment;
+            ScrubRange { segment: Arc::downgrade(segment), size: segment.size(), end, is_last }
+        };
+        kept.map(range).collect()
     }
 
     /// The segment of which recovery has skipped the beginning.
@@ -114,6 +120,9 @@ impl ScrubRange {
             }
             let header = match scanner.step()? {
                 Step::Batch(header) => header,
+                Step::End if self.is_last && *offset < self.end => {
+                    return Ok(Err(RangeError::WrongOffset { position }));
+                }
                 Step::End => return Ok(check_end(reader, segment, *offset, jump, position)),
                 Step::Bad(error) => return Ok(Err(RangeError::Corrupt(error))),
             };

@@ -87,7 +87,7 @@ impl Dirty {
 
     /// Lets the next sync write the epoch checkpoint, if it has changed.
     pub(crate) fn save_epochs(&mut self) {
-        self.epochs |= std::mem::take(&mut self.epochs_changed);
+        self.epochs |= std::mem::take(&mut self.epochs_changed) || self.epochs_waiting.load(Ordering::Relaxed);
     }
 
     /// Up to which segment boundary the epochs and the producer snapshots are durable, in a log that is synced up to `synced`. A roll

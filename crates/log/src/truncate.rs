@@ -364,7 +364,12 @@ impl Log {
     ) -> Result<(), LogError> {
         let (segment, position) = (&boundary.segment, boundary.position);
         let path = segment.log_path();
+
+        // Other batches get the offsets of its entries, and would be taken for those markers if they were damaged.
+        // Recovery and the next roll derive the file again.
+        remove_auxiliary(&**self.disk(), &segment.path(name::TXN_INDEX))?;
         self.remove_segments(deletion, boundary.index + 1, writer)?;
+
         let file = segment.writable_file().context("open", &path)?;
         deletion.truncate(&*file, position).context("cut", &path)?;
         file.sync_data().context("sync", &path)?;

@@ -23,7 +23,7 @@ use super::{
 use crate::broker::Broker;
 use crate::net::Session;
 use crate::security::audit::{AuditedChange, ChangeError};
-use crate::storage::partitions::Partition;
+use crate::storage::partitions::{LogDirs, Partition};
 
 /// A log that is busy for so many passes is left to a retry of the command.
 const PASSES_MAX: usize = 100;
@@ -168,9 +168,12 @@ impl Broker {
         }
         report.obstacles = search.obstacles();
         let gives_up_state = request.force || request.truncates;
-        report
-            .notes
-            .extend(Box::pin(tiered_state::accept_loss(self, partition, gives_up_state, request.dry_run)).await?);
+        let note = Box::pin(tiered_state::accept_loss(self, partition, gives_up_state, request.dry_run)).await?;
+        let lacks_producers = partition.reader().is_some_and(|reader| reader.lacks_tiered_producers());
+        if lacks_producers && partition.is_damaged() && !request.dry_run {
+            report.obstacles.push("transactions that began in tiered storage may have ended in the hole".to_owned());
+        }
+        report.notes.extend(note);
         if partition.is_mirror() && partition.is_damaged() {
             report.obstacles.push(format!(
                 "the mirror's source may have the records: 'hanzo-stream mirror start {}' copies the topic again",
@@ -178,11 +181,12 @@ impl Broker {
             ));
         }
         let (replica, mut draft, now) = (Arc::clone(partition), report.clone(), self.clock.wall());
+        let log_dirs = Arc::clone(&self.log_dirs);
         let may_await_election = has_lost_disk(self, partition);
         *report = partition
             .with_writer(move |log| {
                 draft.is_leader &= decides(&replica) || may_await_election;
-                give_up(&replica, log, &request, &cause, now, &mut draft).map(|()| draft)
+                give_up(&log_dirs, &replica, log, &request, &cause, now, &mut draft).map(|()| draft)
             })
             .await?;
         if is_forced && report.refusal.is_none() && partition.phase().delays_leadership() {
@@ -259,6 +263,7 @@ fn decides(partition: &Partition) -> bool {
 }
 
 fn give_up(
+    log_dirs: &LogDirs,
     partition: &Partition,
     log: &mut Log,
     request: &AcceptLoss,
@@ -291,6 +296,10 @@ fn give_up(
     if is_waiting && !report.obstacles.is_empty() && !request.force {
         report.refusal = Some(format!("{}; retry later, or add --force", report.obstacles.join("; ")));
         return Ok(());
+    }
+    if !holes.is_empty() {
+        // See `Log::accept_loss`.
+        log_dirs.write_checkpoint(partition)?;
     }
     for (hole, reported) in holes.iter().zip(&mut report.holes) {
         // Again, because filling the hole before it may have shown more transactions to be open here.

@@ -80,8 +80,20 @@ impl EpochRuns {
         self.0.extend(later.0.iter().filter(|run| run.offsets.end > end).cloned());
     }
 
-    /// `stored` is what the file has. `offsets` are from the log's start to its end.
-    pub(crate) fn derive(&self, stored: &Epochs, extent: Option<Extent>, offsets: Range<Offset>) -> DerivedEpochs {
+    /// The base offset of the first batch.
+    pub(crate) fn start(&self) -> Option<Offset> {
+        self.0.first().map(|first| first.offsets.start)
+    }
+
+    /// `stored` is what the file has. `offsets` are from the log's start to its end. `is_repaired` if a hole may have
+    /// been filled since the extent was saved.
+    pub(crate) fn derive(
+        &self,
+        stored: &Epochs,
+        extent: Option<Extent>,
+        offsets: Range<Offset>,
+        is_repaired: bool,
+    ) -> DerivedEpochs {
         let mut runs = self.plausible(stored, extent);
 
         // The file is written after the batches, so it may lack the latest epochs.
@@ -92,11 +104,14 @@ impl EpochRuns {
             file.assign(run.epoch, run.offsets.start);
         }
 
-        // The checksum's last bit differs if a hole lacked epochs. Its batches may have come since.
-        let difference = extent.map(|extent| extent.crc_of_epochs(&file, offsets.start) ^ extent.epochs_crc);
+        // The checksum's last bit differs if a hole lacked epochs. It confirms a file that still lacks them, so it
+        // counts only as long as the hole is there, and the file is as it was written.
+        let difference_of = |epochs| extent.map(|it| it.crc_of_epochs(epochs, offsets.start) ^ it.epochs_crc);
+        let difference = difference_of(&file);
+        let is_as_lacking = difference_of(stored) == Some(1) && !is_repaired;
         let is_contradicted = runs.iter().any(|run| run.outweighs(&file))
             || extent.is_some_and(|it| it.contradicts_tiered_epochs(stored));
-        let is_confirmed = matches!(difference, Some(0 | 1)) && !is_contradicted;
+        let is_confirmed = (difference == Some(0) || is_as_lacking) && !is_contradicted;
         let confirming = extent.filter(|_| is_confirmed);
         if let Some(extent) = confirming {
             runs.retain(|run| {
@@ -146,15 +161,18 @@ impl EpochRuns {
         let mut plausible: Vec<Run> = Vec::new();
         for (index, run) in self.0.iter().enumerate() {
             let is_attested = stored.epoch_of(run.offsets.start) == Some(run.epoch);
-            let is_too_high = self.0.get(index + 1).is_some_and(|next| next.epoch < run.epoch);
             let is_too_low = plausible.last().is_some_and(|previous| previous.epoch > run.epoch);
-            if is_too_low || (run.second.is_none() && is_too_high && !is_attested) {
+
+            // The file may be damaged too, so it outweighs only a single batch.
+            let lower_next = self.0.get(index + 1).filter(|next| next.epoch < run.epoch);
+            let is_too_high = lower_next.is_some_and(|next| !is_attested || next.second.is_some());
+            if is_too_low || (run.second.is_none() && is_too_high) {
                 continue;
             }
 
             // The extent knows that no later epoch began below its end. Damage changes one batch, not several.
-            let earliest =
-                extent.filter(|it| run.epoch > it.last_epoch && !is_attested).map_or(Offset::ZERO, |it| it.end);
+            let is_later = |extent: &Extent| extent.last_epoch != LeaderEpoch::NONE && run.epoch > extent.last_epoch;
+            let earliest = extent.filter(|it| is_later(it) && !is_attested).map_or(Offset::ZERO, |it| it.end);
             match run.second {
                 _ if run.offsets.start >= earliest => plausible.push(run.clone()),
                 Some(second) if second >= earliest => plausible.push(Run { offsets: second..run.offsets.end, ..*run }),

@@ -206,7 +206,7 @@ impl Source {
 
         // Accepting the loss needs one offset for each marker.
         lost.sort_by_key(|lost| lost.fate);
-        let room = usize::try_from(hole.offsets.end.0 - hole.offsets.start.0).unwrap_or(usize::MAX);
+        let room = usize::try_from(hole.offsets.end.0 - hole.offsets.start.max(self.log_start).0).unwrap_or(usize::MAX);
         for lost in lost.iter_mut().skip(room) {
             lost.fate = TransactionFate::LeftOpen;
         }

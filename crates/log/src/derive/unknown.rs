@@ -71,10 +71,13 @@ impl View {
     }
 
     fn lacks_tiered_state(&self) -> bool {
+        self.lacks_tiered_producers() || (self.unknown.wants_tiered_state && self.log_start < self.start_with_holes())
+    }
+
+    fn lacks_tiered_producers(&self) -> bool {
         let start = self.start_with_holes();
-        let lacks_sequences =
-            self.unknown.lacks_earlier_state || self.unknown_sequences().is_some_and(|it| it.start < start);
-        self.log_start < start && (self.unknown.wants_tiered_state || lacks_sequences)
+        let lacks_sequences = self.unknown_sequences().is_some_and(|it| it.start < start);
+        self.log_start < start && (self.unknown.lacks_earlier_state || lacks_sequences)
     }
 }
 
@@ -116,6 +119,11 @@ impl LogReader {
     /// Whether [`Log::restore_tiered_state`] would end some of that.
     pub fn lacks_tiered_state(&self) -> bool {
         self.view.read().lacks_tiered_state()
+    }
+
+    /// Whether that includes the producers, and so the transactions that began in the tier and may end in a hole.
+    pub fn lacks_tiered_producers(&self) -> bool {
+        self.view.read().lacks_tiered_producers()
     }
 
     /// For a log whose tier has no usable state. It still lacks that if its sequences are unknown.

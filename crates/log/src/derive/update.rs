@@ -34,7 +34,8 @@ impl Log {
     pub(crate) fn adopt(&mut self, mut derivation: Derivation) {
         derivation.finish();
         let open = derivation.producers.open_state();
-        self.reader.producers.lock().replace(derivation.producers, derivation.end);
+        let is_complete = derivation.is_complete();
+        self.reader.producers.lock().replace(derivation.producers, derivation.end, is_complete);
 
         let mut view = self.reader.view.write();
         let high_watermark = view.high_watermark.offset();

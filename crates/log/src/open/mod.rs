@@ -268,6 +268,9 @@ impl<'a> Opening<'a> {
         self.source.holes.retain(|hole| hole.offsets.end <= log_end);
         self.aborted.remove(log_end..name::OFFSET_MAX);
         self.is_recovered = active.is_some();
+        if let Some(active) = active.as_ref().filter(|active| txn_indexes.contains(&active.segment.base_offset)) {
+            self.drop_lost_aborts(&active.segment)?;
+        }
 
         // What a hole hides depends on the aborts, which are verified only now, and on snapshots within a segment.
         self.verify_derived_files(&derivation.epochs)?;
@@ -315,6 +318,8 @@ impl<'a> Opening<'a> {
 
         log.reader.checkpoint.lock().installed = self.checkpoint.map(|it| it.as_installed()).unwrap_or_default();
         log.cut = self.cut;
+        // A full disk may have refused the new file.
+        log.dirty.epochs |= self.rebuilt.iter().any(|path| path.ends_with(name::EPOCH_CHECKPOINT));
         log.rebuilt = self.rebuilt;
         log.unconfirmed_epoch = self.unconfirmed_epoch;
         log.set_aside.extend(self.set_aside);

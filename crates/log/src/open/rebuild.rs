@@ -22,10 +22,11 @@ impl Opening<'_> {
         let log_end = self.source.log_end;
         let (extent, offsets) = (self.recovery.extent, self.source.log_start..log_end);
         let start = self.source.start.max(offsets.start);
-        let mut derived = walked.derive(&self.epochs, extent, offsets.clone());
+        let is_repaired = extent.is_some_and(|extent| !extent.has_same_segments(&self.source.segments));
+        let mut derived = walked.derive(&self.epochs, extent, offsets.clone(), is_repaired);
 
         let is_confirmed =
-            if extent.is_some() { derived.is_confirmed } else { self.has_plausible_epochs(&derived.epochs) };
+            if extent.is_some() { derived.is_confirmed } else { self.has_plausible_epochs(&derived.epochs, walked) };
         let doubts_epochs = self.has_damaged_epochs || !is_confirmed;
         let doubts_aborts = self.doubts_aborts();
 
@@ -35,25 +36,30 @@ impl Opening<'_> {
         if end > start {
             let mut replayed = self.replay_to(end, doubts_aborts)?;
             replayed.epochs.extend(walked);
-            derived = replayed.epochs.derive(&self.epochs, extent, offsets);
+            derived = replayed.epochs.derive(&self.epochs, extent, offsets, is_repaired);
             if doubts_aborts || unconfirmed_end > start {
                 self.replace_aborted(&replayed)?;
             }
         }
 
-        // The batches on this disk know neither the tiered epochs, nor where a transaction began in the tier.
+        for hole in &mut self.source.holes {
+            hole.lacks_epochs |= !derived.confirms(&hole.offsets);
+        }
+
+        // The batches on this disk know neither the tiered epochs, nor where a transaction began in the tier. A hole
+        // before the first segment is never filled if the tier has its offsets.
+        let first_segment = self.source.segments[0].base_offset;
+        let has_remote_part = self.source.log_start < first_segment && self.remote_start.is_some();
+        let lacks_hole_epochs = self.source.holes.iter().any(|it| it.lacks_epochs && it.offsets.end <= first_segment);
+        let doubts_tiered_epochs = doubts_epochs || lacks_hole_epochs;
+
         let has_new_first_epoch = self.epochs.epoch_of(start) != derived.epochs.epoch_of(start);
         let was_lacking = extent.is_some_and(|extent| derived.confirmed.end < extent.end);
         let lacks_first_epoch = derived.epochs.epoch_of(self.source.log_start).is_none();
-        let has_remote_part =
-            self.source.log_start < self.source.segments[0].base_offset && self.remote_start.is_some();
         self.wants_tiered_state = has_remote_part
-            && (doubts_epochs || doubts_aborts || lacks_first_epoch || has_new_first_epoch || was_lacking);
-        if has_remote_part && doubts_epochs {
-            derived.epochs.truncate_start(self.source.segments[0].base_offset);
-        }
-        for hole in &mut self.source.holes {
-            hole.lacks_epochs |= !derived.confirms(&hole.offsets);
+            && (doubts_tiered_epochs || doubts_aborts || lacks_first_epoch || has_new_first_epoch || was_lacking);
+        if has_remote_part && doubts_tiered_epochs {
+            derived.epochs.truncate_start(first_segment);
         }
         Ok(self.replace_epochs(derived, doubts_epochs)?)
     }
@@ -72,9 +78,11 @@ impl Opening<'_> {
 
     /// Without an extent the files are believed, unless the epochs lack those of the first or the last batch that
     /// recovery has not read. A full disk takes the extent, and keeps the epochs from being written too.
-    fn has_plausible_epochs(&self, epochs: &Epochs) -> bool {
+    fn has_plausible_epochs(&self, epochs: &Epochs, walked: &EpochRuns) -> bool {
         let Source { segments, start, log_start, log_end, .. } = &self.source;
         let unread_end = if self.is_recovered { segments[self.first_walked()].base_offset } else { *log_end };
+        // Even a clean start reads batches, if the last snapshot is damaged.
+        let unread_end = walked.start().map_or(unread_end, |start| start.min(unread_end));
         let (first, last) = (*start.max(log_start), unread_end.plus(-1));
 
         let has_epoch = |offset: Offset| {
@@ -85,7 +93,7 @@ impl Opening<'_> {
             // A damaged base offset may hide the batch that was looked for.
             let is_known = |batch: BatchHeader| {
                 let known = epochs.epoch_of(batch.last_offset()).unwrap_or(LeaderEpoch::NONE);
-                batch.next_offset() <= *log_end && known >= batch.partition_leader_epoch
+                batch.next_offset() <= unread_end && known >= batch.partition_leader_epoch
             };
             batch.is_ok_and(|batch| batch.is_none_or(is_known))
         };

@@ -28,7 +28,7 @@ use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
-use crate::transaction::save_index;
+use crate::transaction::{read_index, save_index};
 
 const WRONG_OFFSET: &str = "its base offset is beyond the end of the log";
 
@@ -172,7 +172,8 @@ impl Opening<'_> {
             // No later batch would reveal that the last one has a base offset which is too high.
             let is_active = index + 1 == self.source.segments.len();
             let is_explained = self.explains_gap(&header, derivation.end, is_active);
-            if is_active && !is_explained && position + header.size() as u64 == segment.size() {
+            let is_last = position + header.size() as u64 == segment.size();
+            if is_last && !is_explained && (is_active || self.spans_recovery_point(&header, derivation.end)) {
                 break Some(WRONG_OFFSET.to_owned());
             }
             jump = (header.base_offset > derivation.end).then_some(Jump { position, is_explained });
@@ -216,9 +217,13 @@ impl Opening<'_> {
         if header.base_offset == previous_end || header.next_offset() == point {
             return true;
         }
-        let spans_point =
-            is_active && self.recovery.extent.is_some() && previous_end < point && point < header.next_offset();
-        header.base_offset <= self.source.gap_limit && !spans_point
+        header.base_offset <= self.source.gap_limit && !(is_active && self.spans_recovery_point(header, previous_end))
+    }
+
+    /// Whether the batch and the gap before it leave no place for the batch that has ended at the recovery point.
+    fn spans_recovery_point(&self, header: &BatchHeader, previous_end: Offset) -> bool {
+        let point = self.recovery.recovery_point;
+        self.recovery.extent.is_some() && previous_end < point && point < header.next_offset()
     }
 
     /// Truncates the log at the bad batch at `position` of the segment `index`, unless that would take intact batches for a torn tail.
@@ -296,6 +301,16 @@ impl Opening<'_> {
             snapshots.insert(index, derivation.end);
         }
         Ok(())
+    }
+
+    /// Removes the entries behind the log's end from the last segment's `.txnindex`. As after a truncation, other
+    /// batches get their offsets.
+    pub(super) fn drop_lost_aborts(&self, last: &Segment) -> Result<(), DiskError> {
+        let (disk, path) = (&*self.source.disk, last.path(name::TXN_INDEX));
+        if read_index(disk, &path)?.iter().all(|entry| entry.transaction.last_offset < self.source.log_end) {
+            return Ok(());
+        }
+        remove_auxiliary(disk, &path)
     }
 
     fn remove_snapshots_after(&mut self, offset: Offset) -> Result<(), LogError> {

@@ -48,7 +48,7 @@ impl Producers {
     }
 
     /// Takes over the state that was derived for `log_end`. The verification guards that markers have voided stay void.
-    pub(crate) fn replace(&mut self, mut derived: Producers, log_end: Offset) {
+    pub(crate) fn replace(&mut self, mut derived: Producers, log_end: Offset, is_complete: bool) {
         // A replay brings back the producers that were forgotten since its snapshot, and makes them look recent.
         let forgotten_below = self.forgotten_below.min(log_end);
         derived.entries.remove_if(|id, last| last.offset < forgotten_below && !self.entries.contains(id), |_| {});
@@ -67,9 +67,11 @@ impl Producers {
         self.entries.replace(derived.entries);
         self.open = derived.open;
         self.last_expired_marker = last_expired_marker;
-        self.forgotten_below = forgotten_below.max(derived.forgotten_below);
         self.promotion_ahead = derived.promotion_ahead;
         self.bytes_max = derived.bytes_max;
         self.early_evictions = derived.early_evictions;
+
+        // Incomplete state also lacks producers that were never forgotten, and the repair has to bring those back.
+        self.forgotten_below = if is_complete { forgotten_below.max(derived.forgotten_below) } else { Offset::NONE };
     }
 }

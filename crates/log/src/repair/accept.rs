@@ -59,11 +59,27 @@ impl std::fmt::Display for LostTransaction {
 impl Log {
     /// What [`Log::accept_loss`] would do to transactions. Reads from the last snapshot before the hole on.
     pub fn lost_transactions(&self, hole: &Hole) -> Result<Vec<LostTransaction>, LogError> {
-        self.reader.derive(self.reader.source(WallMillis(0))?, hole.offsets.start)?.cross(hole)
+        let mut derivation = self.reader.derive(self.reader.source(WallMillis(0))?, hole.offsets.start)?;
+
+        // The placeholders begin at the log start. The snapshot of a segment that began there may have more transactions.
+        let log_start = derivation.source.log_start;
+        if hole.offsets.start < log_start {
+            derivation.load_snapshot(log_start)?;
+        }
+        derivation.cross(hole)
     }
 
-    /// Fills the hole with a marker for each of `lost` that is aborted, and with empty batches. `false` as for [`Log::install`].
+    /// Fills the hole with a marker for each of `lost` that is aborted, and with empty batches. `false` as for
+    /// [`Log::install`], and while the log lacks the producers of its tiered records.
+    ///
+    /// The caller has saved an [`Extent`](crate::Extent) that knows the hole. An older one would confirm `.txnindex` files
+    /// that have lost the new aborts.
     pub fn accept_loss(&mut self, hole: &Hole, lost: &[LostTransaction], now: WallMillis) -> Result<bool, LogError> {
+        // They may have an open transaction that `lost` lacks. No marker would ever end it.
+        if self.reader.lacks_tiered_producers() {
+            return Ok(false);
+        }
+
         // The records that did not fit are no longer wanted.
         self.reader.unfit_repair.lock().take();
         let mut aborted = lost.iter().filter(|lost| lost.fate != TransactionFate::LeftOpen);

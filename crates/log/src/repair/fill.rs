@@ -119,7 +119,9 @@ impl Fill {
         let (mut padded, mut next, mut epoch) = (BytesMut::new(), self.offsets.end, None);
         for batch in BatchIter::new(records.clone()).map_while(Result::ok) {
             let header = batch.header();
-            let gap_epoch = epoch.or(self.epochs.epoch_of(next)).or(Some(header.partition_leader_epoch));
+            // A guess that is too low would keep the batches of an earlier hole out.
+            let known = self.epochs.epoch_of(next).filter(|_| !self.lacks_epochs);
+            let gap_epoch = epoch.or(known).or(Some(header.partition_leader_epoch));
             // Another compaction has left an empty batch across the edge of the hole.
             if header.record_count == 0 && (header.base_offset < next || header.next_offset() > self.bounds.end) {
                 epoch = gap_epoch;
@@ -129,7 +131,9 @@ impl Fill {
             padded.extend_from_slice(batch.bytes());
             (next, epoch) = (header.next_offset(), Some(header.partition_leader_epoch));
         }
-        self.pad(&mut padded, next..end, epoch);
+
+        let is_only_gap = self.lacks_epochs && self.size == 0 && end >= self.bounds.end;
+        self.pad(&mut padded, next..end, epoch.or(self.next_epoch.filter(|_| is_only_gap)));
         self.append(&padded.freeze())
     }
 
@@ -253,7 +257,7 @@ impl Log {
     }
 
     /// The leader epoch of the first batch from `offset` on, or else of a lost tail's last record.
-    fn next_known_epoch(&self, offset: Offset) -> Option<LeaderEpoch> {
+    pub(crate) fn next_known_epoch(&self, offset: Offset) -> Option<LeaderEpoch> {
         let segments = self.reader.view.read().segments.clone();
         let next = segments.iter().find(|segment| segment.base_offset >= offset && segment.size() > 0);
         let Some(next) = next else {
@@ -311,6 +315,8 @@ impl Log {
             check_still_empty(&*disk, &path)?;
         }
         fill.sync()?;
+        // A full disk may have kept the hole out of the file. Recovery would take the rest of it for a lost tail.
+        file.save(&*disk, self.dir())?;
         self.release_journal(offsets.start)?;
         self.discard_checkpoint()?;
         self.remove_empty_segment_within(&offsets, &file.holes)?;

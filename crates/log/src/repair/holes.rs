@@ -4,6 +4,7 @@
 //! hole 40 42 inner 7,9     offsets 40 and 41, which held markers of the producers 7 and 9; `-` for none, `?` if unknown
 //! epochs 40 42             the leader epochs of that hole are lost too
 //! lost 0 10                a beginning that the log start has passed, until the operator acknowledges it
+//! crc 1114675946           CRC-32C of the lines before it
 //! ```
 //! The file is written before a segment is split, and lets recovery tell a hole from a lost unsynced tail. A listed hole counts only as
 //! far as the segments really have a gap there, so an outdated line does no harm.
@@ -13,6 +14,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use stream_codec::batch::crc32c;
 use stream_types::{Offset, ProducerId};
 
 use crate::delete::remove_auxiliary;
@@ -24,6 +26,7 @@ use crate::reader::{LogReader, View};
 use crate::transaction::OpenTransaction;
 
 const FILE_BYTES_MAX: usize = 16 << 20;
+const CRC_PREFIX: &str = "crc ";
 /// A survey reads the whole log if it finds nothing at these, so more need not be kept.
 const SUSPECTS_MAX: usize = 64;
 
@@ -78,9 +81,14 @@ impl HolesFile {
             Err(error) if error.is_damage() || error.source.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };
-        let mut file = HolesFile::default();
-        for line in String::from_utf8_lossy(&bytes).lines() {
+        let (mut file, text) = (HolesFile::default(), String::from_utf8_lossy(&bytes));
+        for line in text.lines() {
             file.parse_line(line);
+        }
+
+        // The segments confirm a hole's offsets, but nothing else could confirm whose markers it held.
+        if !is_intact(&text) {
+            file.holes.iter_mut().for_each(|hole| hole.markers = None);
         }
         Ok(file)
     }
@@ -119,6 +127,9 @@ impl HolesFile {
         for offsets in &self.lost {
             let _ = writeln!(text, "lost {} {}", offsets.start, offsets.end);
         }
+        if !text.is_empty() {
+            let _ = writeln!(text, "{CRC_PREFIX}{}", crc32c(text.as_bytes()));
+        }
         text
     }
 
@@ -141,6 +152,14 @@ impl HolesFile {
         }
         remove_auxiliary(disk, &path)?;
         disk.sync_dir(dir).context("sync", dir)
+    }
+}
+
+/// Releases up to 0.8.0 write no checksum, and ignore that line.
+fn is_intact(text: &str) -> bool {
+    match text.rsplit_once(CRC_PREFIX) {
+        Some((lines, crc)) => crc.trim_end().parse() == Ok(crc32c(lines.as_bytes())),
+        None => text.ends_with('\n'),
     }
 }
 
@@ -171,11 +190,12 @@ impl LogReader {
         !self.suspects.lock().is_empty()
     }
 
-    /// Suspects the segments that end within a batch where a hole begins. No read gets there, and those bytes would keep a repair out.
+    /// Suspects the segments that have bytes where a hole begins. No read gets there, and they would keep a repair out.
     pub(crate) fn suspect_cut_segments(&self) {
         for hole in self.holes() {
             let before = self.view.read().segments.iter().rfind(|it| it.base_offset <= hole.offsets.start).cloned();
-            if let Some(segment) = before.filter(|segment| segment.scan_end().is_ok_and(|(_, is_whole)| !is_whole)) {
+            let reaches_into_hole = |(end, is_whole): (Offset, bool)| !is_whole || end > hole.offsets.start;
+            if let Some(segment) = before.filter(|segment| segment.scan_end().is_ok_and(reaches_into_hole)) {
                 self.suspect(segment.base_offset);
             }
         }

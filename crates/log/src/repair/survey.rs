@@ -260,10 +260,22 @@ impl RepairPlan {
         }
     }
 
+    /// The batches of a segment from `start` on. The log reaches at least to `known_end`.
+    fn batches<'a>(
+        &self,
+        segment: &'a SegmentFile,
+        start: Offset,
+        next_segment: Option<Offset>,
+        known_end: Offset,
+    ) -> PlacedBatches<'a> {
+        let limits = Limits { next_segment, log_end: known_end, gap_limit: self.gap_limit };
+        let recovery_point = self.recovery.extent.map_or(Offset::ZERO, |_| self.recovery.recovery_point);
+        PlacedBatches::new(segment, start, limits).with_recovery_point(recovery_point)
+    }
+
     fn survey(&mut self, segment: &SegmentFile, next_segment: Option<Offset>, known_end: Offset) -> io::Result<()> {
         self.log_end = self.log_end.max(segment.base_offset);
-        let limits = Limits { next_segment, log_end: known_end, gap_limit: self.gap_limit };
-        let mut batches = PlacedBatches::new(segment, self.log_end, limits);
+        let mut batches = self.batches(segment, self.log_end, next_segment, known_end);
         loop {
             let (damage, batch) = batches.next()?;
             if let Some(damage) = damage {
@@ -285,7 +297,7 @@ impl RepairPlan {
     /// Decides whether the file or the batches are wrong where they differ. An open log knows its epochs.
     fn derive_epochs(&mut self) {
         let offsets = self.recovery.log_start..self.log_end;
-        let derived = self.epoch_runs.derive(&self.stored_epochs, self.recovery.extent, offsets);
+        let derived = self.epoch_runs.derive(&self.stored_epochs, self.recovery.extent, offsets, false);
 
         // That the file lacks the latest epochs is no damage.
         let last_stored = self.stored_epochs.entries().last().copied();
@@ -323,8 +335,7 @@ impl RepairPlan {
             let path = name::path(&self.dir, *base, name::LOG);
             let segment = self.open(*base).context("open", &path)?;
             let next_segment = self.segments.get(index + 1).copied();
-            let limits = Limits { next_segment, log_end: known_end, gap_limit: self.gap_limit };
-            let mut batches = PlacedBatches::new(&segment, derivation.end.max(*base), limits);
+            let mut batches = self.batches(&segment, derivation.end.max(*base), next_segment, known_end);
             while let (_, Some(IntactBatch { header, marker, .. })) = batches.next().context("read", &path)? {
                 while let Some(loss) = ahead.next_if(|loss| loss.offsets.end <= header.base_offset) {
                     loss.cross(&mut derivation)?;

@@ -166,8 +166,7 @@ impl Log {
         let (last, last_epoch) = (state.offset.plus(-1), tiered_epochs.latest());
         let is_doubted = self.reader.view.read().unknown.wants_tiered_state && state.offset == source.start;
         let own = self.reader.epoch_of(last);
-        let is_next_unknown = self.reader.unknown().epochs.iter().any(|unknown| unknown.contains(&state.offset));
-        let next = self.reader.epoch_of(state.offset).filter(|_| !is_next_unknown);
+        let next = self.next_known_epoch(state.offset);
         let fits = (is_doubted || own.is_none()) && next.is_none_or(|next| last_epoch <= Some(next));
         if own != last_epoch && !fits {
             return Ok(false);

@@ -10,6 +10,7 @@
 mod case;
 mod compare;
 mod damage;
+mod found;
 mod repair;
 mod replica;
 mod steps;

@@ -93,7 +93,11 @@ impl Replica {
         if self.compactions > 0 && twin.read(hole.offsets.clone()).map(Batch::header).any(is_lost_marker) {
             return Ok(());
         }
-        assert!(self.log().accept_loss(hole, &lost, NOW)?, "a loss is not accepted: {hole:?}");
+        self.record_checkpoint(&self.reader());
+        if !self.log().accept_loss(hole, &lost, NOW)? {
+            assert!(self.reader().lacks_tiered_producers(), "a loss is not accepted: {hole:?}");
+            return Ok(());
+        }
 
         let reader = self.reader();
         let offsets = hole.offsets.start.max(reader.log_start())..hole.offsets.end;

@@ -131,6 +131,37 @@ fn aborted_records_stay_hidden_beside_a_hole_without_any_index() {
 }
 
 #[test]
+fn a_transaction_that_an_accepted_loss_has_aborted_stays_so_without_its_index() {
+    on_virtual_host(async || {
+        let cluster = one_node("hanzo.journal.bytes=0 log.flush.offset.checkpoint.interval.ms=3600000").await;
+        cluster.create_topic("orders", &[&[1]], SEGMENTED).await;
+        let mut producer = Producer::new(&cluster, "writer").await;
+        producer.begin("loses its marker").await;
+        write(&cluster, 1, &mut Values::new()).await;
+        write(&cluster, 2, &mut Values::new()).await;
+        producer.end(true, 5).await;
+        write(&cluster, 3, &mut Values::new()).await;
+        cluster.stop(&[1]).await;
+        assert!(cluster.flip_bit(1, LOG, 5));
+        cluster.start(&[1]).await;
+        cluster.fetch_from(1, &fetch_request("orders", 0, 5)).await;
+        cluster.wait_for_problem(&["damaged-log"]).await;
+        cluster.accept_loss("orders", 0, false).await;
+
+        // A segment that is missing would explain why the others differ from those of the last checkpoint.
+        cluster.kill(&[1]).await;
+        remove_files(&cluster, 1, ".txnindex");
+        assert!(cluster.remove_segment(1, LOG, 1));
+        cluster.start(&[1]).await;
+        let mut read_committed = fetch_request("orders", 0, 0);
+        read_committed.isolation_level = 1;
+        let fetched = cluster.fetch_from(1, &read_committed).await;
+        let aborted: Vec<i64> = fetched.aborted_transactions.iter().flatten().map(|it| it.first_offset).collect();
+        assert_eq!((fetched.error_code, aborted), (0, vec![0]), "an aborted record is served as committed");
+    });
+}
+
+#[test]
 fn a_transaction_that_began_in_a_hole_is_aborted_although_an_older_one_ended_first() {
     on_virtual_host(async || {
         let cluster = Cluster::with_controller(REPLICATED).await;

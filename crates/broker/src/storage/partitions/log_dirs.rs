@@ -216,6 +216,11 @@ impl LogDirs {
         self.dirs.write_checkpoints(table.all().iter().map(|partition| &***partition))
     }
 
+    /// The same for one partition.
+    pub(crate) fn write_checkpoint(&self, partition: &Partition) -> Result<(), LogError> {
+        self.dirs.write_checkpoints([&**partition])
+    }
+
     /// Notes where logs are about to start.
     ///
     /// # Errors
