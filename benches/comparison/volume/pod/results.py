@@ -37,7 +37,7 @@ UPLOAD_HEADINGS = {
     "stored_mb": "MB stored",
     "backup_mb": "Backup, MB uploaded",
     "backup_lag_seconds": "Highest lag, s",
-    "checkpoint_age_seconds": "Oldest checkpoint, s",
+    "checkpoint_age_seconds": "Oldest backup checkpoint, s",
     "tiered_mb": "Tiering, MB uploaded",
     "tier_lag_seconds": "Highest lag, s",
     "store_errors": "Store errors",
