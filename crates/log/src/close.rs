@@ -28,7 +28,7 @@ impl Log {
     /// [`SyncWork::run_together`] and nothing else. Only after that the ends may be written to the recovery point checkpoint.
     pub fn close_unsynced(mut self) -> Result<(Offset, Option<SyncWork>), LogError> {
         let end = self.prepare_close()?;
-        let work = self.take_unsynced();
+        let work = self.take_unsynced()?;
         self.check_online()?;
         self.remove_stray_snapshots(end)?;
         Ok((end, work))
@@ -36,9 +36,9 @@ impl Log {
 
     /// As [`Log::take_sync`], for many logs at once that were just opened or created; for [`SyncWork::run_together`] and nothing
     /// else.
-    pub fn take_unsynced(&mut self) -> Option<SyncWork> {
+    pub fn take_unsynced(&mut self) -> Result<Option<SyncWork>, LogError> {
         self.dirty.include_closed();
-        self.take_sync().map(SyncWork::without_files)
+        Ok(self.try_take_sync()?.map(SyncWork::without_files))
     }
 
     fn prepare_close(&mut self) -> Result<Offset, LogError> {

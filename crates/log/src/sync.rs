@@ -300,20 +300,25 @@ impl Log {
 
     /// Takes the work that makes all appends so far durable.
     ///
-    /// Returns `None` if nothing is unsynced, if a sync is in flight, or if the log is offline.
+    /// Returns `None` if nothing is unsynced, if a sync is in flight, if the log is offline, or for lack of file
+    /// descriptors. So that is no evidence of durability.
     pub fn take_sync(&mut self) -> Option<SyncWork> {
+        self.try_take_sync().ok()?
+    }
+
+    /// The same for a caller that relies on the sync. A lack of descriptors is an error that leaves the log online.
+    pub(crate) fn try_take_sync(&mut self) -> Result<Option<SyncWork>, DiskError> {
         if !self.needs_sync() || self.check_online().is_err() {
-            return None;
+            return Ok(None);
         }
 
         // The only step that can fail comes first, so that a failure leaves everything marked as unsynced.
         let (metadata, held_dir) = match self.open_unsynced() {
             Ok(open) => open,
-            // Too many open files: the next call may find fewer.
-            Err(error) if error.is_no_space() => return None,
+            Err(error) if error.is_no_space() => return Err(error),
             Err(error) => {
                 self.set_offline(&error.to_string());
-                return None;
+                return Err(error);
             }
         };
         self.dirty.files.extend(metadata);
@@ -338,7 +343,7 @@ impl Log {
         drop(view);
 
         self.dirty.start_sync();
-        Some(work)
+        Ok(Some(work))
     }
 
     /// Lets small appends become durable in the log directory's journal. [`Journal::release`] comes before the log is opened.
@@ -474,7 +479,7 @@ impl Log {
     /// Syncs everything now, on this thread.
     pub fn sync_now(&mut self) -> Result<(), DiskError> {
         self.finish_closed_sync()?;
-        while let Some(work) = self.take_sync() {
+        while let Some(work) = self.try_take_sync()? {
             if let Err(error) = work.try_run() {
                 self.set_offline(&error.to_string());
                 return Err(error);

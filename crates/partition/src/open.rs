@@ -119,7 +119,7 @@ impl<Token> Replica<Token> {
         let syncs = shared.flush_policy != FlushPolicy::Never || plan.flush_messages < i64::MAX;
         if syncs || log.holds_files() || self.state.lock().assignment.adding.contains(&shared.node_id) {
             match plan.with_many {
-                true => work = log.take_unsynced(),
+                true => work = log.take_unsynced()?,
                 false => log.sync_now()?,
             }
         }

@@ -1,6 +1,7 @@
 //! A process that is out of file descriptors. That says nothing about its disk.
 
 use stream_embedded::{Cluster, FailingOpens, never, on_virtual_host};
+use stream_log::disk::memory::Loss;
 
 use crate::repair::one_node;
 
@@ -66,6 +67,30 @@ fn no_failed_open_of_a_start_takes_a_log_directory_offline() {
             if !has_failed {
                 return assert!(successes > 30, "a start opens only {successes} files");
             }
+        }
+    });
+}
+
+#[test]
+fn no_failed_open_of_a_stop_leaves_acknowledged_records_unsynced() {
+    on_virtual_host(async || {
+        let cluster = one_node("hanzo.journal.bytes=65536").await;
+        cluster.create_topic("orders", &[&[1]], "").await;
+
+        // The logs are closed first, so their opens are among these.
+        for successes in 0..20 {
+            // The journal makes these durable, and a clean stop removes the journal.
+            for _ in 0..3 {
+                cluster.produce("orders", 0, "record").await;
+            }
+            cluster.set_failing_opens(1, Some(FailingOpens::one_after(successes)));
+            cluster.stop(&[1]).await;
+            cluster.set_failing_opens(1, None);
+
+            cluster.disk(1).crash(Loss::Everything);
+            cluster.start(&[1]).await;
+            cluster.wait_until_healthy().await;
+            assert_eq!(cluster.read("orders", 0).await.len() as u64, 3 * (successes + 1));
         }
     });
 }
