@@ -13,6 +13,7 @@ use stream_types::Offset;
 
 use crate::damage::SegmentFile;
 use crate::disk::read_up_to;
+use crate::log::Recovery;
 use crate::name;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
@@ -57,8 +58,10 @@ pub(crate) struct PlacedBatches<'a> {
     /// Where the last batch that was returned ends.
     position: u64,
     end: Offset,
-    /// See [`PlacedBatches::with_recovery_point`].
+    /// A batch once ended at this offset.
     recovery_point: Offset,
+    /// The same with its position in this segment, if the log ended there.
+    known_end: Option<(u64, Offset)>,
 }
 
 impl Limits {
@@ -101,12 +104,22 @@ impl<'a> PlacedBatches<'a> {
     /// No batch begins below `start`.
     pub(crate) fn new(segment: &'a SegmentFile, start: Offset, limits: Limits) -> Self {
         let intact = IntactBatches::from(segment, 0);
-        PlacedBatches { intact, limits, peeked: None, position: 0, end: start, recovery_point: Offset::ZERO }
+        PlacedBatches {
+            intact,
+            limits,
+            peeked: None,
+            position: 0,
+            end: start,
+            recovery_point: Offset::ZERO,
+            known_end: None,
+        }
     }
 
-    /// A batch once ended at this offset. As in recovery, a segment's last batch must not follow a gap across it.
-    pub(crate) fn with_recovery_point(self, recovery_point: Offset) -> Self {
-        PlacedBatches { recovery_point, ..self }
+    /// Adds what the offset checkpoints say about the end of a log that is not open. They count only with an extent.
+    pub(crate) fn with_checkpoints(self, recovery: Recovery) -> Self {
+        let Some(extent) = recovery.extent else { return self };
+        let bytes = extent.last_segment_bytes.filter(|_| extent.last_segment == self.intact.segment.base_offset);
+        PlacedBatches { recovery_point: recovery.recovery_point, known_end: bytes.zip(Some(extent.end)), ..self }
     }
 
     /// The damage before the next batch, and that batch. There is none at the end of the file.
@@ -156,34 +169,40 @@ impl<'a> PlacedBatches<'a> {
             return Ok(true);
         }
         self.peeked = self.intact.next()?;
+
+        // As in recovery, a segment's last batch must not follow a gap across the recovery point.
         let is_active = self.limits.next_segment.is_none();
         let may_be_compacted = !is_active && base <= self.limits.gap_limit;
         let is_too_high = match self.peeked {
             Some(next) => spans(next.header.base_offset),
             None => spans(self.recovery_point) && !follows_damage && !may_be_compacted,
         };
-        if is_too_high {
+        let has_other_end = self.known_end.is_some_and(|(at, offset)| at == batch.end_position() && offset != end);
+        if is_too_high || (is_active && has_other_end) {
             return Ok(false);
         }
+        self.is_confirmed(batch, headers)
+    }
+
+    /// For a batch that fits behind a gap, or behind damaged bytes with these `headers`. The next one is peeked.
+    fn is_confirmed(&self, batch: &IntactBatch, headers: Option<DamagedHeaders>) -> io::Result<bool> {
+        let (base, end) = (batch.header.base_offset, batch.header.next_offset());
+        let is_last = self.limits.next_segment.is_none() && self.peeked.is_none();
 
         // Releases before 0.8.0 left no evidence of their gaps, so one between two intact batches is believed.
         let is_followed =
             self.peeked.is_some_and(|it| it.position == batch.end_position() && it.header.base_offset >= end);
-        if base > previous_end && (base <= self.limits.gap_limit || (is_followed && !follows_damage)) {
+        if base > self.end && (base <= self.limits.gap_limit || (is_followed && headers.is_none())) {
             return Ok(true);
         }
 
         // Nothing can confirm the log's last batch behind a lost sector, and it may be acknowledged.
-        let is_last = is_active && self.peeked.is_none() && end > self.limits.log_end;
-        if is_last && base > previous_end && headers == Some(DamagedHeaders::Destroyed) {
+        if is_last && end > self.limits.log_end && base > self.end && headers == Some(DamagedHeaders::Destroyed) {
             return Ok(true);
         }
 
         // The log may reach further than is known, so its end confirms less than the checksums of the damaged batches.
-        if is_active
-            && self.peeked.is_none()
-            && matches!(headers, Some(DamagedHeaders::EndAt { is_verified: true, .. }))
-        {
+        if is_last && matches!(headers, Some(DamagedHeaders::EndAt { is_verified: true, .. })) {
             return Ok(false);
         }
 

@@ -269,8 +269,7 @@ impl RepairPlan {
         known_end: Offset,
     ) -> PlacedBatches<'a> {
         let limits = Limits { next_segment, log_end: known_end, gap_limit: self.gap_limit };
-        let recovery_point = self.recovery.extent.map_or(Offset::ZERO, |_| self.recovery.recovery_point);
-        PlacedBatches::new(segment, start, limits).with_recovery_point(recovery_point)
+        PlacedBatches::new(segment, start, limits).with_checkpoints(self.recovery)
     }
 
     fn survey(&mut self, segment: &SegmentFile, next_segment: Option<Offset>, known_end: Offset) -> io::Result<()> {
@@ -288,7 +287,11 @@ impl RepairPlan {
             {
                 self.wrong_epochs.push(WrongEpoch { offset, segment: segment.base_offset, position, found, expected });
             }
-            self.epoch_runs.add(&header);
+
+            // Nothing repairs the batches below the log start, so their damage adds up.
+            if header.next_offset() > self.recovery.log_start {
+                self.epoch_runs.add(&header);
+            }
             self.kept_records += u64::try_from(header.record_count).unwrap_or(0);
             self.log_end = header.next_offset();
         }

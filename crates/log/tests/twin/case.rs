@@ -49,6 +49,8 @@ impl Case {
         self.pending_damage.clear();
         self.step(Step::RepairAll);
         self.abort_all();
+        // A crash among those appends may have left a new hole.
+        self.repair_all();
         let may_tear = self.has_faults_ahead();
         self.step(Step::Stop);
         assert!(may_tear || self.replica.reader().holes().is_empty(), "a repaired log has holes after a restart");

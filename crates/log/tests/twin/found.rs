@@ -240,3 +240,26 @@ fn a_damaged_snapshot_does_not_hide_that_an_epoch_is_missing() {
         Produce(0), Stop,
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn deleted_batches_have_no_say_in_the_epochs() {
+    run(Settings { disk_seed: 2944197, deduplicates: true, ..PLAIN }, &[
+        Produce(3), Damage(Batch(Share(58), Epoch(0))), Produce(2), Roll, Produce(0), Abort(0),
+        Damage(File(".log", Share(33), Remove)), Checkpoint, Inject(Io, 39), Commit(1), Produce(0), Plain(3),
+        DeleteRecords(Share(78)), Commit(0), Stop, Damage(Batch(Share(10), Epoch(0))), Produce(2), Plain(2),
+        Inject(PowerLoss, 21), Commit(2), Produce(3), Sync, Commit(0), Damage(Batch(Share(47), BaseOffset(32))),
+        Inject(Io, 35), Plain(2), Stop,
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_extent_says_where_the_last_batch_ends() {
+    run(Settings { disk_seed: 3156121, index_interval_bytes: 4096, segment_bytes: 400, deduplicates: true, ..PLAIN }, &[
+        Produce(1), Plain(1), Plain(1), Abort(1), Roll, Produce(2), Plain(2), Damage(LoseSegment(Share(31))),
+        Truncate(Share(97)), Abort(1), Damage(Batch(Share(53), Checksummed(38))),
+        Damage(Batch(Share(39), BaseOffset(4))), Commit(2), Produce(2), Produce(0),
+        Damage(Batch(Share(91), BaseOffset(0))), Damage(Batch(Share(25), Length)), Stop,
+    ]);
+}
