@@ -59,7 +59,7 @@ impl Opening<'_> {
         self.wants_tiered_state = has_remote_part
             && (doubts_tiered_epochs || doubts_aborts || lacks_first_epoch || has_new_first_epoch || was_lacking);
         if has_remote_part && doubts_tiered_epochs {
-            derived.epochs.truncate_start(first_segment);
+            derived.epochs.truncate_start(if lacks_hole_epochs { first_segment } else { start });
         }
         Ok(self.replace_epochs(derived, doubts_epochs)?)
     }

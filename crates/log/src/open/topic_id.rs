@@ -58,10 +58,12 @@ pub(super) fn check_topic_id(
 /// Whether these are the segments that the last checkpoint recorded under the topic's id, or there are no records to mistake.
 fn matches_extent(disk: &dyn Disk, dir: &Path, recovery: Recovery) -> Result<bool, LogError> {
     let size = |base_offset| disk.file_len(&name::path(dir, base_offset, name::LOG)).ok();
-    if let Some(extent) = recovery.extent.filter(|extent| extent.end > Offset::ZERO) {
-        let (found, recorded) = (size(extent.last_segment), extent.last_segment_bytes);
-        return Ok(found.is_some() && (found == recorded || (!recovery.clean && found >= recorded)));
-    }
     let segments = name::segments(&disk.list(dir).context("list", dir)?);
-    Ok(segments.into_iter().all(|base_offset| size(base_offset) == Some(0)))
+    if segments.into_iter().all(|base_offset| size(base_offset) == Some(0)) {
+        return Ok(true);
+    }
+
+    let Some(extent) = recovery.extent.filter(|extent| extent.end > Offset::ZERO) else { return Ok(false) };
+    let (found, recorded) = (size(extent.last_segment), extent.last_segment_bytes);
+    Ok(found.is_some() && (found == recorded || (!recovery.clean && found >= recorded)))
 }

@@ -263,3 +263,21 @@ fn the_extent_says_where_the_last_batch_ends() {
         Damage(Batch(Share(91), BaseOffset(0))), Damage(Batch(Share(25), Length)), Stop,
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_hole_behind_the_tier_keeps_its_confirmed_epochs() {
+    run(Settings { disk_seed: 3700894, index_interval_bytes: 4096, deduplicates: true, ..TIERED }, &[
+        Commit(2), Roll, Produce(1), Roll, Abort(1), Truncate(Share(70)), Tier, Abort(1), Inject(NoSpaceAtSync, 23),
+        Plain(2), Commit(1), Plain(3), Produce(0), Fence(2), Compact, Damage(File(".log", Share(29), Remove)), Stop,
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_log_without_records_gets_its_topic_id_back() {
+    run(Settings { disk_seed: 3989388, ..PLAIN }, &[
+        Abort(0), Abort(2), Stop, Damage(LoseSegment(Share(15))), DeleteRecords(Share(80)), Plain(3), Roll,
+        Inject(HalfWritten, 34), Truncate(Share(56)), Inject(Io, 0), Abort(2),
+    ]);
+}
