@@ -20,6 +20,8 @@ use crate::retry::Retry;
 
 /// Longest that one address is dialled while there may be others (each attempt).
 const DIAL_MAX: Duration = Duration::from_secs(5);
+/// How long a call retries a [`Target::Leader`].
+const LEADER_RETRY_MAX: Duration = Duration::from_millis(500);
 
 /// Whom a request is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,6 +30,9 @@ pub enum Target {
     Any,
     /// The broker with this id.
     Node(i32),
+    /// The broker with this id, as the leader or coordinator of something. A call soon gives up on it if it cannot be
+    /// reached, so that the caller has time to look up its successor.
+    Leader(i32),
 }
 
 /// A client of one cluster; clones share its connections.
@@ -143,9 +148,14 @@ impl Client {
         encode: Encode<'a>,
     ) -> Pin<Box<dyn Future<Output = Result<Answer, ClientError>> + Send + 'a>> {
         Box::pin(async move {
-            let mut retry = self.retry();
+            // One attempt may still take all the time, since a connection to a leader can be slow.
+            let operation = self.retry();
+            let mut retry = match target {
+                Target::Leader(_) => Retry::within(operation.left().min(LEADER_RETRY_MAX)),
+                _ => operation,
+            };
             loop {
-                match self.attempt(target, key, max, encode, &retry).await {
+                match self.attempt(target, key, max, encode, &operation).await {
                     Ok(answer) => return Ok(answer),
                     Err(error) => retry.after(error).await?,
                 }
@@ -235,7 +245,7 @@ impl Client {
     pub(crate) async fn connection(&self, target: Target, wait: Duration) -> Result<Arc<Connection>, ClientError> {
         let connection = match target {
             Target::Any => self.any_connection(wait).await?,
-            Target::Node(id) => {
+            Target::Node(id) | Target::Leader(id) => {
                 let address = self.address_of(id).await?;
                 self.connection_to(&address, wait).await?
             }

@@ -259,7 +259,7 @@ impl Consumer {
             let (client, assignment) = (self.fetching.clone(), self.assignment);
             self.fetches.spawn(async move {
                 let max = if names.contains_key(&Uuid::ZERO) { BY_ID - 1 } else { i16::MAX };
-                let answer = client.call_versioned(Target::Node(leader), max, |_| request.clone()).await;
+                let answer = client.call_versioned(Target::Leader(leader), max, |_| request.clone()).await;
                 Fetched { leader, assignment, asked, names, answer }
             });
         }

@@ -127,7 +127,7 @@ impl Client {
     ) -> Result<PartitionData, ClientError> {
         let mut throttled = Duration::ZERO;
         loop {
-            let response = self.call_versioned(Target::Node(leader), BY_ID - 1, |_| request.clone()).await?;
+            let response = self.call_versioned(Target::Leader(leader), BY_ID - 1, |_| request.clone()).await?;
             ClientError::check(what, response.error_code, None)?;
             if let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() {
                 return Ok(data);

@@ -38,8 +38,12 @@ impl Client {
             let indexes: Vec<i32> = partitions.iter().map(|partition| partition.partition_index).collect();
             let topics = vec![DeleteRecordsTopic { name: name.into(), partitions }];
             let request = DeleteRecordsRequest { topics, timeout_ms: self.timeout_ms() };
-            let response = match self.call(Target::Node(leader), &request).await {
+            let response = match self.call(Target::Leader(leader), &request).await {
                 Ok(response) => response,
+                Err(error) if error.is_retriable() => {
+                    results.extend(self.delete_on_successors(name, indexes, end).await);
+                    continue;
+                }
                 Err(error) => {
                     results.extend(indexes.into_iter().map(|index| (index, Err(error.clone()))));
                     continue;
@@ -58,6 +62,24 @@ impl Client {
                 };
                 results.insert(index, start);
             }
+        }
+        results
+    }
+
+    /// For the partitions of a leader that has failed. Once one of them has no successor in time, the others get its error.
+    async fn delete_on_successors(
+        &self,
+        topic: &str,
+        partitions: Vec<i32>,
+        end: impl Fn(i32) -> i64,
+    ) -> Vec<(i32, Result<i64, ClientError>)> {
+        let mut results: Vec<(i32, Result<i64, ClientError>)> = Vec::new();
+        for index in partitions {
+            let result = match results.last() {
+                Some((_, Err(error))) if error.is_retriable() => Err(error.clone()),
+                _ => self.delete_records(topic, index, end(index)).await,
+            };
+            results.push((index, result));
         }
         results
     }
@@ -94,7 +116,7 @@ impl Client {
         let partitions = vec![DeleteRecordsPartition { partition_index: partition, offset: before }];
         let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
         let request = DeleteRecordsRequest { topics, timeout_ms: self.timeout_ms() };
-        let response = self.call(Target::Node(leader), &request).await?;
+        let response = self.call(Target::Leader(leader), &request).await?;
         let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
         ClientError::check(&what, result.error_code, None)?;
         Ok(result.low_watermark)

@@ -77,9 +77,9 @@ impl Client {
         let mut retry = self.retry();
         loop {
             let node = self.coordinator_of(key).await?;
-            let response = self.call_versioned(Target::Node(node), max, &request).await?;
-            match check(&response) {
-                Ok(()) => return Ok((node, response)),
+            let response = self.call_versioned(Target::Leader(node), max, &request).await;
+            match response.and_then(|response| check(&response).map(|()| response)) {
+                Ok(response) => return Ok((node, response)),
                 Err(error) => retry.after(error).await?,
             }
         }

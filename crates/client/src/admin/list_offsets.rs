@@ -251,7 +251,7 @@ impl Client {
                 topics: vec![ListOffsetsTopic { name: topic.into(), partitions }],
                 timeout_ms: self.timeout_ms(),
             };
-            let response = match self.call(Target::Node(leader), &request).await {
+            let response = match self.call(Target::Leader(leader), &request).await {
                 Err(error) if error.is_unreachable() || error.is_retriable() => {
                     offsets.offline.extend(indexes.into_iter().map(|index| (index, error.clone())));
                     continue;

@@ -75,7 +75,7 @@ impl Client {
         request: &FetchRequest,
     ) -> Result<PartitionData, ClientError> {
         let what = &format!("partition {topic}-{partition}");
-        let response = self.call_versioned(Target::Node(leader), BY_ID - 1, |_| request.clone()).await?;
+        let response = self.call_versioned(Target::Leader(leader), BY_ID - 1, |_| request.clone()).await?;
         ClientError::check(what, response.error_code, None)?;
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
         if let Err(error) = ClientError::check(what, data.error_code, None) {

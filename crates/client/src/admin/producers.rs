@@ -44,10 +44,10 @@ impl Client {
         broker: Option<i32>,
     ) -> Result<Vec<ActiveProducer>, ClientError> {
         let request = describe_request(&[(topic, partition)]);
-        let describe = |node| {
+        let describe = |target| {
             let request = &request;
             async move {
-                let response = self.call(Target::Node(node), request).await?;
+                let response = self.call(target, request).await?;
                 let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
                 let what = format!("partition {topic}-{partition}");
                 ClientError::check(what, found.error_code, found.error_message.as_deref())?;
@@ -55,8 +55,8 @@ impl Client {
             }
         };
         match broker {
-            Some(broker) => describe(broker).await,
-            None => self.on_leader(topic, partition, describe).await,
+            Some(broker) => describe(Target::Node(broker)).await,
+            None => self.on_leader(topic, partition, |leader| describe(Target::Leader(leader))).await,
         }
     }
 
@@ -114,7 +114,7 @@ impl Client {
         };
         let request = &WriteTxnMarkersRequest { markers: vec![marker] };
         let write = |leader| async move {
-            let response = self.call(Target::Node(leader), request).await?;
+            let response = self.call(Target::Leader(leader), request).await?;
             let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
             let result = topics.flat_map(|topic| topic.partitions).next().unwrap_or_default();
             ClientError::check(format!("partition {topic}-{partition}"), result.error_code, None)

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use stream_admin::AdminError;
 use stream_admin::error::Tried;
 use stream_admin::record::offsets;
-use stream_client::{Client, ClientError, CommittedOffset, ConfigResource, OffsetSpec};
+use stream_client::{Client, ConfigResource, OffsetSpec};
 use stream_metadata::config_def::topic_key;
 use stream_metadata::image::{ARCHIVE_GROUP_KEY, ARCHIVE_KEY};
 use stream_types::{ErrorCode, Uuid};
-use tokio::time::{Instant, sleep};
 
 use super::PartitionKey;
 
@@ -52,7 +50,7 @@ impl TopicState {
         let mut committed = BTreeMap::new();
         if let Some(group) = value(ARCHIVE_GROUP_KEY) {
             let tried = || format!("reading the archive's progress from group '{group}'");
-            committed = committed_offsets(client, group).await.tried(tried)?;
+            committed = client.committed_offsets(group).await.tried(tried)?;
         }
 
         let mut partitions = BTreeMap::new();
@@ -88,20 +86,5 @@ impl TopicState {
 
     pub(super) fn partition(&self, (topic_id, index): PartitionKey) -> Option<PartitionState> {
         if topic_id == self.id { self.partitions.get(&index).cloned() } else { None }
-    }
-}
-
-/// Retries during a failover: the cluster names a dead coordinator until it has fenced that broker.
-async fn committed_offsets(
-    client: &Client,
-    group: &str,
-) -> Result<BTreeMap<(String, i32), CommittedOffset>, ClientError> {
-    const BACKOFF: Duration = Duration::from_millis(100);
-    let started = Instant::now();
-    loop {
-        match client.committed_offsets(group).await {
-            Err(error) if error.is_unreachable() && started.elapsed() < client.config().timeout => sleep(BACKOFF).await,
-            result => return result,
-        }
     }
 }

@@ -6,6 +6,7 @@ mod audit;
 mod backup;
 mod backup_lag;
 mod backup_restart;
+mod client_failover;
 mod decisions;
 mod deletion;
 mod derived_state;
