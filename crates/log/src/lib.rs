@@ -61,6 +61,7 @@ mod staged_files;
 mod sync;
 mod tail;
 mod take_out;
+mod thread_flag;
 mod tiered;
 mod transaction;
 mod truncate;

@@ -19,6 +19,7 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::disk::DiskFile;
 use crate::error::is_out_of_descriptors;
+use crate::thread_flag::with_flag;
 
 /// One of this many descriptors, and at least the second number of them, is for what is opened for a moment.
 const MOMENTARY_PART: usize = 32;
@@ -100,15 +101,7 @@ thread_local! {
 /// Runs a change of several files that cannot be left half done. Meanwhile, each open of this thread on a
 /// [`WatchedDisk`](crate::disk::watched::WatchedDisk) is a [`wait_for_descriptor`].
 pub(crate) fn awaiting_descriptors<T>(change: impl FnOnce() -> T) -> T {
-    struct Restore(bool);
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            AWAITS_DESCRIPTORS.set(self.0);
-        }
-    }
-
-    let _restore = Restore(AWAITS_DESCRIPTORS.replace(true));
-    change()
+    with_flag(&AWAITS_DESCRIPTORS, true, change)
 }
 
 /// The disk's half of [`awaiting_descriptors`].

@@ -20,6 +20,7 @@ use super::platform::{self, Advice};
 use super::uncached::UncachedFile;
 use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId, TrustedRanges};
 use crate::open_files::{wait_for_descriptor, with_room};
+use crate::thread_flag::with_flag;
 
 /// Buffers that one pwritev may be given (Linux: IOV_MAX).
 const IO_SLICES_MAX: usize = 1024;
@@ -39,14 +40,7 @@ thread_local! {
 /// that serves many clients reads like this, and leaves what fails to another. It is no argument of every read between
 /// here and there, because who may wait is a matter of the thread and of nothing else.
 pub fn without_waiting<T>(work: impl FnOnce() -> T) -> T {
-    struct Restore(bool);
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            MAY_WAIT.set(self.0);
-        }
-    }
-    let _restore = Restore(MAY_WAIT.replace(false));
-    work()
+    with_flag(&MAY_WAIT, false, work)
 }
 
 /// The operating system's files.

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
+use crate::thread_flag::with_flag;
+
 /// One operation at a time.
 const LIMIT_BYTES_MIN: u64 = 256 << 10;
 /// Above this there is no limit.
@@ -37,14 +39,7 @@ thread_local! {
 
 /// Does `work` with this thread's uncached reads and large writes throttled. It must not hold a log's lock.
 pub fn in_background<T>(work: impl FnOnce() -> T) -> T {
-    struct Restore(bool);
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            IS_BACKGROUND.set(self.0);
-        }
-    }
-    let _restore = Restore(IS_BACKGROUND.replace(true));
-    work()
+    with_flag(&IS_BACKGROUND, true, work)
 }
 
 /// What a permit is for.

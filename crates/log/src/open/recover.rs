@@ -303,8 +303,8 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Removes the entries behind the log's end from the last segment's `.txnindex`. As after a truncation, other
-    /// batches get their offsets.
+    /// Removes the last segment's `.txnindex` if it has entries behind the log's end, whose offsets other batches will
+    /// get. The other entries are in memory, and the next roll saves them.
     pub(super) fn drop_lost_aborts(&self, last: &Segment) -> Result<(), DiskError> {
         let (disk, path) = (&*self.source.disk, last.path(name::TXN_INDEX));
         if read_index(disk, &path)?.iter().all(|entry| entry.transaction.last_offset < self.source.log_end) {
