@@ -1,11 +1,13 @@
 //! Idempotent and transactional producers, whose requests fail, wait or arrive late.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use stream_client::{Client, ClientError, ConfigResource, OffsetSpec, Target};
 use stream_codec::Str;
 use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_embedded::{
-    Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
+    Cluster, Operation, Scratch, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
 };
 use stream_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence};
 use stream_wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
@@ -15,6 +17,7 @@ use stream_wire::produce::ProduceRequest;
 use stream_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
+use crate::backup::TIERING;
 use crate::limited_retries::Sender;
 
 const ID: &str = "aggregator";
@@ -361,5 +364,30 @@ fn compaction_keeps_a_marker_for_as_long_as_its_records() {
         let has_cleaned = async || is_removed().await || !cluster.stored(1, "orders-0").contains_key(&filler);
         eventually("the cleaner has run", has_cleaned).await;
         never("the marker is removed", eventually("it is removed", is_removed)).await;
+    });
+}
+
+#[test]
+fn a_restore_does_not_commit_a_transaction_that_began_after_its_coordinators_backup() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let settings = format!("{TIERING} hanzo.backup.interval.ms=3600000000 {}", scratch.store("store"));
+        let cluster = with_orders(&settings, &[1], "remote.storage.enable=true").await;
+        let mut producer = Producer::transactional(&cluster, BEFORE_KIP_890).await;
+        producer.add_partition(&cluster.client).await;
+        producer.produce(0, "committed").await;
+        producer.commit(&cluster.client).await.expect("it is committed");
+
+        // Both transactions have one epoch, and the coordinator's backup knows only the first.
+        cluster.back_up(&[2, 3]).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        producer.add_partition(&cluster.client).await;
+        producer.produce(1, "open").await;
+        cluster.back_up(&[1]).await;
+        cluster.kill(&cluster.nodes()).await;
+
+        let restored = Cluster::new(&[1], &[1], &settings);
+        restored.start_from_store_at_once(&scratch).await;
+        assert_eq!(Vec::from_iter(restored.read("orders", 0).await.into_values()), ["first", "committed"]);
     });
 }
