@@ -24,7 +24,6 @@ use crate::held_dir::HeldDir;
 use crate::log::Log;
 use crate::name;
 use crate::reader::LogReader;
-use crate::repair::Hole;
 use crate::segment::Segment;
 
 /// Difference between what the two clocks say has passed that counts as a jump (milliseconds).
@@ -278,11 +277,9 @@ impl Log {
             let taken: Vec<_> = view.segments.drain(..count).collect();
             view.log_start = view.log_start.max(start);
             view.follow_remote_start();
-            // No repair will bring the epochs of a hole that is now only in the tier.
-            let is_tiered = |hole: &&Hole| (view.log_start.plus(1)..=first).contains(&hole.offsets.end);
-            let lacks_epochs = view.continuity.missing.iter().filter(is_tiered).any(|hole| hole.lacks_epochs);
-            view.unknown.wants_tiered_state |= lacks_epochs && count > 0;
-            view.continuity.missing.retain(|hole| count == 0 || hole.offsets.end > first);
+            if count > 0 {
+                view.forget_holes_below(first);
+            }
             view.transactions.aborted.remove(Offset::ZERO..first);
             let (log_start, local_start) = (view.log_start, view.local_start());
             view.set_high_watermark_at_least(local_start);

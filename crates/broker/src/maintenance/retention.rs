@@ -74,7 +74,7 @@ fn announce(broker: &Broker, partitions: &[Arc<Partition>]) {
     let (clock, image, check) = (broker.clock, broker.image(), broker.clock_check());
     let scrub = broker.store.scrub.clone();
     let work = move |partition: &Arc<Partition>, log: &mut Log| {
-        partition.request_tiered_state();
+        partition.request_recovery();
         log.set_retention_role(partition.retention_role(partition.is_damaged(), check));
         // Without space for a new segment, old ones can go all the same.
         log.roll_if_due(clock.wall()).or_else(|error| if error.is_no_space() { Ok(false) } else { Err(error) })?;

@@ -27,6 +27,7 @@ pub(super) fn follow(broker: &Broker, before: &MetadataImage, image: &MetadataIm
 pub(super) fn set(broker: &Broker, image: &MetadataImage, partition: &Partition) {
     if is_current(broker, image) {
         partition.set_remote(image.tiered(partition.topic_id, partition.id.partition).map(RemoteRange::from));
+        partition.request_recovery();
     }
 }
 

@@ -69,11 +69,25 @@ impl LogReader {
     pub fn set_remote(&self, range: Option<RemoteRange>) {
         let mut view = self.view.write();
         view.remote.range = Some(range);
+
+        // A lost segment that was uploaded is as good as deleted. It must not count as lost once the tier deletes it.
+        if let Some(uploaded) = view.agreed_remote().filter(|_| view.has_remote_part()) {
+            let end = uploaded.end.min(view.local_start());
+            view.forget_holes_below(end);
+        }
         view.follow_remote_start();
     }
 }
 
 impl View {
+    /// For holes whose offsets no longer belong on this disk.
+    pub(crate) fn forget_holes_below(&mut self, end: Offset) {
+        for hole in self.continuity.missing.extract_if(.., |hole| hole.offsets.end <= end) {
+            // No repair will bring the epochs of a hole that is now only in the tier.
+            self.unknown.wants_tiered_state |= hole.lacks_epochs && hole.offsets.end > self.log_start;
+        }
+    }
+
     pub(crate) fn local_start(&self) -> Offset {
         match self.segments.first() {
             Some(first) if self.remote.has_start_file => self.log_start.max(first.base_offset),

@@ -391,3 +391,22 @@ fn compaction_leaves_the_segment_of_an_offset_and_all_later_ones() {
         log.abandon_compaction();
     }
 }
+
+#[test]
+fn a_lost_segment_that_was_uploaded_stays_no_hole_when_the_tier_deletes_it() {
+    let expired = RemoteRange { start: Offset(100), end: Offset(100), last_epoch: LeaderEpoch::NONE };
+    for later in [Some(expired), None] {
+        let disk = new_disk(0).1;
+        let log = half_remote(&disk);
+        let recovery = Recovery { extent: Some(log.reader().extent()), ..recovery(true, 150) };
+        drop(log);
+        disk.remove(&Path::new(DIR).join("00000000000000000075.log")).expect("removes");
+
+        let log = open(&disk, Path::new(DIR), tiered(), recovery);
+        commit(&log, 0, 75);
+        assert_eq!(log.reader().missing_offsets(), Some(Offset(75)..Offset(100)));
+        commit(&log, 0, 100);
+        log.reader().set_remote(later);
+        assert_eq!((log.reader().missing_offsets(), starts(&log)), (None, (100, 100)));
+    }
+}

@@ -119,7 +119,7 @@ impl TierHost for Host {
         }
 
         // New replicas would take the uploaded state for complete too. Retention in the tier goes on.
-        replica.request_tiered_state();
+        replica.request_recovery();
         let is_state_known = replica.reader()?.unknown() == Unknown::default();
 
         let config = effective_topic_config(&image, &self.0.context.static_config, &topic.name);

@@ -136,9 +136,10 @@ impl Partition {
         self.reader().is_some_and(|reader| reader.lacks_tiered_state())
     }
 
-    /// Has `recovery` fetch that state. A truncation, an election and an upload may each find that it is missing.
-    pub(crate) fn request_tiered_state(&self) {
-        if self.lacks_tiered_state() {
+    /// Has `recovery` fetch what the log lacks. A truncation, an election, an upload and the tier's range may each
+    /// reveal that.
+    pub(crate) fn request_recovery(&self) {
+        if self.lacks_tiered_state() || self.reader().is_some_and(|reader| reader.missing_offsets().is_some()) {
             self.schedule_recovery();
         }
     }

@@ -293,7 +293,7 @@ impl Partition {
         if self.due_loss().is_some() {
             self.schedule_recovery();
         }
-        self.request_tiered_state();
+        self.request_recovery();
         self.save_restore_point();
     }
 
