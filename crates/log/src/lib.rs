@@ -94,7 +94,8 @@ pub use producer::{ActiveProducer, ProducerLimits, ProducerStats, ProducerUsage,
 pub use read::{LogSlice, SlicePart};
 pub use reader::{CommitPosition, LogOffsets, LogReader, LogSize, ReadBound};
 pub use repair::{
-    Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, StagedLog, TransactionFate, WrongEpoch,
+    Fill, FillError, Hole, Isolation, Loss, LostTransaction, RepairPlan, Repaired, StagedLog, TransactionFate,
+    WrongEpoch,
 };
 pub use retain::{Removal, RetentionHold, RetentionRole};
 pub use scrub::{ScrubRange, SegmentDamage};

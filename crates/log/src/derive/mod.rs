@@ -46,6 +46,8 @@ pub(crate) struct Derivation {
     /// Of the batches that were replayed.
     pub(crate) epochs: EpochRuns,
     pub(crate) unknown: UnknownState,
+    /// Records are in the tier, and no snapshot has said which of their transactions are open.
+    lacks_tiered_transactions: bool,
 }
 
 impl Derivation {
@@ -59,7 +61,8 @@ impl Derivation {
         let sequences = (source.log_start.max(source.listing.restored_at) < end).then_some(source.log_start..end);
         let unknown = UnknownState { sequences, ..UnknownState::default() };
         let (transactions, epochs) = Default::default();
-        Derivation { source, end, producers, transactions, epochs, unknown }
+        let lacks_tiered_transactions = source.log_start < end;
+        Derivation { source, end, producers, transactions, epochs, unknown, lacks_tiered_transactions }
     }
 
     /// Derives the state at `end`. Reads as little as the snapshots allow, but looks at every hole.
@@ -131,6 +134,7 @@ impl Derivation {
         self.producers.expect_promotion(self.source.promotion_offset, offset);
         self.transactions.set_unreplicated(snapshot.unreplicated);
         self.unknown.sequences = None;
+        self.lacks_tiered_transactions = false;
         true
     }
 
@@ -211,8 +215,7 @@ impl Derivation {
         self.unknown.outcomes.extend(first_undecided.map(|first| first..end));
 
         // A transaction that began in the tier may have ended there too.
-        self.unknown.lacks_earlier_state |=
-            self.unknown.sequences.as_ref().is_some_and(|it| it.start < self.source.start);
+        self.unknown.lacks_earlier_state |= self.lacks_tiered_transactions;
 
         // Any producer may have written there.
         self.producers.forget_sequences();

@@ -140,6 +140,15 @@ pub(super) fn placed(batch: &Bytes, base_offset: Offset, epoch: Option<LeaderEpo
     [&header.to_bytes()[..], &batch[HEADER_BYTES..]].concat().into()
 }
 
+/// What [`RepairPlan::run`] has done.
+#[derive(Debug, Default)]
+pub struct Repaired {
+    /// The damaged bytes.
+    pub set_aside: Vec<SetAside>,
+    /// The losses that only a broker can accept, because the log lacks the producers of its tiered records.
+    pub awaiting_tier: Vec<Range<Offset>>,
+}
+
 impl RepairPlan {
     /// The missing offsets before the first segment.
     pub fn lost_beginning(&self) -> Option<Range<Offset>> {
@@ -149,13 +158,13 @@ impl RepairPlan {
     }
 
     /// Repairs a log that is not open, and whose directory must not count as shut down cleanly: its losses are accepted, except those
-    /// that overlap `kept` or have no room for their markers, which stay holes. Returns the damaged bytes.
+    /// that overlap `kept` or have no room for their markers, which stay holes.
     ///
     /// # Errors
     /// As [`RepairPlan::isolate`].
-    pub fn run(mut self, topic_id: Uuid, kept: &Range<Offset>) -> Result<Vec<SetAside>, LogError> {
+    pub fn run(mut self, topic_id: Uuid, kept: &Range<Offset>) -> Result<Repaired, LogError> {
         if self.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Repaired::default());
         }
         if let Some(beginning) = self.lost_beginning().filter(|_| !self.losses[0].overlaps(kept)) {
             // The next start accepts the gap, and so the log starts behind it.
@@ -170,17 +179,20 @@ impl RepairPlan {
         let recovery = Recovery { clean: false, ..self.recovery };
         let mut log = Log::open(Arc::clone(&self.disk), &self.dir, topic_id, config, recovery, WallMillis(0))?;
         log.sync_now()?;
+
+        let mut awaiting_tier = Vec::new();
         for hole in log.reader.holes().iter().filter(|hole| !hole.overlaps(kept)) {
             // The survey has seen evidence that the recovery has removed since.
             let lost = match self.losses.iter().find(|loss| loss.offsets == hole.offsets) {
                 Some(loss) => loss.transactions.clone(),
                 None => log.lost_transactions(hole)?,
             };
-            if lost.iter().all(|lost| lost.fate != TransactionFate::LeftOpen) {
-                log.accept_loss(hole, &lost, WallMillis(0))?;
+            let has_room = lost.iter().all(|lost| lost.fate != TransactionFate::LeftOpen);
+            if has_room && !log.accept_loss(hole, &lost, WallMillis(0))? {
+                awaiting_tier.push(hole.offsets.clone());
             }
         }
         log.sync_now()?;
-        Ok(set_aside)
+        Ok(Repaired { set_aside, awaiting_tier })
     }
 }

@@ -22,7 +22,7 @@ mod room;
 mod staged;
 mod survey;
 
-pub use accept::{LostTransaction, TransactionFate};
+pub use accept::{LostTransaction, Repaired, TransactionFate};
 pub use fill::{Fill, FillError};
 pub use holes::Hole;
 pub(crate) use holes::HolesFile;

@@ -324,7 +324,7 @@ impl RepairPlan {
     fn find_transactions(&mut self) -> Result<(), LogError> {
         let Some(first) = self.segments.first().copied().filter(|_| !self.losses.is_empty()) else { return Ok(()) };
         let mut derivation = Derivation::new(self.source(first)?);
-        derivation.load_snapshot(first)?;
+        let mut has_snapshot = derivation.load_snapshot(first)?;
 
         let known_end = self.recovery.recovery_point.max(self.recovery.high_watermark);
         let mut losses = std::mem::take(&mut self.losses);
@@ -333,6 +333,11 @@ impl RepairPlan {
         for (index, base) in self.segments.iter().enumerate() {
             if ahead.peek().is_none() && Some(*base) > last_damaged {
                 break;
+            }
+
+            // Only a snapshot has the transactions that began before the first segment.
+            if !has_snapshot && ahead.peek().is_some_and(|loss| loss.offsets.start >= *base) {
+                has_snapshot = derivation.load_snapshot(*base)?;
             }
 
             let path = name::path(&self.dir, *base, name::LOG);

@@ -7,11 +7,11 @@ use stream_log::disk::Disk;
 use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{
     AppendOrigin, DirHealth, EpochStart, LocalRetention, Log, LogConfig, LogCopy, LogError, LogState, ReadBound,
-    ReadError, Recovery, RemoteRange,
+    ReadError, Recovery, RemoteRange, RepairPlan, TransactionFate,
 };
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
-use crate::support::transactional::{Workload, consume, replicate};
+use crate::support::transactional::{Workload, consume, end, replicate, write};
 use crate::support::*;
 
 const DIR: &str = "data/t-0";
@@ -409,4 +409,43 @@ fn a_lost_segment_that_was_uploaded_stays_no_hole_when_the_tier_deletes_it() {
         log.reader().set_remote(later);
         assert_eq!((log.reader().missing_offsets(), starts(&log)), (None, (100, 100)));
     }
+}
+
+/// A transaction begins in the tier. Its marker is damaged, in the second of three local segments.
+fn with_damaged_marker_of_tiered_transaction(disk: &Arc<dyn Disk>, lost_snapshots: &[i64]) -> RepairPlan {
+    let mut log = create(disk, Path::new(DIR), tiered());
+    write(&mut log, 1, "aborted", Some("value")).expect("writes");
+    for offset in 1..4 {
+        log.roll_now(WallMillis(0)).expect("rolls");
+        match offset {
+            2 => drop(end(&mut log, 1, true).expect("commits")),
+            _ => drop(append(&mut log, records("plain", 1, 0))),
+        }
+    }
+    log.sync_now().expect("syncs");
+    log.reader().set_high_watermark(Offset(4));
+    commit(&log, 0, 1);
+    assert_eq!(expire(&mut log), (0, 1));
+    log.sync_now().expect("syncs");
+    drop(log);
+
+    let path = |offset: i64, suffix| Path::new(DIR).join(format!("{offset:020}.{suffix}"));
+    lost_snapshots.iter().for_each(|offset| disk.remove(&path(*offset, "snapshot")).expect("removes"));
+    disk.open(&path(2, "log")).and_then(|file| file.write_at(&[0; 78], 0)).expect("writes");
+    RepairPlan::of(Arc::clone(disk), Path::new(DIR), recovery(true, 4)).expect("reads")
+}
+
+#[test]
+fn an_offline_repair_finds_a_tiered_transaction_in_any_snapshot_before_the_loss() {
+    let plan = with_damaged_marker_of_tiered_transaction(&new_disk(0).1, &[1]);
+    let lost: Vec<_> = plan.losses[0].transactions.iter().map(|it| (it.transaction.first_offset, it.fate)).collect();
+    assert_eq!(lost, [(Offset(0), TransactionFate::Aborted)]);
+    assert_eq!(plan.run(TOPIC_ID, &(Offset(0)..Offset(1))).expect("repairs").awaiting_tier, []);
+}
+
+#[test]
+fn an_offline_repair_leaves_a_loss_to_the_broker_without_such_a_snapshot() {
+    let plan = with_damaged_marker_of_tiered_transaction(&new_disk(0).1, &[1, 2]);
+    let repaired = plan.run(TOPIC_ID, &(Offset(0)..Offset(1))).expect("repairs");
+    assert_eq!(repaired.awaiting_tier.first(), Some(&(Offset(2)..Offset(3))));
 }

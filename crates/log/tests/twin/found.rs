@@ -281,3 +281,14 @@ fn a_log_without_records_gets_its_topic_id_back() {
         Inject(HalfWritten, 34), Truncate(Share(56)), Inject(Io, 0), Abort(2),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_restored_log_without_its_snapshot_accepts_no_loss_before_it_has_the_tiers_transactions() {
+    let settings = Settings { index_interval_bytes: 4096, segment_bytes: 400, evicts_producers: true, ..TIERED };
+    run(Settings { disk_seed: 4421811, ..settings }, &[
+        Damage(LoseExtent), Plain(3), Produce(0), Produce(2), Restore, Damage(Batch(Share(32), Checksummed(62))), Tier,
+        Damage(File(".snapshot", Share(20), Flip(Share(48)))), Crash(Random), AcceptLoss,
+        Damage(LoseSegment(Share(86))), Stop,
+    ]);
+}

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use stream_broker::offline::contents;
 use stream_config::ServerConfig;
 use stream_log::journal::needs_replay;
-use stream_log::{Loss, TransactionFate, log_dir, read_topic_id};
+use stream_log::{Loss, Repaired, TransactionFate, log_dir, read_topic_id};
 use stream_metadata::config_def::StaticConfig;
 use stream_partition::dirs;
 use stream_remote::backup::Contents;
@@ -75,11 +75,19 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
         print_line("this was a dry run; nothing was changed");
     } else {
         log_dir::take_clean_shutdown(&*node.disk, &dir)?;
-        let entries = plan.run(topic_id, &stored);
+        let repaired = plan.run(topic_id, &stored);
         restore_owner(&dir)?;
         restore_owner(&log_dir::partition_dir(&dir, &id))?;
-        entries?.iter().for_each(|entry| print_fact("set aside", &entry.dir.display().to_string()));
+        let Repaired { set_aside, awaiting_tier } = repaired?;
+        set_aside.iter().for_each(|entry| print_fact("set aside", &entry.dir.display().to_string()));
         print_line("repaired; start the broker");
+        for Range { start, end } in awaiting_tier {
+            print_line(&format!(
+                "offsets {start} to {} are not given up yet, because only the broker can read the tier's transactions: \
+                 `hanzo-stream cluster accept-loss {id}` gives them up",
+                end.plus(-1)
+            ));
+        }
         if is_left_to_broker {
             print_line("if the store lacks records too, `hanzo-stream cluster status` then says how to give them up");
         }
