@@ -268,8 +268,8 @@ impl<'a> Opening<'a> {
         self.source.holes.retain(|hole| hole.offsets.end <= log_end);
         self.aborted.remove(log_end..name::OFFSET_MAX);
         self.is_recovered = active.is_some();
-        if let Some(active) = active.as_ref().filter(|active| txn_indexes.contains(&active.segment.base_offset)) {
-            self.drop_lost_aborts(&active.segment)?;
+        if let Some(active) = &active {
+            self.drop_lost_aborts(txn_indexes, active.segment.base_offset)?;
         }
 
         // What a hole hides depends on the aborts, which are verified only now, and on snapshots within a segment.

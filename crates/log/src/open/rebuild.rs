@@ -177,7 +177,7 @@ impl Opening<'_> {
         Ok(())
     }
 
-    fn rebuild(&mut self, path: PathBuf, content: &[u8]) -> Result<(), DiskError> {
+    pub(super) fn rebuild(&mut self, path: PathBuf, content: &[u8]) -> Result<(), DiskError> {
         restore(&*self.source.disk, &path, content)?;
         self.rebuilt.push(path);
         Ok(())

@@ -28,7 +28,7 @@ use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
-use crate::transaction::{read_index, save_index};
+use crate::transaction::{encode, read_index, save_index};
 
 const WRONG_OFFSET: &str = "its base offset is beyond the end of the log";
 
@@ -303,14 +303,29 @@ impl Opening<'_> {
         Ok(())
     }
 
-    /// Removes the last segment's `.txnindex` if it has entries behind the log's end, whose offsets other batches will
-    /// get. The other entries are in memory, and the next roll saves them.
-    pub(super) fn drop_lost_aborts(&self, last: &Segment) -> Result<(), DiskError> {
-        let (disk, path) = (&*self.source.disk, last.path(name::TXN_INDEX));
-        if read_index(disk, &path)?.iter().all(|entry| entry.transaction.last_offset < self.source.log_end) {
-            return Ok(());
+    /// Removes the aborts behind the log's end from the `.txnindex` files, because other batches will get those offsets.
+    pub(super) fn drop_lost_aborts(&mut self, txn_indexes: &[Offset], last: Offset) -> Result<(), DiskError> {
+        // A lost tail may have been longer than its hole, and its file is not that of the last segment.
+        let has_lost_tail = self.source.holes.last().is_some_and(|hole| hole.offsets.end == self.source.log_end);
+        let before_last = txn_indexes.iter().filter(|base| has_lost_tail && **base < last).max();
+
+        for base in before_last.into_iter().chain(txn_indexes.iter().find(|base| **base == last)) {
+            let (disk, path) = (&*self.source.disk, name::path(&self.source.dir, *base, name::TXN_INDEX));
+            let (kept, lost): (Vec<_>, Vec<_>) = read_index(disk, &path)?
+                .into_iter()
+                .partition(|entry| entry.transaction.last_offset < self.source.log_end);
+            if lost.is_empty() {
+                continue;
+            }
+
+            // The next roll saves the other aborts of the last segment.
+            if kept.is_empty() || *base == last {
+                remove_auxiliary(disk, &path)?;
+            } else {
+                self.rebuild(path, &encode(&kept))?;
+            }
         }
-        remove_auxiliary(disk, &path)
+        Ok(())
     }
 
     fn remove_snapshots_after(&mut self, offset: Offset) -> Result<(), LogError> {

@@ -292,3 +292,13 @@ fn a_restored_log_without_its_snapshot_accepts_no_loss_before_it_has_the_tiers_t
         Damage(LoseSegment(Share(86))), Stop,
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn the_aborts_of_a_lost_tail_do_not_outlive_their_offsets() {
+    run(Settings { disk_seed: 5039297, index_interval_bytes: 4096, deduplicates: true, ..TIERED }, &[
+        Produce(2), Checkpoint, Produce(0), Restore, Inject(Io, 22), Commit(2), Damage(File(".log", Share(1), Remove)),
+        Roll, Expire, Damage(File(".log", Share(86), Remove)), Damage(File(".txnindex", Share(33), Flip(Share(11)))),
+        Produce(0), Roll, Stop, Damage(Batch(Share(38), Checksummed(164))), Damage(LoseExtent), Crash(Nothing),
+    ]);
+}
