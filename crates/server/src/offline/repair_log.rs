@@ -78,16 +78,7 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
         let repaired = plan.run(topic_id, &stored);
         restore_owner(&dir)?;
         restore_owner(&log_dir::partition_dir(&dir, &id))?;
-        let Repaired { set_aside, awaiting_tier } = repaired?;
-        set_aside.iter().for_each(|entry| print_fact("set aside", &entry.dir.display().to_string()));
-        print_line("repaired; start the broker");
-        for Range { start, end } in awaiting_tier {
-            print_line(&format!(
-                "offsets {start} to {} are not given up yet, because only the broker can read the tier's transactions: \
-                 `hanzo-stream cluster accept-loss {id}` gives them up",
-                end.plus(-1)
-            ));
-        }
+        report(&repaired?, &id);
         if is_left_to_broker {
             print_line("if the store lacks records too, `hanzo-stream cluster status` then says how to give them up");
         }
@@ -96,6 +87,19 @@ pub fn repair_log(config: &ServerConfig, partition: &str, dry_run: bool) -> Resu
         }
     }
     Ok(())
+}
+
+fn report(repaired: &Repaired, id: &TopicPartition) {
+    repaired.set_aside.iter().for_each(|entry| print_fact("set aside", &entry.dir.display().to_string()));
+    print_line("repaired; start the broker");
+
+    for Range { start, end } in &repaired.awaiting_tier {
+        print_line(&format!(
+            "offsets {start} to {} are not given up yet, because only the broker can read the tier's transactions: \
+             `hanzo-stream cluster accept-loss {id}` gives them up",
+            end.plus(-1)
+        ));
+    }
 }
 
 /// The offsets that the object store may have. Only a running broker asks it, so they are not given up here.
