@@ -29,7 +29,7 @@ impl Log {
         self.append_replicated(now, &Bytes::from(records), sample.as_slice())
     }
 
-    /// Sets the promotion offset. Call it before a batch at that offset is appended.
+    /// Sets the promotion offset. If the log has passed it, the producers that wrote since keep their state.
     pub fn set_promotion_offset(&mut self, offset: Option<Offset>) {
         self.reader.view.write().promotion_offset = offset;
         self.expect_promotion();

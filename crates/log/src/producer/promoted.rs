@@ -9,6 +9,11 @@ impl Producers {
     pub(crate) fn expect_promotion(&mut self, promotion: Option<Offset>, end: Offset) {
         self.promotion_ahead = promotion.filter(|promotion| end <= *promotion);
         self.forget_if_promoted(end);
+
+        // A broker opens its logs before its metadata has caught up, so it may learn of a promotion that it has passed.
+        if let Some(passed) = promotion.filter(|promotion| *promotion < end) {
+            self.forget_before(passed);
+        }
     }
 
     /// The log has reached `offset`. No transaction is open at a promotion, unless an election has lost its marker since.

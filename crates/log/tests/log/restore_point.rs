@@ -64,16 +64,16 @@ impl Replica {
         self.log = open(&self.disk, self.dir, config(), recovery(false, 0));
     }
 
+    fn producers(&self) -> Vec<i64> {
+        self.log.reader().active_producers().iter().map(|producer| producer.producer_id.get()).collect()
+    }
+
     /// Only these producers are known, both now and after a power loss.
     #[track_caller]
     fn assert_producers(&mut self, expected: &[i64]) {
-        let known = |log: &Log| -> Vec<i64> {
-            log.reader().active_producers().iter().map(|producer| producer.producer_id.get()).collect()
-        };
-
-        assert_eq!(known(&self.log), expected, "before the restart");
+        assert_eq!(self.producers(), expected, "before the restart");
         self.restart();
-        assert_eq!(known(&self.log), expected, "after the restart");
+        assert_eq!(self.producers(), expected, "after the restart");
     }
 }
 
@@ -118,6 +118,24 @@ fn a_follower_can_learn_the_restore_point_before_or_after_the_batches() {
     late.log.set_restore_point(Some(POINT));
     late.log.save_restore_point().expect("saves");
     late.assert_producers(&[9]);
+}
+
+#[test]
+fn a_follower_can_learn_a_promotion_before_or_after_the_batches() {
+    let mut leader = Replica::backed_up();
+    leader.log.set_promotion_offset(Some(POINT.offset));
+    leader.append_later(9);
+    assert_eq!(leader.producers(), [9]);
+
+    let mut follower = Replica::empty();
+    follower.log.set_promotion_offset(Some(POINT.offset));
+    follower.replicate(&leader);
+    assert_eq!(follower.producers(), [9]);
+
+    // Its metadata is older than its log after a crash.
+    follower.restart();
+    follower.log.set_promotion_offset(Some(POINT.offset));
+    assert_eq!(follower.producers(), [9]);
 }
 
 #[test]
