@@ -104,10 +104,7 @@ impl ScrubRange {
         *offset = next_base.max(reader.log_start());
         let file = reader.disk.open_uncached(&segment.log_path())?;
         // No consumer gets the batches below the log start, and no replica could replace them.
-        let mut paced = match *offset > next_base {
-            true => segment.locate(*offset, size)?.map_or(size, |located| located.position),
-            false => 0,
-        };
+        let mut paced = if *offset > next_base { segment.first_position_of(*offset, size)? } else { 0 };
         let mut scanner = Scanner::new(Arc::clone(&file), paced, size, 0);
         let mut jump = None;
         loop {
@@ -147,7 +144,7 @@ impl ScrubRange {
                 return Ok(Err(RangeError::WrongOffset { position }));
             }
             next_base = header.next_offset();
-            *offset = next_base;
+            *offset = next_base.max(*offset);
             scanner.skip(&header);
         }
     }

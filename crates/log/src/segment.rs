@@ -237,6 +237,24 @@ impl Segment {
         scan_for(self.scanner_before(offset, end)?, self.base_offset, offset)
     }
 
+    /// The position of the first batch that may contain `offset` or a later one, if headers can be damaged. Where no
+    /// batch claims the offset, that is the one before the gap.
+    pub(crate) fn first_position_of(&self, offset: Offset, end: u64) -> io::Result<u64> {
+        let located = self.locate(offset, end)?;
+        if let Some(located) = located.as_ref().filter(|located| located.header.base_offset <= offset) {
+            return Ok(located.position);
+        }
+
+        let gap = located.map_or(end, |located| located.position);
+        let mut scanner = self.scanner_before(offset, gap)?;
+        let mut before_gap = scanner.position();
+        while let Step::Batch(header) = scanner.step()? {
+            before_gap = scanner.position();
+            scanner.skip(&header);
+        }
+        Ok(before_gap)
+    }
+
     /// The position of a batch that ends at `offset` or before, or 0.
     pub(crate) fn indexed_position(&self, offset: Offset, end: u64) -> io::Result<u64> {
         Ok(self.scanner_before(offset, end)?.position())

@@ -302,3 +302,12 @@ fn the_aborts_of_a_lost_tail_do_not_outlive_their_offsets() {
         Produce(0), Roll, Stop, Damage(Batch(Share(38), Checksummed(164))), Damage(LoseExtent), Crash(Nothing),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn the_scrub_finds_a_batch_that_claims_to_end_below_the_log_start_before_a_gap() {
+    run(Settings { disk_seed: 5337366, index_interval_bytes: 200, deduplicates: true, ..TIERED }, &[
+        Produce(1), Plain(2), Abort(2), Roll, Produce(2), DeleteRecords(Share(55)), Plain(1), Commit(2),
+        Damage(Batch(Share(15), Checksummed(195))), Gap, Produce(2), Crash(Nothing),
+    ]);
+}
