@@ -324,7 +324,7 @@ impl RepairPlan {
     fn find_transactions(&mut self) -> Result<(), LogError> {
         let Some(first) = self.segments.first().copied().filter(|_| !self.losses.is_empty()) else { return Ok(()) };
         let mut derivation = Derivation::new(self.source(first)?);
-        let mut has_snapshot = derivation.load_snapshot(first)?;
+        let mut lacks_tiered_transactions = !derivation.load_snapshot(first)? && self.recovery.log_start < first;
 
         let known_end = self.recovery.recovery_point.max(self.recovery.high_watermark);
         let mut losses = std::mem::take(&mut self.losses);
@@ -335,9 +335,10 @@ impl RepairPlan {
                 break;
             }
 
-            // Only a snapshot has the transactions that began before the first segment.
-            if !has_snapshot && ahead.peek().is_some_and(|loss| loss.offsets.start >= *base) {
-                has_snapshot = derivation.load_snapshot(*base)?;
+            // Only a snapshot has the transactions that began in the tier.
+            let is_before_loss = ahead.peek().is_some_and(|loss| loss.offsets.start >= *base);
+            if lacks_tiered_transactions && *base > first && is_before_loss {
+                lacks_tiered_transactions = !derivation.load_snapshot(*base)?;
             }
 
             let path = name::path(&self.dir, *base, name::LOG);
