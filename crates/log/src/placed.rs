@@ -72,7 +72,7 @@ impl Limits {
 }
 
 impl IntactBatch {
-    fn end_position(&self) -> u64 {
+    pub(crate) fn end_position(&self) -> u64 {
         self.position + self.header.size() as u64
     }
 }

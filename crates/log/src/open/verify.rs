@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use stream_types::Offset;
+use stream_types::{Offset, ProducerId};
 
 use super::Opening;
 use crate::damage::SegmentFile;
@@ -20,7 +20,7 @@ use crate::log::Recovery;
 use crate::name;
 use crate::offset_file::OffsetFile;
 use crate::placed::{Limits, PlacedBatches};
-use crate::repair::{Hole, HolesFile};
+use crate::repair::{Hole, HolesFile, markers_in};
 use crate::segment::Segment;
 
 /// Offsets between two segments.
@@ -28,6 +28,14 @@ struct Gap {
     offsets: Range<Offset>,
     /// Whether the segment before it has no damaged header.
     is_whole: bool,
+    /// See [`Hole::markers`].
+    markers: Option<Vec<ProducerId>>,
+}
+
+impl Gap {
+    fn into_hole(self) -> Hole {
+        Hole { markers: self.markers, ..Hole::at(self.offsets) }
+    }
 }
 
 impl Opening<'_> {
@@ -74,15 +82,16 @@ impl Opening<'_> {
         let from = if is_same && is_first_covered { extent.last_segment } else { Offset::ZERO };
 
         let before_first = extent.missing_before(self.source.segments[0].base_offset, self.recovery.log_start);
-        let between = self.gaps(from..synced)?.into_iter().map(|gap| gap.offsets);
+        let between = self.gaps(from..synced)?.into_iter().map(Gap::into_hole);
         let legal_end = extent.gaps_end.max(self.accepted_gaps_end).max(self.recovery.log_start);
-        let between = between.filter(|gap| gap.start < synced && gap.end > legal_end);
-        let mut gaps: Vec<_> = before_first.into_iter().chain(between).collect();
-        gaps.retain(|gap| holes.iter().all(|hole| hole.offsets != *gap));
+        let between = between.filter(|gap| gap.offsets.start < synced && gap.offsets.end > legal_end);
+        let mut gaps: Vec<Hole> = before_first.map(Hole::at).into_iter().chain(between).collect();
+        gaps.retain(|gap| holes.iter().all(|hole| hole.offsets != gap.offsets));
+
         for gap in gaps {
-            let lacks_epochs = holes.iter().any(|hole| hole.overlaps(&gap) && hole.lacks_epochs);
-            holes.retain(|hole| !hole.overlaps(&gap));
-            holes.push(Hole { lacks_epochs, ..Hole::at(gap) });
+            let lacks_epochs = holes.iter().any(|hole| hole.overlaps(&gap.offsets) && hole.lacks_epochs);
+            holes.retain(|hole| !hole.overlaps(&gap.offsets));
+            holes.push(Hole { lacks_epochs, ..gap });
         }
         holes.sort_by_key(|hole| hole.offsets.start);
         Ok(())
@@ -104,12 +113,12 @@ impl Opening<'_> {
             let Range { start, end } = listed.offsets;
             let index = self.source.segments.partition_point(|segment| segment.base_offset <= start).saturating_sub(1);
             let base = self.source.segments[index].base_offset;
-            let before_first = (start < base && base <= end).then_some(start..base);
-            let between = self.gaps(base..end)?.into_iter().map(|gap| gap.offsets);
-            for gap in before_first.into_iter().chain(between).filter(|gap| listed.overlaps(gap)) {
+            let before_first = (start < base && base <= end).then(|| Hole::at(start..base));
+            let between = self.gaps(base..end)?.into_iter().map(Gap::into_hole);
+            for gap in before_first.into_iter().chain(between).filter(|gap| listed.overlaps(&gap.offsets)) {
                 // More may have been lost since.
-                let is_known = start <= gap.start && gap.end <= end;
-                let hole = if is_known { Hole { offsets: gap, ..listed.clone() } } else { Hole::at(gap) };
+                let is_known = start <= gap.offsets.start && gap.offsets.end <= end;
+                let hole = if is_known { Hole { offsets: gap.offsets, ..listed.clone() } } else { gap };
                 holes.push(Hole { lacks_epochs: listed.lacks_epochs, ..hole });
             }
         }
@@ -123,8 +132,8 @@ impl Opening<'_> {
         let mut gaps = Vec::new();
         for pair in self.source.segments.windows(2).filter(|pair| bases.contains(&pair[0].base_offset)) {
             let (segment, next) = (&pair[0], pair[1].base_offset);
-            match self.end_of(segment, next).context("read", &segment.log_path()) {
-                Ok((end, is_whole)) if end < next => gaps.push(Gap { offsets: end..next, is_whole }),
+            match self.gap_behind(segment, next).context("read", &segment.log_path()) {
+                Ok(gap) if !gap.offsets.is_empty() => gaps.push(gap),
                 Ok(_) => {}
                 // A Fetch reports it.
                 Err(error) if error.is_damage() => {}
@@ -135,14 +144,14 @@ impl Opening<'_> {
         Ok(gaps)
     }
 
-    /// Where the batches of a closed segment end, and whether its file ends with them.
-    fn end_of(&self, segment: &Segment, next: Offset) -> io::Result<(Offset, bool)> {
+    /// The offsets from the last batch of a closed segment to the `next` one, which may be none.
+    fn gap_behind(&self, segment: &Segment, next: Offset) -> io::Result<Gap> {
         // Apache Kafka's cleaner leaves a gap behind most segments, and those are not worth reading.
         let has_no_holes = self.listed.holes.is_empty();
         let gaps_end = self.recovery.extent.map_or(self.source.gap_limit, |extent| extent.gaps_end);
         let (scanned_end, is_whole) = segment.scan_end()?;
         if is_whole && (scanned_end == next || (has_no_holes && next <= gaps_end)) {
-            return Ok((scanned_end, true));
+            return Ok(Gap { offsets: scanned_end..next, is_whole, markers: None });
         }
 
         // Without an extent, a gap behind intact batches is accepted whatever the policy is by now.
@@ -152,11 +161,14 @@ impl Opening<'_> {
         // A damaged header may be the cause. A hole must not span the intact batches around it.
         let file = SegmentFile { file: segment.file()?, base_offset: segment.base_offset, size: segment.size() };
         let limits = Limits { next_segment: Some(next), log_end: next, gap_limit };
-        let (mut batches, mut end) = (PlacedBatches::new(&file, segment.base_offset, limits), segment.base_offset);
+        let mut batches = PlacedBatches::new(&file, segment.base_offset, limits);
+        let (mut position, mut end) = (0, segment.base_offset);
         while let (_, Some(batch)) = batches.next()? {
-            end = batch.header.next_offset();
+            (position, end) = (batch.end_position(), batch.header.next_offset());
         }
-        Ok((end, is_whole && end == scanned_end))
+
+        let markers = markers_in(&file, position..file.size, end..next);
+        Ok(Gap { offsets: end..next, is_whole: is_whole && end == scanned_end, markers })
     }
 }
 

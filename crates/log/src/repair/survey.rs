@@ -6,14 +6,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, EPOCH_AT, HEADER_BYTES, check_checksum};
-use stream_types::{LeaderEpoch, Offset, ProducerId, Sequence};
+use stream_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::accept::LostTransaction;
-use super::{Hole, HolesFile};
+use super::{Hole, HolesFile, markers_in};
 use crate::damage::SegmentFile;
 use crate::derive::{Derivation, EpochRuns, Listing, Source};
-use crate::disk::{Disk, read_up_to};
+use crate::disk::Disk;
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError, is_unreadable};
 use crate::gaps;
@@ -25,9 +24,6 @@ use crate::reader::LogReader;
 use crate::segment::Segment;
 use crate::transaction::{AbortedIndex, load_indexes};
 use crate::verify::{RangeError, check_epoch};
-
-/// No transaction marker is larger.
-const MARKER_BYTES_MAX: usize = 128;
 
 /// Consecutive offsets without an intact batch.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -235,9 +231,7 @@ impl RepairPlan {
         self.log_end = offsets.end;
         let lacks_epochs = self.listed.holes.iter().any(|hole| hole.lacks_epochs && hole.overlaps(&offsets));
         let listed = self.listed_before(offsets.end).filter(|hole| hole.offsets.start <= offsets.start);
-        let markers = segment.and_then(|segment| {
-            markers_in(segment, bytes.clone(), offsets.clone()).or_else(|| lone_marker(segment, &bytes, &offsets))
-        });
+        let markers = segment.and_then(|segment| markers_in(segment, bytes.clone(), offsets.clone()));
         let base = segment.map(|segment| segment.base_offset);
         self.losses.push(Loss {
             offsets,
@@ -462,57 +456,4 @@ impl RepairPlan {
         }
         self.note_damaged(base, len);
     }
-}
-
-/// The producers of the transaction markers among damaged batches. `None` unless their headers account for every byte
-/// and offset, as they do when only records have changed.
-fn markers_in(segment: &SegmentFile, bytes: Range<u64>, offsets: Range<Offset>) -> Option<Vec<ProducerId>> {
-    let (mut position, mut offset, mut markers) = (bytes.start, offsets.start, Vec::new());
-    while position < bytes.end {
-        let mut buffer = [0; MARKER_BYTES_MAX];
-        let filled = read_up_to(&*segment.file, &mut buffer, position).ok()?;
-        let header = BatchHeader::parse(&buffer[..filled]).ok()?;
-        if header.base_offset != offset || i64::from(header.record_count) != i64::from(header.last_offset_delta) + 1 {
-            return None;
-        }
-        // One changed bit cannot hide both signs.
-        let has_no_sequence = header.attributes.is_transactional() && header.base_sequence == Sequence::NONE;
-        if header.attributes.is_control() || has_no_sequence {
-            markers.push(producer_of_marker(buffer.get(..header.size())?.to_vec())?);
-        }
-        (position, offset) = (position + header.size() as u64, header.next_offset());
-    }
-    (position == bytes.end && offset == offsets.end).then_some(markers)
-}
-
-/// The producer of a single marker whose offset, length, magic or counts have changed.
-fn lone_marker(segment: &SegmentFile, bytes: &Range<u64>, offsets: &Range<Offset>) -> Option<Vec<ProducerId>> {
-    const PLACEMENT_BYTES: usize = CHECKSUMMED_AT - size_of::<u32>();
-    let size = usize::try_from(bytes.end - bytes.start).ok()?;
-    if offsets.end != offsets.start.plus(1) || !(HEADER_BYTES..=MARKER_BYTES_MAX).contains(&size) {
-        return None;
-    }
-    let mut batch = vec![0; size];
-    read_up_to(&*segment.file, &mut batch, bytes.start).ok()?;
-
-    // No checksum covers the offset, the length, the epoch and the magic byte, and only two of them matter here.
-    let length = i32::try_from(size - EPOCH_AT).ok()?;
-    batch[..PLACEMENT_BYTES].copy_from_slice(&[&[0; 8][..], &length.to_be_bytes(), &[0, 0, 0, 0, 2]].concat());
-    Some(vec![producer_of_marker(batch)?])
-}
-
-/// Producer ids are close to each other, so a damaged one could name another open transaction. It counts only if the
-/// checksum says which byte has changed.
-fn producer_of_marker(mut bytes: Vec<u8>) -> Option<ProducerId> {
-    for position in CHECKSUMMED_AT - size_of::<u32>()..bytes.len() {
-        let found = bytes[position];
-        for value in 0..=u8::MAX {
-            bytes[position] = value;
-            if let Some(original) = BatchHeader::parse(&bytes).ok().filter(|it| check_checksum(&bytes, it).is_ok()) {
-                return original.attributes.is_control().then_some(original.producer_id);
-            }
-        }
-        bytes[position] = found;
-    }
-    None
 }

@@ -311,3 +311,14 @@ fn the_scrub_finds_a_batch_that_claims_to_end_below_the_log_start_before_a_gap()
         Damage(Batch(Share(15), Checksummed(195))), Gap, Produce(2), Crash(Nothing),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn an_abort_behind_a_hole_survives_when_the_survey_learns_whose_marker_it_had() {
+    run(Settings { disk_seed: 5502802, segment_bytes: 400, deduplicates: true, ..PLAIN }, &[
+        Produce(0), Produce(1), Commit(1), Abort(0), Plain(2), Damage(Batch(Share(48), BaseOffset(4))), Plain(3), Stop,
+        Roll, Restore, Produce(4), Produce(0), Produce(1), Abort(1), Plain(2), Damage(LoseAll(".snapshot")),
+        Crash(Random), Plain(1), Damage(File(".log", Share(53), Halve)), Stop, Damage(Batch(Share(15), BaseOffset(0))),
+        Crash(Random),
+    ]);
+}
