@@ -49,6 +49,8 @@ impl Client {
                     continue;
                 }
             };
+
+            let mut moved = Vec::new();
             for result in response.topics.into_iter().flat_map(|topic| topic.partitions) {
                 let index = result.partition_index;
                 let is_violation = result.error_code == ErrorCode::PolicyViolation.code();
@@ -56,17 +58,17 @@ impl Client {
                     violation = Some(self.violated_policy(name).await);
                 }
                 let reason = violation.filter(|_| is_violation);
-                let start = match ClientError::check(format!("partition {name}-{index}"), result.error_code, reason) {
-                    Err(error) if error.is_stale_metadata() => self.delete_records(name, index, end(index)).await,
-                    checked => checked.map(|()| result.low_watermark),
-                };
-                results.insert(index, start);
+                match ClientError::check(format!("partition {name}-{index}"), result.error_code, reason) {
+                    Err(error) if error.is_stale_metadata() => moved.push(index),
+                    checked => _ = results.insert(index, checked.map(|()| result.low_watermark)),
+                }
             }
+            results.extend(self.delete_on_successors(name, moved, end).await);
         }
         results
     }
 
-    /// For the partitions of a leader that has failed. Once one of them has no successor in time, the others get its error.
+    /// For the partitions that a leader has lost. Once one of them has no successor in time, the others get its error.
     async fn delete_on_successors(
         &self,
         topic: &str,
