@@ -229,7 +229,7 @@ fn advice(error: &ClientError) -> &'static str {
             }
             Some(KafkaStorageError) if error.is_of_object_store() => "'hanzo-stream cluster status' shows why",
             Some(KafkaStorageError) => {
-                "a disk of the broker is full, missing or broken: 'hanzo-stream cluster status' shows which"
+                "a disk is full, missing or broken, or the log is damaged: 'hanzo-stream cluster status' shows which"
             }
             _ => "",
         },
