@@ -1,11 +1,13 @@
 //! `topics restore` undoes a deletion, a purge or a lowered retention.
 
+use std::path::Path;
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_embedded::{
     Cluster, Operation, Scratch, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
 };
+use stream_log::disk::Disk;
 
 use crate::backup::{CONTINUOUS, TIERING, at, commit, committed, config, set_store_down, values};
 use crate::repair::{Producer, one_node, write_segments};
@@ -143,6 +145,34 @@ fn a_deletion_does_not_wait_for_the_store_and_its_records_survive_a_crash() {
         assert_eq!(cluster.read("orders", 0).await, all);
         assert_eq!(committed(&cluster, "orders").await, Some(9));
         assert_eq!(cluster.stored_anywhere(1, "hanzo-undo"), [], "the links stay");
+    });
+}
+
+#[test]
+fn a_start_that_cannot_read_the_description_of_a_deletion_keeps_its_records() {
+    on_virtual_host(async || {
+        let scratch = Scratch::create();
+        let cluster = one_node(&format!("{CONTINUOUS} {}", scratch.store("store"))).await;
+        cluster.wait_for_tail(&[1]).await;
+        set_store_down(&scratch, "store", true);
+        let all = write_segments(&cluster, &[1], "").await;
+        delete(&cluster).await;
+        eventually("the log is gone", async || cluster.segments(1, "orders-0").is_empty()).await;
+        cluster.kill(&[1]).await;
+
+        let links = Path::new("/in-memory/hanzo-undo");
+        let deletion = cluster.disk(1).list(links).expect("the records are kept").remove(0).name;
+        cluster.deny_file(1, Some(&links.join(deletion).join("undo.json.gz")));
+        cluster.start(&[1]).await;
+        cluster.wait_until_serving(&[1]).await;
+        cluster.kill(&[1]).await;
+        assert_eq!(cluster.stored_anywhere(1, "hanzo-undo").len(), all.len());
+
+        cluster.deny_file(1, None);
+        set_store_down(&scratch, "store", false);
+        cluster.start(&[1]).await;
+        cluster.restore_topic("orders", "orders").await;
+        assert_eq!(cluster.read("orders", 0).await, all);
     });
 }
 

@@ -4,6 +4,7 @@
 //! They also go when the disk runs short, because the change may be the operator's way to free it.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
 use stream_log::disk::Disk;
-use stream_log::{LogReader, delete, linked};
+use stream_log::{LogReader, delete, linked, wait_for_descriptor};
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicImage};
 use stream_remote::backup::{Contents, Cut, Manifest, PartitionId, PendingUndo, TopicState, Undo, UndoCause};
@@ -222,24 +223,23 @@ impl StoreState {
         let config = &self.context.config;
         let is_active =
             config.backup_interval.is_some() && !config.backup_retention.is_zero() && !self.context.image().is_clone();
+
         let mut found = Vec::new();
         for root in self.context.disk_space.known().map(|(log_dir, ..)| log_dir.join(linked::DIR)) {
-            for dir in self
-                .disk
-                .list(&root)
-                .into_iter()
-                .flatten()
-                .filter(|entry| entry.is_dir)
-                .map(|entry| root.join(entry.name))
-            {
-                let description = self.disk.read(&dir.join(DESCRIPTION), DESCRIPTION_BYTES_MAX).ok();
-                // Without a description the change had not happened yet, and the log still has the records.
-                match description.and_then(|bytes| PendingUndo::decode(&bytes).ok()).filter(|_| is_active) {
-                    Some(undo) => found.push(Held { undo, dir, has_links: true }),
-                    None => remove(&*self.disk, &dir),
+            let entries = wait_for_descriptor(|| self.disk.list(&root)).unwrap_or_default();
+            for dir in entries.into_iter().filter(|entry| entry.is_dir).map(|entry| root.join(entry.name)) {
+                match if is_active { read_description(&*self.disk, &dir) } else { Ok(None) } {
+                    Ok(Some(undo)) => found.push(Held { undo, dir, has_links: true }),
+                    Ok(None) => remove(&*self.disk, &dir),
+                    Err(error) => tracing::error!(
+                        "cannot back up the deleted records in {}, so they stay there until a start can read their \
+                         {DESCRIPTION}: {error}",
+                        dir.display()
+                    ),
                 }
             }
         }
+
         found.sort_by_key(|held| held.undo.undo.time);
         self.undos.state.lock().pending.extend(found);
         self.undos.is_active.store(is_active, Ordering::Release);
@@ -339,6 +339,15 @@ fn keeps_less(after: &TopicConfig, before: &TopicConfig) -> bool {
     limits(after).into_iter().zip(limits(before)).any(|(after, before)| after < before)
         || (after.cleanup_policy.compact && !before.cleanup_policy.compact)
         || (after.tiering.is_none() && before.tiering.is_some())
+}
+
+/// `None` without a description: the change had not happened yet, and the log still has the records.
+fn read_description(disk: &dyn Disk, dir: &Path) -> io::Result<Option<PendingUndo>> {
+    match wait_for_descriptor(|| disk.read(&dir.join(DESCRIPTION), DESCRIPTION_BYTES_MAX)) {
+        Ok(bytes) => PendingUndo::decode(&bytes).map(Some).map_err(io::Error::other),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 fn remove(disk: &dyn Disk, dir: &Path) {
