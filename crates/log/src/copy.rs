@@ -22,6 +22,7 @@ use crate::disk::{Disk, read_exact};
 use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
 use crate::name;
+use crate::open_files::wait_for_descriptor;
 use crate::partition_metadata;
 use crate::producer::write_restore_point;
 use crate::reader::LogReader;
@@ -137,7 +138,7 @@ impl LogCopy {
         if let Some(active) = segments.last() {
             self.copy_beside(&log.reader, active, end)?;
         }
-        let moves = moves(&*self.disk, log.dir()) + 1;
+        let moves = moves(&*self.disk, log.dir()).unwrap_or(0) + 1;
         if let Some(producers) = log.reader.snapshot(&Undo::new()) {
             self.write(&name::file(end, name::SNAPSHOT), &producers)?;
         }
@@ -149,9 +150,10 @@ impl LogCopy {
         if let Some(text) = log.reader.empty_offsets.text() {
             self.write(crate::empty_offsets::FILE_NAME, text.as_bytes())?;
         }
-        if let Some(Ok(samples)) = log.reader.has_deduplicated().then(|| log.sample_file()) {
+        if let Some(Ok(samples)) = log.reader.has_deduplicated().then(|| wait_for_descriptor(|| log.sample_file())) {
             self.write(crate::dedup::sample_file::FILE_NAME, &samples)?;
-            if let Ok(ids) = log.disk().read(&log.dir().join(snapshot::FILE_NAME), snapshot::FILE_BYTES_MAX) {
+            let path = log.dir().join(snapshot::FILE_NAME);
+            if let Ok(ids) = wait_for_descriptor(|| log.disk().read(&path, snapshot::FILE_BYTES_MAX)) {
                 self.write(snapshot::FILE_NAME, &ids)?;
             }
         }
@@ -273,10 +275,12 @@ fn is_of_the_past(segment: &Segment, error: &LogError) -> bool {
     segment.is_retired() || error.source.kind() == io::ErrorKind::UnexpectedEof
 }
 
-/// How often the log in `dir` has moved to another log directory.
-pub fn moves(disk: &dyn Disk, dir: &Path) -> u64 {
-    let text = disk.read(&dir.join(name::MOVES), MOVES_BYTES_MAX).unwrap_or_default();
-    String::from_utf8_lossy(&text).trim().parse().unwrap_or(0)
+/// How often the log in `dir` has moved to another log directory; `None` if its file is damaged.
+pub fn moves(disk: &dyn Disk, dir: &Path) -> Option<u64> {
+    match wait_for_descriptor(|| disk.read(&dir.join(name::MOVES), MOVES_BYTES_MAX)) {
+        Ok(text) => String::from_utf8_lossy(&text).trim().parse().ok(),
+        Err(error) => (error.kind() == io::ErrorKind::NotFound).then_some(0),
+    }
 }
 
 impl Log {

@@ -88,7 +88,7 @@ pub use log::{Log, Recovery};
 pub use lookup::TimestampOffset;
 pub use memory::{Charge, Loan, MemoryBudget, Usage};
 pub use open::{Cut, Recovered};
-pub use open_files::{is_for_logs, limit_descriptors, wait_for_descriptor};
+pub use open_files::{awaiting_descriptors, is_for_logs, limit_descriptors, wait_for_descriptor};
 pub use partition_metadata::read_topic_id;
 pub use producer::{ActiveProducer, ProducerLimits, ProducerStats, ProducerUsage, VerificationGuard};
 pub use read::{LogSlice, SlicePart};

@@ -19,7 +19,7 @@ use crate::dir_health::DirHealth;
 use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
-use crate::error::{AppendError, Context, DiskError, LogError};
+use crate::error::{AppendError, Context, DiskError, LogError, is_out_of_descriptors};
 use crate::extent::{Continuity, Extent};
 use crate::gaps;
 use crate::journal::Journal;
@@ -166,7 +166,11 @@ impl Log {
         let has_records = |entry: &DirEntry| {
             entry.name.ends_with(name::LOG) && disk.file_len(&dir.join(&entry.name)).is_ok_and(|bytes| bytes > 0)
         };
-        if disk.list(dir).is_ok_and(|entries| entries.iter().any(has_records)) {
+        let entries = match disk.list(dir) {
+            Err(error) if is_out_of_descriptors(&error) => return Err(DiskError::new("list", dir, error).into()),
+            listed => listed.unwrap_or_default(),
+        };
+        if entries.iter().any(has_records) {
             let reason = "it has segments that were not there at startup: restart the broker, or move it away";
             return Err(
                 DiskError::new("create a log in", dir, io::Error::new(io::ErrorKind::AlreadyExists, reason)).into()

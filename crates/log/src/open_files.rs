@@ -98,9 +98,10 @@ thread_local! {
     static AWAITS_DESCRIPTORS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs a change of several files that cannot be left half done. Meanwhile, each open of this thread on a
-/// [`WatchedDisk`](crate::disk::watched::WatchedDisk) is a [`wait_for_descriptor`].
-pub(crate) fn awaiting_descriptors<T>(change: impl FnOnce() -> T) -> T {
+/// Runs a change of several files that cannot be left half done, or reads that would take an error for a damaged file.
+/// Meanwhile, each open of this thread on a [`WatchedDisk`](crate::disk::watched::WatchedDisk) is a
+/// [`wait_for_descriptor`].
+pub fn awaiting_descriptors<T>(change: impl FnOnce() -> T) -> T {
     with_flag(&AWAITS_DESCRIPTORS, true, change)
 }
 

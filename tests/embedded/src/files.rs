@@ -36,7 +36,7 @@ impl Files {
     }
 
     /// Creates the directory on any disk.
-    pub(crate) fn write(&self, disk: &dyn Disk, root: &Path) {
+    pub fn write(&self, disk: &dyn Disk, root: &Path) {
         create_synced(disk, root, None);
         self.0.iter().for_each(|(path, content)| create_synced(disk, &root.join(path), content.as_deref()));
     }

@@ -11,6 +11,7 @@ use super::{BatchIds, Dedup, SampleAge};
 use crate::check::CheckedBatch;
 use crate::error::{AppendError, ReadError};
 use crate::log::Log;
+use crate::open_files::awaiting_descriptors;
 use crate::reader::ReadBound;
 
 /// Read at once when an append has to load the ids itself.
@@ -42,7 +43,7 @@ impl Log {
         }
         if is_loading && dedup.indexed_to < self.reader.log_end() {
             let from = dedup.indexed_to;
-            let batches = self.reader.read_intact(from, bytes, ReadBound::LogEnd);
+            let batches = awaiting_descriptors(|| self.reader.read_intact(from, bytes, ReadBound::LogEnd));
             result = batches.map(|batches| batches.iter().for_each(|batch| dedup.add(batch)));
             // Damage needs no retry: its repair has the ids loaded again.
             if let Err(error @ ReadError::Disk(cause)) = &result

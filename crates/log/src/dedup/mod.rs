@@ -24,6 +24,7 @@ use self::sample_file::SampleFile;
 use self::samples::Samples;
 use crate::log::Log;
 use crate::memory::MemoryBudget;
+use crate::open_files::awaiting_descriptors;
 use crate::reader::LogReader;
 
 pub use ids::{BatchIds, EventId, IdHasher, IdSource};
@@ -161,7 +162,12 @@ impl Log {
         if let Some(published) = self.reader.dedup.get() {
             *published.lock() = Published::default();
         }
-        let Some(config) = config else { return };
+
+        // A file that cannot be read counts as lost, and the whole window with it.
+        self.dedup = config.map(|config| Box::new(awaiting_descriptors(|| self.open_dedup(now, config, counts))));
+    }
+
+    fn open_dedup(&self, now: Now, config: DedupConfig, counts: DedupCounts) -> Dedup {
         let (file, samples) = self.read_samples(now);
         let index = Index::new(self.memory.clone().unwrap_or_else(|| MemoryBudget::new(usize::MAX)));
         let (pending, restored_at) = (DedupCounts::default(), self.restored_at().unwrap_or(Offset::ZERO));
@@ -187,7 +193,7 @@ impl Log {
         dedup.samples.expire(now.monotonic, dedup.config.window_ms);
         self.load_id_snapshot(&mut dedup);
         dedup.publish(now.monotonic, &self.reader);
-        self.dedup = Some(Box::new(dedup));
+        dedup
     }
 }
 

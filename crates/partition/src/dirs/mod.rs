@@ -33,7 +33,9 @@ use stream_log::delete::{self, Cause, Mark};
 use stream_log::disk::{Disk, DiskVolume};
 use stream_log::journal::{Journal, Replayed};
 use stream_log::parallel::ONE_THREAD;
-use stream_log::{DirHealth, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, read_topic_id};
+use stream_log::{
+    DirHealth, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, awaiting_descriptors, read_topic_id,
+};
 use stream_types::{Monotonic, Offset, PartitionIndex, TopicPartition, Uuid};
 
 use crate::{Replica, Unsynced};
@@ -404,7 +406,7 @@ impl LogDirs {
 
             let dir = self.partition_dir(dir, &id);
             // One that cannot be read is kept for the operator.
-            let topic_id = read_topic_id(&*self.disk, &dir).ok().flatten();
+            let topic_id = awaiting_descriptors(|| read_topic_id(&*self.disk, &dir)).ok().flatten();
             self.places.lock().removed.extend(topic_id.map(|topic_id| (id.clone(), topic_id)));
             let topic_id = topic_id.unwrap_or(Uuid::ZERO);
             let mark = match () {

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use stream_log::delete::remove_auxiliary;
 use stream_log::disk::Disk;
 use stream_log::log_dir::CLEAN_SHUTDOWN;
-use stream_log::{DiskError, LogError};
+use stream_log::{DiskError, LogError, wait_for_descriptor};
 use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
 
@@ -80,7 +80,7 @@ impl PreviousRun {
         removed_logs: RemovedLogs,
     ) -> PreviousRun {
         let text = |name: &str| {
-            let bytes = disk.read(&dir.join(name), FILE_BYTES_MAX).ok()?;
+            let bytes = wait_for_descriptor(|| disk.read(&dir.join(name), FILE_BYTES_MAX)).ok()?;
             Some(String::from_utf8_lossy(&bytes).into_owned())
         };
         let mut logs: BTreeMap<String, BTreeSet<PartitionIndex>> = BTreeMap::new();

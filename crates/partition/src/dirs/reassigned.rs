@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use stream_log::delete::{self, Cause, Mark};
-use stream_log::{BatchMatch, LastBatch, Log, LogError, log_dir, read_topic_id};
+use stream_log::{BatchMatch, LastBatch, Log, LogError, awaiting_descriptors, log_dir, read_topic_id};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
 
 use super::LogDirs;
@@ -206,7 +206,8 @@ impl ReassignedLog {
     pub(super) fn load(disk: &dyn stream_log::disk::Disk, marked: &delete::Marked) -> Vec<ReassignedLog> {
         let load = |dir: &PathBuf, state| {
             let (name, _) = dir.file_name()?.to_str()?.rsplit_once('.')?;
-            let (topic_id, id) = (read_topic_id(disk, dir).ok()??, log_dir::parse_partition_dir(name)?);
+            let id = log_dir::parse_partition_dir(name)?;
+            let topic_id = awaiting_descriptors(|| read_topic_id(disk, dir)).ok()??;
             Some(ReassignedLog { state, ..ReassignedLog::new(dir.clone(), topic_id, id.partition) })
         };
         let waiting = marked.reassigned.iter().filter_map(|dir| load(dir, ReassignedState::New));

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_log::delete::{self, Cause, Mark};
-use stream_log::{CopyProgress, LogCopy, LogError, log_dir, moves, read_topic_id};
+use stream_log::{CopyProgress, LogCopy, LogError, awaiting_descriptors, log_dir, moves, read_topic_id};
 use stream_types::{TopicPartition, Uuid, planted};
 
 use super::notes::Noted;
@@ -122,13 +122,13 @@ impl LogDirs {
         let Some(copies) = places.copies.remove(id) else { return };
         let value = |index: usize| {
             let dir = self.partition_dir(index, id);
-            let owner = match read_topic_id(&*self.disk, &dir) {
+            let owner = match awaiting_descriptors(|| read_topic_id(&*self.disk, &dir)) {
                 Ok(Some(found)) if found == topic_id => Owner::ThisTopic,
                 // A crash came right after it was created.
                 Ok(None) => Owner::Unknown,
                 _ => Owner::OtherTopic,
             };
-            let moves = if planted::is("any-copy-is-the-partition") { 0 } else { moves(&*self.disk, &dir) };
+            let moves = if planted::is("any-copy-is-the-partition") { Some(0) } else { moves(&*self.disk, &dir) };
             (owner, self.dirs[index].held.is_known, moves)
         };
         let mut copies: Vec<_> = copies.into_iter().map(|index| (value(index), index)).collect();
@@ -136,7 +136,8 @@ impl LogDirs {
         let Some((best, chosen)) = copies.pop() else { return };
         places.found.insert(id.clone(), Found { dir: chosen, topic_id: None });
         let left_over = copies.into_iter().map(|((owner, is_known, moves), dir)| {
-            let is_old = (owner, is_known) == (Owner::ThisTopic, true) && moves < best.2;
+            // One whose count is damaged may be the newest.
+            let is_old = (owner, is_known) == (Owner::ThisTopic, true) && moves.is_some() && moves < best.2;
             LeftOver { id: id.clone(), dir, is_old, is_unassigned: false }
         });
         places.left_over.extend(left_over);

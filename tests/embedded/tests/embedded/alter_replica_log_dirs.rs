@@ -1,8 +1,10 @@
 //! A partition moves between the two disks of a broker.
 
+use std::path::Path;
 use std::time::Duration;
 
-use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host, within};
+use stream_embedded::{Cluster, Files, Operation, eventually, never, on_virtual_host, within};
+use stream_log::disk::Disk;
 
 use crate::repair::{one_node, write_segments};
 
@@ -28,12 +30,35 @@ async fn wait_until_only_in(cluster: &Cluster, dir: &str) {
     eventually("the partition is where it was last sent", async || described_dirs(cluster).await == [dir]).await;
 }
 
+async fn move_to(cluster: &Cluster, dir: &str) {
+    request_move(cluster, dir).await;
+    wait_until_only_in(cluster, dir).await;
+}
+
+/// A node whose `orders-0` has two records on the second disk, and one in a copy that a move has left on the first.
+pub(crate) async fn stopped_with_old_copy() -> Cluster {
+    let cluster = one_node("log.dirs={dir}/a,{dir}/b").await;
+    cluster.create_topic("orders", &[&[1]], "").await;
+    cluster.produce("orders", 0, "before").await;
+    move_to(&cluster, SECOND).await;
+    move_to(&cluster, FIRST).await;
+
+    let old_dir = cluster.partition_dir(1, "orders-0");
+    let old_copy = Files::read(&cluster.disk(1), &old_dir);
+    move_to(&cluster, SECOND).await;
+    cluster.produce("orders", 0, "after").await;
+    cluster.stop(&[1]).await;
+
+    // As if the broker had failed to rename it.
+    old_copy.write(&cluster.disk(1), &old_dir);
+    cluster
+}
+
 /// Sends these requests when a move to the second disk can no longer be cancelled. The last one must take effect.
 async fn request_during_the_switch(dirs: &[&str]) {
     let cluster = one_node("log.dirs={dir}/a,{dir}/b").await;
     let values = write_segments(&cluster, &[1], "").await;
-    request_move(&cluster, FIRST).await;
-    wait_until_only_in(&cluster, FIRST).await;
+    move_to(&cluster, FIRST).await;
 
     let switch =
         cluster.pause_disk(1, |operation, path, _| operation == Operation::Sync && path.ends_with("hanzo-moves"));
@@ -71,8 +96,7 @@ fn a_slow_move_is_cancelled_by_a_request_to_stay_and_not_by_a_repeated_request()
     on_virtual_host(async || {
         let cluster = one_node("log.dirs={dir}/a,{dir}/b").await;
         let values = write_segments(&cluster, &[1], "").await;
-        request_move(&cluster, FIRST).await;
-        wait_until_only_in(&cluster, FIRST).await;
+        move_to(&cluster, FIRST).await;
         cluster.set_sync_latency(1, Duration::from_millis(300));
 
         let alternate = async |dirs: [&str; 2]| {
@@ -90,5 +114,21 @@ fn a_slow_move_is_cancelled_by_a_request_to_stay_and_not_by_a_repeated_request()
         wait_until_only_in(&cluster, SECOND).await;
         assert_eq!(cluster.logged("cannot move"), [""; 0]);
         assert_eq!(cluster.read("orders", 0).await, values);
+    });
+}
+
+#[test]
+fn a_copy_whose_count_of_moves_is_damaged_is_not_deleted() {
+    on_virtual_host(async || {
+        let cluster = stopped_with_old_copy().await;
+        let count = Path::new(SECOND).join("orders-0/hanzo-moves");
+        cluster.disk(1).replace(&count, b"damaged").expect("it is written");
+
+        cluster.start(&[1]).await;
+        cluster.wait_until_serving(&[1]).await;
+
+        // Neither copy can be shown to be the newer one, so the one that is not used is left to the operator.
+        cluster.wait_for_line("-stray").await;
+        assert!(cluster.stored_anywhere(1, "-stray").contains(&(1, "after".to_owned())));
     });
 }

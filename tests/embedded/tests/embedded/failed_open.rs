@@ -1,9 +1,29 @@
 //! A process that is out of file descriptors. That says nothing about its disk.
 
+use stream_codec::batch::BatchBuilder;
 use stream_embedded::{Cluster, FailingOpens, never, on_virtual_host};
 use stream_log::disk::memory::Loss;
 
-use crate::repair::one_node;
+use crate::alter_replica_log_dirs::stopped_with_old_copy;
+use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node};
+
+/// Starts the stopped node 1 from its present files once for each open of that start and of `check`, which fails.
+async fn with_each_failed_open(cluster: &Cluster, check: impl AsyncFn(u64)) {
+    let files = cluster.copy_files(1);
+    let exits = || cluster.logged("exits after an error").len();
+    for successes in 0.. {
+        let earlier_exits = exits();
+        cluster.restore_files(1, &files);
+        cluster.set_failing_opens(1, Some(FailingOpens::one_after(successes)));
+        cluster.start(&[1]).await;
+        check(successes).await;
+
+        if !cluster.has_failed_open(1) && exits() == earlier_exits {
+            return assert!(successes > 30, "a start opens only {successes} files");
+        }
+        cluster.kill(&[1]).await;
+    }
+}
 
 #[test]
 fn a_voter_waits_for_a_descriptor_to_store_its_vote() {
@@ -50,24 +70,49 @@ fn no_failed_open_of_a_start_takes_a_log_directory_offline() {
         for partition in [0, 1] {
             cluster.produce("orders", partition, "record").await;
         }
+        cluster.kill(&[1]).await;
 
-        let exits = || cluster.logged("exits after an error").len();
-        for successes in 0.. {
-            cluster.kill(&[1]).await;
-            let earlier_exits = exits();
-            cluster.set_failing_opens(1, Some(FailingOpens::one_after(successes)));
-            cluster.start(&[1]).await;
+        with_each_failed_open(&cluster, async |successes| {
             cluster.set_failing_opens(1, None);
-            let has_failed = cluster.has_failed_open(1) || exits() > earlier_exits;
-
             cluster.wait_until_healthy().await;
             for partition in [0, 1] {
                 assert_eq!(cluster.read("orders", partition).await.len(), 1, "after {successes} opens");
             }
-            if !has_failed {
-                return assert!(successes > 30, "a start opens only {successes} files");
-            }
-        }
+        })
+        .await;
+    });
+}
+
+#[test]
+fn no_failed_open_of_a_start_forgets_an_event_id() {
+    on_virtual_host(async || {
+        let cluster = one_node("").await;
+        cluster.create_topic("orders", &[&[1]], "hanzo.dedup.id=key segment.ms=300000").await;
+        let start = stream_client::wall_millis();
+        let event = |id, segment| batch_at(BatchBuilder::new(), start + segment * SEGMENT_STEP_MS, id, id);
+        cluster.produce_batch("orders", 0, &event("old", 0)).await;
+        cluster.produce_batch("orders", 0, &event("new", 1)).await;
+        cluster.stop(&[1]).await;
+
+        with_each_failed_open(&cluster, async |successes| {
+            cluster.produce_batch("orders", 0, &event("old", 1)).await;
+            cluster.set_failing_opens(1, None);
+            assert_eq!(cluster.read("orders", 0).await.len(), 2, "after {successes} opens");
+        })
+        .await;
+    });
+}
+
+#[test]
+fn no_failed_open_of_a_start_prefers_the_copy_that_a_move_has_left_behind() {
+    on_virtual_host(async || {
+        let cluster = stopped_with_old_copy().await;
+
+        with_each_failed_open(&cluster, async |successes| {
+            cluster.set_failing_opens(1, None);
+            assert_eq!(cluster.read("orders", 0).await.len(), 2, "after {successes} opens");
+        })
+        .await;
     });
 }
 

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use stream_config::{ServerConfig, Source};
 use stream_host::Host;
 use stream_log::disk::{Disk, DiskLock};
-use stream_log::is_out_of_descriptors;
+use stream_log::{is_out_of_descriptors, wait_for_descriptor};
 use stream_partition::KnownDir;
 use stream_partition::dirs::known;
 use stream_quorum::{LogPresence, log_presence};
@@ -286,7 +286,9 @@ fn refuse_unfinished_restore(config: &ServerConfig) -> Result<(), DataDirError> 
 fn refuse_empty_log(host: &dyn Host, config: &ServerConfig) -> Result<(), DataDirError> {
     let lost = config.is_sole_voter().then(|| metadata_log::place_for_copy(&*host.disk(), &config.log_dirs)).flatten();
     match lost.map(|index| config.log_dirs[index].join(METADATA_DIR)) {
-        Some(dir) if host.disk().list(&dir).is_ok() => Err(DataDirError::EmptyMetadataLog { dir }),
+        Some(dir) if wait_for_descriptor(|| host.disk().list(&dir)).is_ok() => {
+            Err(DataDirError::EmptyMetadataLog { dir })
+        }
         _ => Ok(()),
     }
 }
