@@ -171,11 +171,35 @@ impl<Token> Writer<'_, Token> {
     }
 
     /// Applies the leader's response. Before a truncation, `note_end` records the new log end durably. `first_dirty` says up to
-    /// where this log is compacted.
-    ///
-    /// # Errors
-    /// When the log rejects the change, or a disk operation fails.
+    /// where this log is compacted. The effects count after an error too.
     pub fn follow(
+        &mut self,
+        now: Now,
+        fetched: &FetchedPartition,
+        first_dirty: impl FnOnce() -> Offset,
+        note_end: impl FnOnce(Offset) -> Result<(), LogError>,
+    ) -> (Result<NextFetch, FollowError>, Effects<Token>) {
+        match self.apply_response(now, fetched, first_dirty, note_end) {
+            Ok((next_fetch, effects)) => (Ok(next_fetch), effects),
+            Err(error) => (Err(error), self.resume_at_log_end()),
+        }
+    }
+
+    /// A change that has failed may be partly done. The next Fetch has to continue the log as it is now, and may have to
+    /// wait for its sync.
+    fn resume_at_log_end(&mut self) -> Effects<Token> {
+        let mut effects = Effects::default();
+        let Some(log) = self.log.as_mut() else { return effects };
+
+        let mut state = self.replica.state.lock();
+        if let Role::Following(follower) = &mut state.role {
+            follower.truncated(end_of(&log.reader()));
+        }
+        (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
+        effects
+    }
+
+    fn apply_response(
         &mut self,
         now: Now,
         fetched: &FetchedPartition,

@@ -75,7 +75,7 @@ mod tests {
         let result = FetchResult::OutOfRange { log_start: Offset(7), log_end: Offset(20) };
         let position = replica.next_fetch().expect("it fetches");
         let response = FetchedPartition { position, result, records: Bytes::new(), samples: Vec::new() };
-        replica.writer().follow(Now::default(), &response, || Offset::ZERO, hook).is_ok()
+        replica.writer().follow(Now::default(), &response, || Offset::ZERO, hook).0.is_ok()
     }
 
     fn tiered(replica: &Replica<()>, hook: &dyn Fn(Offset) -> Result<(), LogError>) -> bool {

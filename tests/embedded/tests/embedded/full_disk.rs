@@ -1,14 +1,15 @@
-//! The files that the next start depends on are written on a full disk too.
+//! A full disk leaves nothing behind that outlasts it. The files that the next start depends on are written even then.
 
 use std::path::Path;
 
 use stream_client::ConfigResource;
+use stream_codec::batch::BatchBuilder;
 use stream_embedded::{Cluster, Operation, on_virtual_host};
 use stream_log::disk::Disk;
 
-use crate::acks::with_orders;
+use crate::acks::{wait_until_stored, with_orders};
 use crate::deletion::delete_records;
-use crate::repair::{one_node, write_segments};
+use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node, write_segments};
 
 const RUN_MARKER: &str = "hanzo-broker-epoch";
 
@@ -129,6 +130,40 @@ fn retention_on_a_full_disk_is_no_loss_after_another_topics_checkpoint() {
             cluster.kill(&[1]).await;
             cluster.start(&[1]).await;
             assert_eq!(cluster.logged("are missing"), [""; 0], "nothing is missing");
+            cluster.wait_until_healthy().await;
+        }
+    });
+}
+
+#[test]
+fn a_follower_resumes_after_its_disk_has_filled_in_the_middle_of_a_response() {
+    on_virtual_host(async || {
+        for policy in ["auto", "always"] {
+            // No checkpoint syncs the follower's log for it.
+            let settings = format!("hanzo.flush.policy={policy} log.flush.offset.checkpoint.interval.ms=3600000");
+            let cluster = with_orders(&settings, &[1, 2, 3], "").await;
+            cluster.stop(&[3]).await;
+
+            // The leader keeps these in one segment, and the follower will need two.
+            let start = stream_client::wall_millis();
+            for (value, time) in [("early", start), ("late", start + SEGMENT_STEP_MS)] {
+                cluster.produce_batch("orders", 0, &batch_at(BatchBuilder::new(), time, value, value)).await;
+            }
+            cluster.alter_config(&ConfigResource::topic("orders"), "segment.ms=300000").await;
+
+            let segment = cluster.segments(3, "orders-0").remove(0);
+            let first_write = cluster.pause_disk(3, move |operation, path, is_done| {
+                operation == Operation::Write && path == segment && is_done
+            });
+            cluster.launch(&[3]);
+            first_write.reached().await;
+            cluster.set_disk_full(3, true);
+            drop(first_write);
+            cluster.wait_for_line("cannot append the leader's records: no space").await;
+            assert_eq!(cluster.stored(3, "orders-0").len(), 2, "a part of the response is written");
+
+            cluster.set_disk_full(3, false);
+            wait_until_stored(&cluster, 3, "late").await;
             cluster.wait_until_healthy().await;
         }
     });

@@ -139,14 +139,14 @@ impl Node {
             (None, Some(_)) => FetchResult::Records { high_watermark, log_start, tombstone_horizon: Offset::ZERO },
             (None, None) => FetchResult::OutOfRange { log_start, log_end: high_watermark },
         };
-        let followed = self.replica.writer().follow(
+        let (followed, effects) = self.replica.writer().follow(
             now,
             &FetchedPartition { position, result, records: records.unwrap_or_default(), samples: Vec::new() },
             || Offset::ZERO,
             |_| Ok(()),
         );
-        self.sync(followed.map_err(failed)?.1);
-        Ok(())
+        self.sync(effects);
+        followed.map(drop).map_err(failed)
     }
 
     /// `None` if the offset is out of range.

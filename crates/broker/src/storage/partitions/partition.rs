@@ -311,23 +311,20 @@ impl Partition {
         });
     }
 
-    /// Applies the leader's response. Also returns what is to be synced.
-    ///
-    /// # Errors
-    /// When the log or the disk refuses.
+    /// Applies the leader's response. Also returns what is to be synced, after an error too.
     pub(super) fn follow(
         self: &Arc<Self>,
         context: &WorkerContext,
         fetched: &FetchedPartition,
         log_dirs: &LogDirs,
-    ) -> Result<(NextFetch, Option<SyncWork>), FollowError> {
+    ) -> (Result<NextFetch, FollowError>, Option<SyncWork>) {
         let mut writer = self.writer();
         let may_truncate = matches!(fetched.result, FetchResult::Diverging { .. } | FetchResult::OutOfRange { .. });
         let reader = self.reader().filter(|reader| may_truncate && !self.is_loss_accepted(reader.latest_epoch()));
         let committed_end = reader.map_or(Offset::ZERO, |reader| reader.high_watermark());
         let uncommitted = reader.map(|reader| committed_end..reader.log_end());
 
-        let followed = writer.follow(
+        let (followed, effects) = writer.follow(
             context.clock.now(),
             fetched,
             || log_dirs.first_dirty(self),
@@ -345,8 +342,7 @@ impl Partition {
         if let FetchResult::Records { high_watermark, .. } = fetched.result {
             self.leader_high_watermark.store(high_watermark.get(), Memory::Relaxed);
         }
-        let (next_fetch, effects) = followed.inspect_err(|error| self.report_failed_reset(error))?;
-        Ok((next_fetch, self.carry_out(effects)))
+        (followed.inspect_err(|error| self.report_failed_reset(error)), self.carry_out(effects))
     }
 
     /// Logs which of the offsets that were `uncommitted` are gone. It is no warning, because any failover can do this.

@@ -479,14 +479,11 @@ fn follow(
     fetched: &FetchedPartition,
     log_dirs: &LogDirs,
 ) -> NextFetch {
-    match partition.follow(context, fetched, log_dirs) {
-        Ok((next_fetch, sync)) => {
-            context.flusher.submit(sync.map(|work| (partition, work)));
-            next_fetch
-        }
-        Err(error) => {
-            partition.report_replication_error(context.clock.monotonic(), &error);
-            NextFetch::AfterBackoff
-        }
+    let (followed, sync) = partition.follow(context, fetched, log_dirs);
+    if let Err(error) = &followed {
+        partition.report_replication_error(context.clock.monotonic(), error);
     }
+
+    context.flusher.submit(sync.map(|work| (partition, work)));
+    followed.unwrap_or(NextFetch::AfterBackoff)
 }
