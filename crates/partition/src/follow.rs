@@ -290,6 +290,13 @@ impl<Token> Replica<Token> {
         let Role::Following(follower) = &mut state.role else { return FollowerAction::BackOff };
         let action = follower.process_response(fetched.position, fetched.result, local_end);
 
+        // An electable replica has every committed record, and only those are deleted.
+        if action == FollowerAction::Append
+            && may_have_diverged_below(reader, leader_start, follower.epoch())
+            && !state.is_electable()
+        {
+            return FollowerAction::RestartAt(leader_start);
+        }
         if let FollowerAction::TruncateTo(offset) = action
             && !state.may_truncate(reader, offset, leader_start)
         {
@@ -323,6 +330,14 @@ impl<Token> Replica<Token> {
         (effects.sync, effects.syncs_soon) = next_sync(log, state.sync_need());
         Ok(effects)
     }
+}
+
+/// Whether a log that ends at the leader's start may have other records than the leader has deleted. The leader no
+/// longer knows where its epochs began, so it reports no divergence. The log's producer state could then lack a marker.
+fn may_have_diverged_below(reader: &LogReader, leader_start: Offset, leader_epoch: LeaderEpoch) -> bool {
+    leader_start == reader.log_end()
+        && reader.high_watermark() < leader_start
+        && reader.latest_epoch().is_some_and(|epoch| epoch < leader_epoch)
 }
 
 /// Whether an empty log starts after the leader's. It may have no epoch by which a truncation could find the leader's start.

@@ -9,7 +9,7 @@ use stream_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, 
 use tokio::time::sleep;
 
 use crate::acks::{NO_TIMEOUTS, with_orders};
-use crate::repair::one_node;
+use crate::repair::{Producer, one_node};
 
 const COMPACTED: &str = "cleanup.policy=compact segment.ms=100 delete.retention.ms=100 min.cleanable.dirty.ratio=0.01";
 const DAY: Duration = Duration::from_secs(86_400);
@@ -51,6 +51,38 @@ fn deleted_records_stay_deleted_when_a_killed_follower_leads() {
         cluster.replace_disk(1);
         cluster.start(&[1, 2]).await;
         assert_eq!(log_start(&cluster).await, 1, "it stays deleted");
+    });
+}
+
+#[test]
+fn a_follower_keeps_no_transaction_open_whose_marker_was_deleted_where_it_had_diverged() {
+    on_virtual_host(async || {
+        // The follower's log ends at the leader's start, or is truncated to it.
+        for diverged_records in [1, 2] {
+            let cluster = Cluster::with_controller("").await;
+            cluster.create_topic("orders", &[&[2, 1]], "min.insync.replicas=1").await;
+            let mut producer = Producer::new(&cluster, "writer").await;
+            producer.begin_in(2, 0, "aborted").await;
+
+            cluster.cut(&[2], &[1]);
+            for _ in 0..diverged_records {
+                cluster.append(2, "orders", &record(None, Some("never replicated"))).await;
+            }
+            cluster.kill(&[2]).await;
+            cluster.heal_network();
+            cluster.wait_for_partition("orders", 0, |partition| partition.leader == 1).await;
+
+            producer.end(false, 1).await;
+            cluster.produce("orders", 0, "kept").await;
+            delete_records(&cluster, 1, "orders", 2).await;
+            cluster.start(&[2]).await;
+            cluster.wait_until_healthy().await;
+
+            let producers = cluster.client.describe_producers("orders", 0, Some(2)).await.expect("it has the replica");
+            assert!(producers.iter().all(|it| it.transaction_start_offset.is_none()), "{producers:?}");
+            cluster.elect("orders", 0, 2).await;
+            assert_eq!(cluster.read("orders", 0).await, [(2, "kept".to_owned())].into());
+        }
     });
 }
 
