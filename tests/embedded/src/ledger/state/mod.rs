@@ -13,6 +13,7 @@ mod history;
 mod producers;
 
 use stream_client::{ActiveProducer, Client, ClientError, Target};
+use stream_types::ErrorCode;
 use stream_wire::fetch::{FetchRequest, PartitionData};
 use stream_wire::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -124,7 +125,13 @@ impl Run {
         partition: i32,
     ) -> Result<PartitionData, ClientError> {
         let end = self.histories.borrow()[partition as usize].end().max(self.ends()[partition as usize]);
-        let data = fetch(client, broker, &FetchRequest { max_bytes: 1, ..replica_fetch(partition, end) }).await?;
+        let request = |offset| FetchRequest { max_bytes: 1, ..replica_fetch(partition, offset) };
+        let mut data = fetch(client, broker, &request(end)).await?;
+
+        // Retention may have deleted a last marker that no consumer has read, and that the history therefore lacks.
+        if data.error_code == ErrorCode::OffsetOutOfRange.code() && end < data.log_start_offset {
+            data = fetch(client, broker, &request(data.log_start_offset)).await?;
+        }
         ClientError::check("Fetch", data.error_code, None).map(|()| data)
     }
 
