@@ -49,7 +49,7 @@ fn the_ledger_finds_a_lost_dead_letter() {
 
 #[test]
 fn the_ledger_finds_aborted_records_from_the_tier() {
-    hunt("tiered-reads-omit-aborted-transactions", "rule 3: delivered", |plan| {
+    hunt("tiered-reads-omit-aborted-transactions", "an aborted transaction is not listed", |plan| {
         plan.has(Feature::Tiering) && plan.has(Feature::Transactions)
     });
 }
