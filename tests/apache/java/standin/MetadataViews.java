@@ -133,7 +133,7 @@ public final class MetadataViews {
             }
 
             Optional<org.apache.kafka.common.Node> getAliveBrokerNode(int id, ListenerName listener) {
-                return node.brokers().stream().filter(broker -> broker.id() == id && hasAliveBroker(id)).findFirst()
+                return node.broker(id).filter(broker -> hasAliveBroker(id))
                         .map(broker -> new org.apache.kafka.common.Node(id, "localhost", broker.port(listener.value())));
             }
 

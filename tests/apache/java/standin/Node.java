@@ -8,8 +8,10 @@ import java.net.InetSocketAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
@@ -266,6 +268,12 @@ public final class Node {
     /** The brokers of this node's cluster that serve. */
     List<Node> brokers() {
         return ALL.stream().filter(node -> node.clusterId.equals(clusterId) && node.isBroker()).toList();
+    }
+
+    /** The broker of this node's cluster that has this id: the one that serves, or else one that has stopped. */
+    Optional<Node> broker(int id) {
+        return ALL.stream().filter(node -> node.clusterId.equals(clusterId) && node.hasRole("broker") && node.id() == id)
+                .filter(node -> node.settings != null).max(Comparator.comparing(Node::isBroker));
     }
 
     /** A controller or a stopped broker cannot be asked, so another broker answers for it. */
