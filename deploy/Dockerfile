@@ -2,7 +2,7 @@
 #   docker build -f deploy/Dockerfile -t hanzoai/stream:0.9.0 .
 # With --build-context binary=DIR, it takes DIR/amd64/hanzo-stream or DIR/arm64/hanzo-stream instead of compiling.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 ARG TARGETARCH
 SHELL ["/bin/bash", "-o", "pipefail", "-c"]
 WORKDIR /source

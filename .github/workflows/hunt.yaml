@@ -19,7 +19,7 @@ jobs:
           - faults: all
     steps:
       - uses: actions/checkout@v5
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: tests/run hunt --time 1h --output "$RUNNER_TEMP/hunt" ${{ matrix.option }}
       # The counts, and each failure's trace and command.
       - uses: actions/upload-artifact@v4

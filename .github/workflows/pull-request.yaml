@@ -12,14 +12,14 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: tests/run
   lints:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: rustup component add rustfmt clippy
       - run: tests/run format clippy
   macos:
@@ -27,6 +27,6 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: cargo build --locked --bin hanzo-stream
       - run: deploy/try-binary target/debug/hanzo-stream

@@ -13,7 +13,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: sudo apt-get update && sudo apt-get install --yes gcc-aarch64-linux-gnu
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       # deploy/publish starts each binary before it publishes anything, the one for arm64 under QEMU.
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3

@@ -41,7 +41,7 @@ def is_stale(product: Path, source: Path) -> bool:
 def compiled(name: str, *flags: object, suffix: str = "") -> Path:
     product, source = BUILD / f"{Path(name).name}{suffix}", SOURCES / f"{name}.c"
     if is_stale(product, source):
-        output("cc", "-O2", "-Wall", "-o", product, source, *flags)
+        output("cc", "-std=gnu23", "-O2", "-Wall", "-o", product, source, *flags)
     return product
 
 
@@ -98,15 +98,15 @@ class Generator:
         self.is_ready = False
 
     @staticmethod
-    def rdkafka(bootstrap: str, *arguments: str, is_old: bool = False, events: Path | None = None) -> "Generator":
+    def rdkafka(bootstrap: str, *arguments: str, is_old: bool = False, events: Path | None = None) -> Generator:
         return Generator(rdkafka_program(is_old), events or events_file(), bootstrap, *arguments)
 
     @staticmethod
-    def java() -> "Generator":
+    def java() -> Generator:
         return Generator.java_program("JavaLoad", events_file())
 
     @staticmethod
-    def java_program(name: str, *arguments: object) -> "Generator":
+    def java_program(name: str, *arguments: object) -> Generator:
         if is_stale(BUILD / f"{name}.class", SOURCES / f"{name}.java"):
             output("javac", "-proc:none", "-cp", f"{KAFKA}/lib/*", "-d", BUILD, SOURCES / f"{name}.java")
         flags = ["-Xms512M", "-Xmx512M", "-XX:+UseSerialGC", f"-Dlog4j2.configurationFile={KAFKA}/log4j2.properties"]

@@ -21,7 +21,7 @@ class Result:
     published_run: str = ""
 
     @staticmethod
-    def saved(directory: Path) -> list["Result"]:
+    def saved(directory: Path) -> list[Result]:
         paths = (directory / f"{name}.json" for name in LOADS)
         return [Result(**json.loads(path.read_text())) for path in paths if path.exists()]
 

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from . import baseline, dist, page, report, security
 from .brokers import CPUS, Brokers
@@ -20,7 +19,6 @@ from .target import Client, Rows, Target
 STOLEN_SHARE_MAX, ATTEMPTS = 0.05, 3
 # Kafka is warm once its JIT compiler takes less than this share of a core.
 COMPILER_SHARE_MAX = 0.1
-T = TypeVar("T")
 
 
 def say(text: str) -> None:
@@ -32,7 +30,7 @@ def stolen_seconds() -> float:
     return int(Path("/proc/stat").read_text().split()[8]) / os.sysconf("SC_CLK_TCK")
 
 
-def undisturbed(run: Callable[[], T]) -> T:
+def undisturbed[T](run: Callable[[], T]) -> T:
     """Repeats a run during which the host took the CPUs away. The attempt with the least steal time counts, whatever its figures."""
     attempts: list[tuple[float, T]] = []
     while len(attempts) < ATTEMPTS and all(share > STOLEN_SHARE_MAX for share, _ in attempts):
@@ -45,7 +43,7 @@ def undisturbed(run: Callable[[], T]) -> T:
     return figures
 
 
-def until_compiled(brokers: Brokers, run: Callable[[], T], runs_max: int) -> list[T]:
+def until_compiled[T](brokers: Brokers, run: Callable[[], T], runs_max: int) -> list[T]:
     """Repeats a run while the JIT compiler is busy. Throughput alone cannot tell: the compiler takes its core from the clients."""
     results: list[T] = []
     while len(results) < runs_max:

@@ -177,7 +177,9 @@ int main(int count, char **arguments) {
     for (long limit; scanf("%lf %ld", &seconds, &limit) == 2; fflush(stdout)) {
         pthread_t threads[PRODUCERS];
         double started = now(CLOCK_MONOTONIC);
-        deadline = started + seconds, remaining = limit, completed = 0;
+        deadline = started + seconds;
+        remaining = limit;
+        completed = 0;
         for (int index = 0; index < PRODUCERS; index++) pthread_create(&threads[index], NULL, run, &producers[index]);
         for (int index = 0; index < PRODUCERS; index++) pthread_join(threads[index], NULL);
         printf("{\"count\": %ld, \"seconds\": %f}\n", (long)completed, now(CLOCK_MONOTONIC) - started);

@@ -17,8 +17,8 @@ PARTITIONS = 3
 STEP = 30
 SECONDS = 60
 BROKER_SETTINGS = {**drivers.FAST_REBALANCES, "transaction.state.log.num.partitions": "4"}
-# How the libraries word PRODUCER_FENCED and INVALID_PRODUCER_EPOCH. sarama has no name for the first.
-FENCED = re.compile(r"fenced|old epoch|INVALID_PRODUCER_EPOCH|Error code = 90", re.IGNORECASE)
+# How the libraries word PRODUCER_FENCED and INVALID_PRODUCER_EPOCH.
+FENCED = re.compile(r"fenced|old epoch|INVALID_PRODUCER_EPOCH|fences the current one", re.IGNORECASE)
 
 every_client = pytest.mark.parametrize(
     ("client", "protocol"),

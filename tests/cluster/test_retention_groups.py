@@ -40,7 +40,7 @@ class Topic:
         self.values = [b"x" * record_bytes] * 10
         self.segment_bytes = len(Batch(self.values).encode())
 
-    def create(self, config: dict[str, str], **options) -> "Topic":
+    def create(self, config: dict[str, str], **options) -> Topic:
         self.deployment.create_topic(self.name, config=config, **options)
         return self
 

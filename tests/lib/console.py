@@ -33,7 +33,7 @@ class Console:
     def url(self) -> str:
         return self.deployment.http_url(self.broker)
 
-    def at(self, broker: int) -> "Console":
+    def at(self, broker: int) -> Console:
         return replace(self, broker=broker)
 
     def degrade(self) -> None:

@@ -53,7 +53,8 @@ def assemble(root: Path, binary: Path | None = None) -> None:
 
 def _libraries(binary: Path) -> list[Path]:
     listed = subprocess.run(["ldd", binary], capture_output=True, text=True)
-    return [Path(path) for path in re.findall(r"(/\S+) \(0x", listed.stdout)]
+    # The loader's cache finds those outside its default directories, such as the libgcc of a newer compiler.
+    return [Path(path) for path in (*re.findall(r"(/\S+) \(0x", listed.stdout), "/etc/ld.so.cache")]
 
 
 class Pod:

@@ -77,7 +77,7 @@ class Minio:
         response, content = exchange(self.port, method, target, signed_headers(method, self.port, target, headers), body, self._tls)
         return response.status, content
 
-    def bucket(self, prefix: str = "stream", create: bool = True, tls: ssl.SSLContext | None = None) -> "Bucket":
+    def bucket(self, prefix: str = "stream", create: bool = True, tls: ssl.SSLContext | None = None) -> Bucket:
         """A new bucket. With `tls`, its gateway speaks HTTPS."""
         bucket = Bucket(self, f"bucket-{next(self._numbers)}", prefix, tls)
         self._buckets.append(bucket)

@@ -72,7 +72,7 @@ class Azurite:
     def __exit__(self, *_):
         self.process.kill()
 
-    def bucket(self) -> "Container":
+    def bucket(self) -> Container:
         return Container(self.port)
 
 
@@ -178,7 +178,7 @@ class GoogleMock(memory_store.MemoryStore):
         self.server.public_key = key.public_key()
         self.server.writing = threading.Lock()
 
-    def bucket(self) -> "GoogleBucket":
+    def bucket(self) -> GoogleBucket:
         return GoogleBucket(self)
 
 

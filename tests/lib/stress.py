@@ -46,17 +46,17 @@ def has_pending_stop(pid: int) -> bool:
 
 def pause(pid: int, seconds: float) -> bool:
     """Returns whether it did. Tests stop and trace processes too, and such a process is left to its test."""
-    with suppress(ProcessLookupError, FileNotFoundError), open(os.pidfd_open(pid)) as process:
+    with suppress(ProcessLookupError, FileNotFoundError):
         before = status(pid)
         if before["State"][0] in "TtZ" or before["TracerPid"] != "0" or has_pending_stop(pid):
             return False
-        signal.pidfd_send_signal(process.fileno(), signal.SIGSTOP)
+        os.kill(pid, signal.SIGSTOP)
         try:
             time.sleep(seconds)
         finally:
             # A SIGSTOP that reaches a stopped process stays pending: then it is the test's.
             if not (is_stopped(pid) and has_pending_stop(pid)):
-                signal.pidfd_send_signal(process.fileno(), signal.SIGCONT)
+                os.kill(pid, signal.SIGCONT)
         return True
     return False
 

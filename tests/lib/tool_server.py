@@ -12,6 +12,8 @@ from lib.process import JAVA
 
 CLASSES = TOOLS / "java" / "classes"
 SECONDS = 180
+# In place of a status, if the tool has called System.exit.
+JVM_ENDS = -(2**31)
 
 
 @dataclass(frozen=True)
@@ -30,13 +32,12 @@ class ToolServer:
         jars = (home / "classpath").read_text().strip().removeprefix('-cp "').removesuffix('"')
         archive = [f"-XX:SharedArchiveFile={home}/tools.jsa"] if (home / "tools.jsa").exists() else []
         self.log = (home / "tool-server.log").open("ab")
-        self.process = subprocess.Popen(
-            [
-                *JAVA, *archive, "-Djava.security.manager=allow", f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties",
-                "-cp", f"{jars}:{CLASSES}", "ToolServer",
-            ],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log,
-        )  # fmt: skip
+        logging = f"-Dlog4j2.configurationFile={TOOLS}/kafka/log4j2.properties"
+        self.command = [*JAVA, *archive, logging, "-cp", f"{jars}:{CLASSES}", "ToolServer"]
+        self._start()
+
+    def _start(self) -> None:
+        self.process = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log)
 
     def run(self, tool: str, *arguments: str, stdin: str = "") -> Ran:
         """`run("kafka-topics", "--list", ...)`. A tool that hangs ends the JVM."""
@@ -49,8 +50,13 @@ class ToolServer:
         if not response.poll(SECONDS * 1000):
             self.stop()
             raise TimeoutError(f"{tool} {' '.join(arguments)}: not done after {SECONDS} s")
-        status = self._integer()
-        return Ran(status, self._text(), self._text())
+
+        status, output, errors = self._integer(), self._text(), self._text()
+        if status == JVM_ENDS:
+            self.process.communicate(timeout=SECONDS)
+            status = self.process.returncode
+            self._start()
+        return Ran(status, output, errors)
 
     def stop(self) -> None:
         self.process.kill()

@@ -46,7 +46,7 @@ def booted(package, tmp_path_factory):
         {REPOSITORY}/deploy/image/assemble {binary} {TOOLS}/containers/debian/bin/bash-static files/image
         install -D "$(command -v busybox)" base/bin/busybox
         for applet in $(busybox --list | grep -vx busybox); do ln -s busybox base/bin/$applet; done
-        ldd {binary} base/bin/busybox | grep -oP '/\S+(?= \(0x)' | sort -u | xargs cp --parents -t base
+        ldd {binary} base/bin/busybox | grep -oP '/\S+(?= \(0x)' | sort -u | xargs cp --parents -t base /etc/ld.so.cache
     """
     subprocess.run(["bash", "-ec", script], cwd=files, check=True)
 

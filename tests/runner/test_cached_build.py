@@ -59,7 +59,7 @@ class Checkout:
         pipe = subprocess.PIPE
         return subprocess.Popen(in_cached_build(command), cwd=self.path, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, text=True)
 
-    def clone(self) -> "Checkout":
+    def clone(self) -> Checkout:
         """Its files are newer than the last build, as those of a fresh clone are."""
         return Checkout(shutil.copytree(self.path, self.path.with_name("clone"), copy_function=shutil.copy))
 

@@ -30,10 +30,10 @@ def hunt(start, tmp_path):
     for name in ("lib/hunt.py", "setup/test-programs"):
         shutil.copy(TESTS / name, tmp_path / "tests" / name)
 
-    (tmp_path / "deps").mkdir()
+    (tmp_path / "out").mkdir()
     messages = []
     for target in ("embedded", "twin"):
-        program = tmp_path / "deps" / f"{target}-12ab"
+        program = tmp_path / "out" / f"{target}-12ab"
         program.write_text(PROGRAM)
         program.chmod(0o755)
         messages.append(json.dumps({"executable": str(program)}, separators=(",", ":")))

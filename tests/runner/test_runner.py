@@ -84,7 +84,7 @@ def test_missing_prerequisites_are_named_before_anything_runs(tmp_path):
         (tmp_path / program).symlink_to(shutil.which(program))
     status, output = run(TESTS / "run", "--all", PATH=str(tmp_path))
     assert status == 2 and all(line.startswith("tests/run needs ") for line in output.splitlines()), output
-    for remedy in ("rustup.rs", "apt-get install maven", "go.dev", "nodejs.org", "python3-venv", "micromamba"):
+    for remedy in ("rustup.rs", "maven.apache.org", "adoptium.net", "go.dev", "nodejs.org", "package of venv", "micromamba"):
         assert remedy in output
 
 

@@ -162,7 +162,7 @@ def test_long_includes_all(start):
 @pytest.mark.parametrize(("arguments", "count"), [("--long", 1), ("fallbacks darwin arm64", 1), ("--all", 0)])
 def test_long_checks_the_fallbacks_and_the_types_for_macos_and_arm64(start, arguments, count):
     done = start(*arguments.split())
-    for call in ("setup/darwin", "cargo check .*--target aarch64-apple-darwin", "pytest .* smoke .*fallbacks=yes"):
+    for call in ("setup/cross", "cargo check .*--target aarch64-apple-darwin", "pytest .* smoke .*fallbacks=yes"):
         assert len(done.matching(call)) == count, call
     assert len(done.matching("cargo check .*--all-targets --target aarch64-unknown-linux-gnu")) == count
 

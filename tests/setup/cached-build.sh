@@ -36,7 +36,7 @@ limit_cached_build() {
   [ "$size" -gt "$limit" ] || return 0
   say "removing the cached build: it has $size MB, and TEST_BUILD_MEGABYTES allows $limit"
   # The fingerprints go first, so that Cargo trusts nothing that an interrupted removal leaves.
-  rm -rf "$target"/*/.fingerprint "$target"
+  rm -rf "$target"/*/build/*/*/fingerprint "$target"
 }
 
 close_cached_build() {

@@ -22,6 +22,8 @@ from lib.other_stores import AZURE_ACCOUNT, PLATFORM_TOKEN, GoogleMock
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 # Within the library's margin, so that it renews the token for nearly every request.
 SHORT_LIFE_SECONDS = 200
+# The library does not renew a token that it got this recently, and a whole check can be quicker.
+RENEWAL_PAUSE_SECONDS = 0.1
 # Each repeats a secret, as real responses may.
 REFUSALS = {
     "s3-web": (400, "<ErrorResponse><Error><Code>InvalidIdentityToken</Code><Message>token-of-the-pod</Message></Error></ErrorResponse>"),
@@ -46,6 +48,8 @@ class Handler(GoogleMock.handler):
         body = self.body[:4096].decode(errors="replace")
         requests.append({"path": self.path, "authorization": self.headers.get("authorization"), "body": body})
         if not self.path.partition("?")[0].endswith("/token"):
+            if self.behaviour == "fails-later" and len(requests) == 2:
+                time.sleep(RENEWAL_PAUSE_SECONDS)
             super().route()
         elif self.behaviour == "refuses":
             self.respond(*REFUSALS[self.kind])

@@ -12,14 +12,15 @@ from lib.broker import TOOLS
 # Inside, the container's directory is /mnt. The manual has paths below it, which tidy must not take for this machine's.
 # A container's /tmp is on an overlay, which lacks some of a disk's file calls.
 _MOUNTS = """
-mkdir -p newest tmp/lower tmp/upper tmp/work
+mkdir -p newest rust tmp/lower tmp/upper tmp/work
 chmod 1777 tmp/upper
 mount --bind "$1" newest
+mount --bind "$2" rust
 mount --rbind . /mnt
 mount -t overlay -o lowerdir=tmp/lower,upperdir=tmp/upper,workdir=tmp/work none /tmp
 mount -t tmpfs -o size=64m none /dev/shm
 ulimit -n 1024
-shift
+shift 2
 """
 _LOOPBACK = """
 echo 1 >/proc/sys/net/ipv6/conf/lo/disable_ipv6
@@ -36,12 +37,13 @@ class Container:
     checkout: str
     user: int
     cpus: int
-    toolchains: list[str]
+    # The directory of its python3.
+    python: str
     variables: dict[str, str]
 
     def run(self, script: str, downloads: bool = False) -> str:
         """Runs a script in the checkout, and returns its output. Unless it downloads, it has only IPv4 on loopback, and a dead proxy."""
-        variables = {"PATH": ":".join([*self.toolchains, "/usr/sbin:/usr/bin:/sbin:/bin"]), "CARGO_HOME": "/mnt/cargo", **self.variables}
+        variables = {"PATH": f"/mnt/rust/bin:{self.python}:/usr/sbin:/usr/bin:/sbin:/bin", "CARGO_HOME": "/mnt/cargo", **self.variables}
         command = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
         setup = _MOUNTS
         if downloads:
@@ -54,7 +56,8 @@ class Container:
         # Its text, because the mounts may hide this checkout.
         init = [os.path.realpath(sys.executable), "-c", Path(__file__).with_name("init.py").read_text(), str(self.user)]
         cpus = ",".join(map(str, sorted(os.sched_getaffinity(0))[: self.cpus]))
-        command += ["sh", "-ec", f'{setup} exec "$@"', "sh", str(TOOLS / "newest"), *init]
+        rust = subprocess.check_output(["rustc", "--print=sysroot"], text=True).strip()
+        command += ["sh", "-ec", f'{setup} exec "$@"', "sh", str(TOOLS / "newest"), rust, *init]
         command += ["taskset", "--cpu-list", cpus, "env", f"--chdir=/mnt/{self.checkout}", "bash", "-ec", script]
 
         log = self.directory / "output.log"

@@ -34,21 +34,20 @@ def root_in_a_foreign_clone(directory: Path) -> Container:
     """A shallow clone that the host has mounted, with this machine's Rust and Python."""
     subprocess.run(["git", "clone", "--quiet", "--depth=1", REPOSITORY.as_uri(), directory / "clone"], check=True)
     subprocess.run(["localedef", "--inputfile=de_DE", "--charmap=UTF-8", directory / "de_DE.UTF-8"], check=True)
-    rust = subprocess.check_output(["rustc", "--print=sysroot"], text=True).strip()
 
-    toolchains = [f"{rust}/bin", os.path.dirname(os.path.realpath(sys.executable))]
+    python = os.path.dirname(os.path.realpath(sys.executable))
     variables = {"HOME": "/mnt/home", "LOCPATH": "/mnt", "LC_ALL": "de_DE.UTF-8", "TZ": "<-0930>9:30"}
-    return Container(directory, "clone", user=0, cpus=2, toolchains=toolchains, variables=variables)
+    return Container(directory, "clone", user=0, cpus=2, python=python, variables=variables)
 
 
 def unknown_user_in_an_archive(directory: Path) -> Container:
-    """The newest Rust and Python. The user's home is not writable, and the locale is not installed."""
+    """The newest Python. The user's home is not writable, and the locale is not installed."""
     archive = subprocess.check_output(["git", "archive", "--prefix=my sources/", "HEAD"], cwd=REPOSITORY)
     subprocess.run(["tar", "--extract"], input=archive, cwd=directory, check=True)
 
     variables = {"HOME": "/", "LANG": "tr_TR.UTF-8", "TZ": "<+1345>-13:45", "WITHOUT_IPV6": "yes"}
     variables |= {"CARGO_TARGET_DIR": "my build", "RUST_TEST_THREADS": "32"}
-    return Container(directory, "my sources", user=UNKNOWN_USER, cpus=1, toolchains=["/mnt/newest/bin"], variables=variables)
+    return Container(directory, "my sources", user=UNKNOWN_USER, cpus=1, python="/mnt/newest/bin", variables=variables)
 
 
 def run_and_measure(container: Container, name: str, script: str) -> str:

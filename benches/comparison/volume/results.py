@@ -45,7 +45,7 @@ class Result:
     rounds: dict[str, list[Figures]]
 
     @staticmethod
-    def saved(directory: Path) -> list["Result"]:
+    def saved(directory: Path) -> list[Result]:
         paths = (directory / f"{name}.json" for name in LOADS)
         return [Result(**json.loads(path.read_text())) for path in paths if path.exists()]
 

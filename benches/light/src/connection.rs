@@ -72,6 +72,7 @@ impl Place {
         for certificate in CertificateDer::pem_file_iter(ca).map_err(io::Error::other)? {
             roots.add(certificate.map_err(io::Error::other)?).map_err(io::Error::other)?;
         }
+        #[expect(deprecated, reason = "ring is the only provider in this workspace")]
         let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;

@@ -81,5 +81,5 @@ pub use registry::{
     Compatibility, NewSchema, Registry, RegistryError, SchemaId, SchemaReference, SchemaType, SchemaVersion,
     SubjectSettings, VersionChoice,
 };
-pub use security::{Link, Security, SecurityError, TLS_KEYS};
+pub use security::{Link, Security, SecurityError, TLS_KEYS, crypto_provider};
 pub use stream_security::acl::Operation;

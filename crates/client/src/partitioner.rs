@@ -6,15 +6,12 @@ pub fn murmur2(key: &[u8]) -> u32 {
     const MULTIPLIER: u32 = 0x5bd1_e995;
     const SHIFT: u32 = 24;
     let mut hash = SEED ^ key.len() as u32;
-    let mut words = key.chunks_exact(4);
-    for word in &mut words {
-        let mut bytes = [0; 4];
-        bytes.copy_from_slice(word);
-        let mut mixed = u32::from_le_bytes(bytes).wrapping_mul(MULTIPLIER);
+    let (words, tail) = key.as_chunks::<4>();
+    for word in words {
+        let mut mixed = u32::from_le_bytes(*word).wrapping_mul(MULTIPLIER);
         mixed ^= mixed >> SHIFT;
         hash = hash.wrapping_mul(MULTIPLIER) ^ mixed.wrapping_mul(MULTIPLIER);
     }
-    let tail = words.remainder();
     for (place, byte) in tail.iter().enumerate() {
         hash ^= u32::from(*byte) << (8 * place);
     }

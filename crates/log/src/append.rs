@@ -61,10 +61,10 @@ impl Placed {
 }
 
 /// The producer state before each batch of a group, to restore if the write fails.
-pub(crate) type Undo = SmallVec<[(ProducerId, Option<Entry>); 1]>;
+pub(crate) type Undo = SmallVec<(ProducerId, Option<Entry>), 1>;
 
 /// One result for each batch, in their order.
-type AppendResults = SmallVec<[Result<Appended, AppendError>; 1]>;
+type AppendResults = SmallVec<Result<Appended, AppendError>, 1>;
 
 impl Log {
     /// As [`Log::append_each`], for batches of one origin.
@@ -345,7 +345,7 @@ impl Log {
 /// Batches that will be written together.
 #[derive(Debug)]
 pub(crate) struct Group {
-    pub(crate) batches: SmallVec<[Placed; 1]>,
+    pub(crate) batches: SmallVec<Placed, 1>,
     pub(crate) next_offset: Offset,
     pub(crate) bytes: u64,
     pub(crate) undo: Undo,

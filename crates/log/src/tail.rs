@@ -44,7 +44,7 @@ impl Recent {
 }
 
 /// Batches that have left the cache. Once it is full, an append usually evicts one.
-pub(crate) type Evicted = SmallVec<[Recent; 2]>;
+pub(crate) type Evicted = SmallVec<Recent, 2>;
 
 /// A contiguous run of the newest batches, at most so many bytes of them.
 #[derive(Debug)]

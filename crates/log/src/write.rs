@@ -30,7 +30,7 @@ struct Piece {
     body: Bytes,
 }
 
-type Pieces = SmallVec<[Piece; 1]>;
+type Pieces = SmallVec<Piece, 1>;
 
 impl Log {
     /// Writes and publishes a group, all of it or nothing.
@@ -178,7 +178,7 @@ impl Log {
             self.sync_before_write = false;
         }
 
-        let mut slices: SmallVec<[IoSlice<'_>; 2]> = SmallVec::with_capacity(2 * pieces.len());
+        let mut slices: SmallVec<IoSlice<'_>, 2> = SmallVec::with_capacity(2 * pieces.len());
         for piece in pieces {
             slices.push(IoSlice::new(&piece.head));
             if !piece.body.is_empty() {
@@ -222,7 +222,7 @@ impl Log {
         let mut position = segment.size();
         self.mark_unsynced(group, position);
 
-        let mut recent: SmallVec<[Recent; 1]> = SmallVec::with_capacity(pieces.len());
+        let mut recent: SmallVec<Recent, 1> = SmallVec::with_capacity(pieces.len());
         let mut pieces = pieces.into_iter();
         for placed in &group.batches {
             self.active.index(&placed.header, position, self.config.index_interval_bytes);
@@ -253,7 +253,7 @@ impl Log {
     }
 
     /// Advances the readers' log end to `end`, and moves `recent` into the tail cache.
-    fn update_view(&mut self, group: &Group, end: Place, recent: &mut SmallVec<[Recent; 1]>) {
+    fn update_view(&mut self, group: &Group, end: Place, recent: &mut SmallVec<Recent, 1>) {
         let is_transactional =
             group.batches.iter().any(|placed| placed.header.attributes.0 & TRANSACTIONAL_OR_CONTROL != 0);
         let open_transactions = is_transactional.then(|| self.reader.producers.lock().open_state());

@@ -144,8 +144,8 @@ impl<Token: Appender> Writer<'_, Token> {
 
         // Every rejection is noted in `gaps` at once, because it decides about the same producer's next batch.
         let mut gaps = self.replica.gaps.lock();
-        let mut batches: SmallVec<[(CheckedBatch, AppendOrigin); 1]> = SmallVec::new();
-        let mut waiting: SmallVec<[(Acks, Token, BatchHeader); 1]> = SmallVec::new();
+        let mut batches: SmallVec<(CheckedBatch, AppendOrigin), 1> = SmallVec::new();
+        let mut waiting: SmallVec<(Acks, Token, BatchHeader), 1> = SmallVec::new();
         let reader = log.reader();
         for append in appends {
             if let Some(refusal) = self.replica.mirror_refusal(append.batch.header().attributes.is_control()) {

@@ -43,7 +43,7 @@ pub struct Replica<Token> {
 #[must_use]
 pub struct Effects<Token> {
     /// Send these responses.
-    pub replies: SmallVec<[(Token, Outcome); 1]>,
+    pub replies: SmallVec<(Token, Outcome), 1>,
     /// Wake the requests that wait for records, or for the log.
     pub has_news: bool,
     /// Wake the followers that wait for records.

@@ -27,6 +27,10 @@ mod varint;
 
 pub mod registry;
 
+// Only a test uses it; Cargo.toml says why it is no dev-dependency.
+#[cfg(feature = "avro-oracle")]
+use apache_avro as _;
+
 pub use compatibility::{Incompatibility, Policy};
 pub use condition::{FieldPath, MissHint, RecordJson, Where};
 pub use error::SchemaError;

@@ -1,5 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Apache Flink as a library of jars, to run embedded, and its Kafka connector with the Kafka client that the connector brings. -->
+<!-- Apache Flink as a library of jars, to run embedded, and its Kafka connector with the Kafka client that the connector brings.
+     The connector exists for no later Flink. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -10,7 +11,7 @@
   <packaging>pom</packaging>
   <properties>
     <flink.version>2.2.1</flink.version>
-    <log4j.version>2.25.5</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>

@@ -3,12 +3,12 @@ import java.io.ByteArrayOutputStream;
 import java.io.DataInputStream;
 import java.io.DataOutputStream;
 import java.io.EOFException;
+import java.io.IOException;
 import java.io.OutputStream;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
-import java.security.Permission;
 import java.util.ArrayList;
 import java.util.List;
 
@@ -19,8 +19,12 @@ import java.util.List;
  *
  * On stdin and stdout: an int counts the fields of a request, and every field is an int and as many bytes. A request is class, standard
  * input, arguments...; an answer is exit status (an int), standard output, standard error.
+ *
+ * Java cannot stop a tool that calls System.exit itself. Its answer has the status JVM_ENDS, and the JVM then ends with the tool's status.
  */
 public final class ToolServer {
+    private static final int JVM_ENDS = Integer.MIN_VALUE;
+
     /** Thrown where a tool would have ended the process. */
     private static final class Ended extends Error {
         final int status;
@@ -64,6 +68,13 @@ public final class ToolServer {
         System.setOut(new PrintStream(output, true, "UTF-8"));
         System.setErr(new PrintStream(errors, true, "UTF-8"));
         takeTheExits();
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            try {
+                answer(answers, JVM_ENDS, output, errors);
+            } catch (IOException | InterruptedException failure) {
+                throw new IllegalStateException(failure);
+            }
+        }));
         while (true) {
             int fields;
             try {
@@ -83,21 +94,26 @@ public final class ToolServer {
             Thread tool = new Thread(() -> call(name, arguments), "tool");
             tool.start();
             tool.join();
-            ended = false;
-            for (Runnable hook : new ArrayList<>(hooks)) {
-                Thread thread = new Thread(hook, "shutdown-hook");
-                thread.start();
-                thread.join(10_000);
-            }
-            System.out.flush();
-            System.err.flush();
-            answers.writeInt(status == null ? 0 : status);
-            for (byte[] printed : new byte[][] {output.take(), errors.take()}) {
-                answers.writeInt(printed.length);
-                answers.write(printed);
-            }
-            answers.flush();
+            answer(answers, status == null ? 0 : status, output, errors);
         }
+    }
+
+    /** Runs the tool's shutdown hooks first, because they may print. */
+    private static void answer(DataOutputStream answers, int exitStatus, Gathered output, Gathered errors)
+            throws IOException, InterruptedException {
+        ended = false;
+        for (Runnable hook : new ArrayList<>(hooks)) {
+            Thread.ofPlatform().name("shutdown-hook").start(hook).join(10_000);
+        }
+
+        System.out.flush();
+        System.err.flush();
+        answers.writeInt(exitStatus);
+        for (byte[] printed : new byte[][] {output.take(), errors.take()}) {
+            answers.writeInt(printed.length);
+            answers.write(printed);
+        }
+        answers.flush();
     }
 
     private static byte[] field(DataInputStream requests) throws Exception {
@@ -141,7 +157,6 @@ public final class ToolServer {
         exits.getMethod(setter, wanted).invoke(null, procedure);
     }
 
-    @SuppressWarnings({"deprecation", "removal"})
     private static void takeTheExits() throws ReflectiveOperationException {
         Class<?> exits = exits();
         InvocationHandler procedure = (proxy, method, arguments) -> {
@@ -154,16 +169,6 @@ public final class ToolServer {
         set(exits, "setShutdownHookAdder", "ShutdownHookAdder", (proxy, method, arguments) -> {
             hooks.add((Runnable) arguments[1]);
             return null;
-        });
-        System.setSecurityManager(new SecurityManager() {
-            @Override public void checkExit(int wanted) {
-                end(wanted);
-                throw new Ended(wanted);
-            }
-
-            @Override public void checkPermission(Permission permission) { }
-
-            @Override public void checkPermission(Permission permission, Object context) { }
         });
     }
 }

@@ -10,7 +10,7 @@
   <packaging>pom</packaging>
   <properties>
     <kafka.version>3.7.2</kafka.version>
-    <log4j.version>2.25.5</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>

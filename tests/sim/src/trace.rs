@@ -31,7 +31,7 @@ impl Trace {
     /// Notes an event.
     pub fn note(&mut self, line: Arguments<'_>) {
         let line = line.to_string();
-        for byte in line.bytes().chain([b'\n']) {
+        for byte in line.bytes().chain(*b"\n") {
             self.hash = (self.hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
         self.lines += 1;

@@ -54,7 +54,7 @@ impl OutputSegment {
 #[derive(Debug, Default)]
 pub(crate) struct Response {
     /// Its parts in order.
-    pub(crate) segments: SmallVec<[OutputSegment; 1]>,
+    pub(crate) segments: SmallVec<OutputSegment, 1>,
     /// Its size in memory, if segments share their bytes.
     pub(crate) own_bytes: Option<usize>,
 }

@@ -53,7 +53,7 @@ fn write_merged(key: &str, own: &RawValue, nested: &RawValue, output: &mut Vec<u
             write_member(&key, Some(value), output);
             own_keys.insert(key);
         });
-        for_members(nested, |key, value| write_member(&key, Some(value).filter(|_| !own_keys.contains(&key)), output));
+        for_members(nested, |key, value| write_member(&key, (!own_keys.contains(&key)).then_some(value), output));
         close_object(output);
     } else if let Some((own, nested)) = elements(own).zip(elements(nested)) {
         let comma = if own.is_empty() || nested.is_empty() { "" } else { "," };

@@ -17,6 +17,7 @@ pub use keys::TLS_KEYS;
 pub use link::Link;
 pub(crate) use sasl::Sasl;
 pub(crate) use tls::Tls;
+pub use tls::crypto_provider;
 
 use keys::Keys;
 

@@ -69,7 +69,7 @@ fn unusable_certificate(certificate: Option<&CertificateDer<'_>>, error: &rustls
 
 impl Tls {
     pub(super) fn from_keys(keys: &Keys<'_>, warnings: &mut Vec<String>) -> Result<Tls, SecurityError> {
-        let provider = Arc::new(CryptoProvider { cipher_suites: cipher_suites(keys)?, ..ring::default_provider() });
+        let provider = Arc::new(CryptoProvider { cipher_suites: cipher_suites(keys)?, ..crypto_provider() });
         let checks_name = match keys.text_or_empty(IDENTIFICATION) {
             None => true,
             Some(name) if name.eq_ignore_ascii_case("https") => true,
@@ -109,7 +109,7 @@ impl Tls {
     }
 
     pub(crate) fn trusting_nobody() -> rustls::ClientConfig {
-        let builder = rustls::ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = rustls::ClientConfig::builder_with_provider(Arc::new(crypto_provider()));
         let builder = builder.with_safe_default_protocol_versions().expect("ring supports them");
         builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth()
     }
@@ -169,8 +169,17 @@ fn versions(keys: &Keys<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, S
     Ok(versions)
 }
 
+/// The cryptography of listeners and clients.
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange; docs/contributors/dependencies.md says why it stays"
+)]
+pub fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 fn cipher_suites(keys: &Keys<'_>) -> Result<Vec<rustls::SupportedCipherSuite>, SecurityError> {
-    let all = ring::default_provider().cipher_suites;
+    let all = crypto_provider().cipher_suites;
     let Some(wanted) = keys.text(CIPHERS) else { return Ok(all) };
     // rustls writes TLS13_AES_256_GCM_SHA384 for what everybody else calls TLS_AES_256_GCM_SHA384.
     let name = |suite: &rustls::SupportedCipherSuite| format!("{:?}", suite.suite()).replacen("TLS13_", "TLS_", 1);

@@ -70,6 +70,7 @@ mod tests {
     use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
     use super::*;
+    use crate::compression::{Compression, Packer};
 
     /// Words in an order that compresses, but not to nothing.
     fn text(len: usize) -> Vec<u8> {
@@ -84,7 +85,16 @@ mod tests {
     fn packed(input: &[u8], info: FrameInfo) -> Vec<u8> {
         let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
         encoder.write_all(input).expect("memory takes all");
+        encoder.flush().expect("memory takes all");
         encoder.finish().expect("a frame")
+    }
+
+    #[test]
+    fn our_own_frames_have_the_descriptor_of_kafkas() {
+        let mut packer = Packer::new(Compression::Lz4, None).expect("a packer");
+        packer.push(b"abc").expect("memory takes all");
+        let frame = packer.finish().expect("a frame");
+        assert_eq!(frame[4..7], [INDEPENDENT, 0x40, 0x82]);
     }
 
     #[test]

@@ -76,7 +76,8 @@ impl Packer {
             Encoder::None(output) => Ok(output),
             Encoder::Gzip(encoder) => encoder.finish(),
             Encoder::Snappy(writer) => return writer.finish(),
-            Encoder::Lz4(encoder) => encoder.finish().map_err(io::Error::from),
+            // Without the flush, a frame of one block gets a content size, which Kafka never writes.
+            Encoder::Lz4(mut encoder) => encoder.flush().and_then(|()| encoder.finish().map_err(io::Error::from)),
             Encoder::Zstd(encoder) => encoder.finish(),
         };
         finished.map_err(|error| compression.invalid(error))

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -197,14 +197,14 @@ const QUOTAS: &[Column<Quota>] = &[
 ];
 
 /// A table with a last column of links, for a user who may follow them.
-fn editable<T>(what: &str, columns: &[Column<T>], rows: &[T], may_edit: bool, cell: fn(&T) -> Markup) -> Markup {
+fn editable<T>(what: &str, columns: &[Column<T>], rows: &[T], may_edit: bool, cell: fn(&T) -> Html) -> Html {
     let links =
         Column { key: "edit", title: "Actions", is_number: false, order: |_, _| std::cmp::Ordering::Equal, cell };
     let columns = columns.iter().map(|column| Column { ..*column }).chain(may_edit.then_some(links));
     plain(what, &columns.collect::<Vec<_>>(), rows)
 }
 
-fn acl_links(row: &Acl) -> Markup {
+fn acl_links(row: &Acl) -> Html {
     let fields = [
         ("principal", row.principal.as_str()),
         ("permission", if row.is_allowed { "allow" } else { "deny" }),
@@ -217,14 +217,14 @@ fn acl_links(row: &Acl) -> Markup {
     html! { a href=(Action::Acls("remove").link(&fields)) { "Remove" } }
 }
 
-fn quota_links(row: &Quota) -> Markup {
+fn quota_links(row: &Quota) -> Html {
     let [user, client_id, ip] = [&row.user, &row.client_id, &row.ip].map(|name| name.as_deref().unwrap_or_default());
     let fields =
         [("user", user), ("client_id", client_id), ("ip", ip), ("key", &row.key), ("limit", &row.value.to_string())];
     html! { a href=(Action::Quotas("set").link(&fields)) { "Change" } " · " a href=(Action::Quotas("remove").link(&fields)) { "Remove" } }
 }
 
-fn resource(row: &Acl) -> Markup {
+fn resource(row: &Acl) -> Html {
     let kind = row.resource_type.to_lowercase().replace('_', " ");
     html! {
         @match (row.name.as_str(), row.is_prefix, kind.as_str()) {
@@ -286,7 +286,7 @@ fn page(address: &Address, clients: &model::Address, actions: Actions<'_>, acces
         @else if access.quotas.is_empty() { p.empty { "No quotas are set." } }
         @else { (editable("Quotas", QUOTAS, &access.quotas, actions.may(Action::Quotas("set")), quota_links)) }
     };
-    Page { title: "Access".to_owned(), live, still: Markup::default() }
+    Page { title: "Access".to_owned(), live, still: Html::default() }
 }
 
 const OPERATIONS: &[&str] =
@@ -342,10 +342,10 @@ fn rights_page(
         p { "To allow consuming a topic:" }
         (shown(&format!("{} --consumer --topic orders --group my-service", command(clients, "acls add --principal", Some(&rights.principal)))))
     };
-    Page { title: rights.principal.clone(), live: Markup::default(), still }
+    Page { title: rights.principal.clone(), live: Html::default(), still }
 }
 
-fn verdict_section(verdict: &Verdict) -> Markup {
+fn verdict_section(verdict: &Verdict) -> Html {
     let (state, result) = match (verdict.depends_on_groups, verdict.may) {
         (true, _) => ("warning", "Unknown. "),
         (false, true) => ("well", "Allowed. "),

@@ -1,7 +1,7 @@
 //! The actions that pages offer. A page leaves out those that ACLs or `hanzo.console=read-only` forbid; this is a convenience, and every
 //! request is still authorized when it arrives.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::address::{Address, path};
 
@@ -124,17 +124,17 @@ impl Actions<'_> {
     }
 
     /// Says that ACLs may hide something. It does not depend on whether they do.
-    pub(crate) fn limited_view(self) -> Markup {
+    pub(crate) fn limited_view(self) -> Html {
         html! { @if !self.may(Action::SeeEverything) { p.note { "Your view is limited: it has only what your ACLs let you describe." } } }
     }
 
     /// A button that leads to the action's page, or nothing.
-    pub(crate) fn button(self, action: Action<'_>, label: &str) -> Markup {
+    pub(crate) fn button(self, action: Action<'_>, label: &str) -> Html {
         self.button_with(action, &[], label)
     }
 
     /// As [`Actions::button`], with these fields of the form filled in.
-    pub(crate) fn button_with(self, action: Action<'_>, fields: &[(&str, &str)], label: &str) -> Markup {
+    pub(crate) fn button_with(self, action: Action<'_>, fields: &[(&str, &str)], label: &str) -> Html {
         html! { @if self.may(action) { a.button.danger[action.deletes()] href=(action.link(fields)) { (label) } } }
     }
 }

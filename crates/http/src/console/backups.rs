@@ -1,7 +1,7 @@
 //! `/cluster/backups`: what a lost volume would cost, the changes that can be undone, and the kept backups.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 use stream_admin::text::list;
@@ -91,7 +91,7 @@ const CHECKPOINTS: &[Column<BackupCheckpoint>] = &[
     Column::unsorted("Brokers", false, |row| html! { (list(&row.brokers)) }),
 ];
 
-fn undo_command(change: &UndoableChange) -> Markup {
+fn undo_command(change: &UndoableChange) -> Html {
     let rename = if change.is_name_taken { " --as NAME" } else { "" };
     html! { code { "hanzo-stream topics restore " (quoted(&change.topic)) " --at " (format_moment(change.timestamp)) (rename) } }
 }
@@ -115,6 +115,6 @@ pub(super) fn answer(asked: &Asked) -> Response {
                 p.empty { "Backups are off. Set hanzo.store.url and hanzo.backup.continuous=true on every broker." }
             }
         };
-        Page { title: "Backups".to_owned(), live, still: Markup::default() }
+        Page { title: "Backups".to_owned(), live, still: Html::default() }
     })
 }

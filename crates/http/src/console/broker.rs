@@ -1,7 +1,7 @@
 //! `/cluster/brokers/N`
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -147,11 +147,11 @@ pub(super) fn answer(asked: &Asked, id: &str) -> Response {
 }
 
 /// A link to a broker's page: `label` and the id.
-pub(super) fn link(id: i32, label: &str) -> Markup {
+pub(super) fn link(id: i32, label: &str) -> Html {
     html! { a.nowrap href={ "/cluster/brokers/" (id) } { (label) (id) } }
 }
 
-pub(super) fn state(row: &BrokerRow) -> Markup {
+pub(super) fn state(row: &BrokerRow) -> Html {
     html! { @if row.is_up { span.state.well { "up" } } @else { span.state.outage { @if row.is_fenced { "fenced" } @else { "unreachable" } } } }
 }
 
@@ -183,7 +183,7 @@ fn page(asked: &Asked, BrokerPage { details, partitions }: &BrokerPage) -> Page 
     Page { title, live, still: html! { @if has_reported { (topic::settings(&details.configuration, "cluster")) } } }
 }
 
-fn figures(details: &BrokerDetails) -> Markup {
+fn figures(details: &BrokerDetails) -> Html {
     let used = details.log_dirs.iter().map(|dir| dir.used_bytes).sum();
     html! {
         dl.figures {
@@ -197,7 +197,7 @@ fn figures(details: &BrokerDetails) -> Markup {
     }
 }
 
-fn replica_state(row: &BrokerPartition) -> Markup {
+fn replica_state(row: &BrokerPartition) -> Html {
     let (class, word) = match row.state {
         ReplicaState::Offline => ("outage", "offline"),
         ReplicaState::OutOfSync => ("warning", "out of sync"),

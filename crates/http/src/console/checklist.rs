@@ -1,7 +1,7 @@
 //! `/cluster/checklist`: the brokers' verdicts on the items of `cluster check`.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -40,7 +40,7 @@ const FINDINGS: &[Column<ChecklistFinding>] = &[
     Column::unsorted("Finding", false, finding),
 ];
 
-fn finding(row: &ChecklistFinding) -> Markup {
+fn finding(row: &ChecklistFinding) -> Html {
     html! {
         (foreign(&row.message))
         @if let Some(remedy) = &row.remedy { br; "Remedy: " (foreign(remedy)) }
@@ -59,6 +59,6 @@ pub(super) fn answer(asked: &Asked) -> Response {
             }
             (plain("Checklist", FINDINGS, &model.findings))
         };
-        Page { title: "Production checklist".to_owned(), live: Markup::default(), still }
+        Page { title: "Production checklist".to_owned(), live: Html::default(), still }
     })
 }

@@ -3,7 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +42,7 @@ pub struct ClientMetric {
     pub value: f64,
 }
 
-const fn column<T>(title: &'static str, is_number: bool, cell: fn(&T) -> Markup) -> Column<T> {
+const fn column<T>(title: &'static str, is_number: bool, cell: fn(&T) -> Html) -> Column<T> {
     Column { key: title, title, is_number, order: |_, _| Ordering::Equal, cell }
 }
 
@@ -72,7 +72,7 @@ pub(super) fn merge(instances: &mut Vec<ClientInstance>) {
     instances.sort_by(|a, b| (&a.client_id, &a.instance_id).cmp(&(&b.client_id, &b.instance_id)));
 }
 
-pub(super) fn section(address: &Address, instances: &[ClientInstance]) -> Markup {
+pub(super) fn section(address: &Address, instances: &[ClientInstance]) -> Html {
     let selected: Vec<_> = instances.iter().filter_map(|one| Some((one, one.metrics.as_ref()?))).collect();
     html! {
         h2 #metrics { "Client metrics" }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stream_admin::problems::RefusalKind;
@@ -224,21 +224,21 @@ const REFUSALS: &[Column<TurnedAway>] = &[
     Column { key: "at", title: "Last seen", is_number: false, order: |a, b| a.at.cmp(&b.at), cell: |row| time(row.at) },
 ];
 
-fn name(row: &Client) -> Markup {
+fn name(row: &Client) -> Html {
     html! {
         @if row.client_id.is_empty() { span.note { "no client id" } } @else { (foreign(&row.client_id)) }
         div.note { "since " (time(row.since)) }
     }
 }
 
-fn software(row: &Client) -> Markup {
+fn software(row: &Client) -> Html {
     html! {
         @if row.software.is_empty() { span.note { "not reported" } }
         @else { div.software { (foreign(&row.software)) div.note { (foreign(&row.version)) } } }
     }
 }
 
-fn connections(row: &Client) -> Markup {
+fn connections(row: &Client) -> Html {
     let brokers: Vec<String> = row.brokers.iter().map(i32::to_string).collect();
     html! {
         @if row.connections == 0 { span.note { "disconnected" } } @else {
@@ -248,11 +248,11 @@ fn connections(row: &Client) -> Markup {
     }
 }
 
-fn bad(number: u64) -> Markup {
+fn bad(number: u64) -> Html {
     html! { @if number > 0 { span.state.warning { (count(number)) } } @else { "0" } }
 }
 
-fn requests(row: &Client) -> Markup {
+fn requests(row: &Client) -> Html {
     html! {
         (count(row.requests()))
         @for api in row.apis.iter().take(APIS_SHOWN) { div.note { (api.name) " " (count(api.requests)) } }
@@ -323,7 +323,7 @@ fn page(address: &Address, model: &ClientsPage) -> Page {
         @else { (plain("Rejections", REFUSALS, &model.refusals)) }
         (client_metrics::section(address, &model.instances))
     };
-    Page { title: "Clients".to_owned(), live, still: Markup::default() }
+    Page { title: "Clients".to_owned(), live, still: Html::default() }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `/cluster`
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::broker;
 use super::frame::Page;
@@ -105,7 +105,7 @@ pub(super) const DIRS: &[Column<LogDir>] = &[
     Column { key: "free", title: "Free", is_number: true, order: |a, b| a.free_bytes.cmp(&b.free_bytes), cell: free },
 ];
 
-fn dir_state(row: &LogDir) -> Markup {
+fn dir_state(row: &LogDir) -> Html {
     let (class, word) = match row.state {
         DirState::Online => ("well", "online"),
         DirState::Full => ("outage", "full"),
@@ -114,7 +114,7 @@ fn dir_state(row: &LogDir) -> Markup {
     html! { span.state.(class) { (word) } }
 }
 
-fn free(row: &LogDir) -> Markup {
+fn free(row: &LogDir) -> Html {
     html! { @if row.total_bytes == 0 { "–" } @else { (size(row.free_bytes)) " " span.note { "of " (size(row.total_bytes)) } } }
 }
 
@@ -138,5 +138,5 @@ pub(crate) fn page(cluster: &Cluster) -> Page {
         h2 { "Log directories" }
         (plain("Log directories", DIRS, &cluster.log_dirs))
     };
-    Page { title: "Cluster".to_owned(), live, still: Markup::default() }
+    Page { title: "Cluster".to_owned(), live, still: Html::default() }
 }

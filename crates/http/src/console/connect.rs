@@ -1,6 +1,6 @@
 //! How common clients connect, with this broker's address in it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::model::Address;
 use super::parts::command::{command, quoted, shown};
@@ -14,7 +14,7 @@ struct Client {
 }
 
 /// What to copy, folded up where somebody has found out already.
-pub(crate) fn connect(address: &Address, is_known: bool) -> Markup {
+pub(crate) fn connect(address: &Address, is_known: bool) -> Html {
     html! {
         section.connect {
             h2 { "Connect a client" }

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -110,12 +110,12 @@ const TOPICS: &[Column<LetterTopic>] = &[
 /// Topics that are named in one cell.
 const NAMED_MAX: usize = 5;
 
-fn pending(row: &LetterTopic) -> Markup {
+fn pending(row: &LetterTopic) -> Html {
     let Some(pending) = row.pending else { return html! { "unknown" } };
     html! { @if row.is_pending_upper_bound { "at most " } (count(pending)) }
 }
 
-fn sources(sources: &[String]) -> Markup {
+fn sources(sources: &[String]) -> Html {
     html! {
         @for (index, source) in sources.iter().take(NAMED_MAX).enumerate() {
             @if index > 0 { ", " }
@@ -176,7 +176,7 @@ pub(super) fn answer(asked: &Asked) -> Response {
                 }
             } @else { (table(address, "Dead-letter topics", TOPICS, rows)) }
         };
-        Page { title: "Dead letters".to_owned(), live, still: Markup::default() }
+        Page { title: "Dead letters".to_owned(), live, still: Html::default() }
     })
 }
 
@@ -204,5 +204,5 @@ fn page(asked: &Asked, letters: &Letters) -> Page {
         @else if *records > 0 { p { "Its " (count(*records)) " records are not in the broker's format for dead letters." } }
         @else if missing.is_empty() { section.empty { p { "This topic has no dead letters." } } }
     };
-    Page { title: topic.clone(), live: Markup::default(), still }
+    Page { title: topic.clone(), live: Html::default(), still }
 }

@@ -1,7 +1,7 @@
 //! `/find?q=`: topics and groups whose names contain it, those that begin with it first.
 
 use axum::response::{IntoResponse, Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -74,7 +74,7 @@ fn page(address: &Address, found: &Found) -> Page {
         (list("Topics", "topics", &found.topics))
         (list("Groups", "groups", &found.groups))
     };
-    Page { title: "Find".to_owned(), live: Markup::default(), still }
+    Page { title: "Find".to_owned(), live: Html::default(), still }
 }
 
 #[cfg(test)]

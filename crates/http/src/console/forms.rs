@@ -1,6 +1,6 @@
 //! The forms for changes; they keep what was typed.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Asked;
 use super::actions::Action;
@@ -55,7 +55,7 @@ fn page(asked: &Asked, action: &str, Form { title, trail, inputs }: Form, why: O
             div.buttons { button type="submit" { "Preview" } }
         }
     };
-    Page { title: title.to_owned(), live: Markup::default(), still }
+    Page { title: title.to_owned(), live: Html::default(), still }
 }
 
 /// What the form at this path does; none if there is no form.
@@ -92,7 +92,7 @@ fn typed<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.text(name).unwrap_or_default()
 }
 
-fn create(fields: &Fields) -> Markup {
+fn create(fields: &Fields) -> Html {
     html! {
         label for="name" { "Name" }
         input #name name="name" value=(typed(fields, "name")) required maxlength="249" autocapitalize="none" spellcheck="false" autofocus;
@@ -104,18 +104,18 @@ fn create(fields: &Fields) -> Markup {
     }
 }
 
-fn settings(fields: &Fields, example: &str) -> Markup {
+fn settings(fields: &Fields, example: &str) -> Html {
     html! {
         label for="configuration" { "Configuration " span.note { "one per line: KEY=VALUE" } }
         textarea #configuration name="configuration" rows="4" spellcheck="false" placeholder=(example) { (typed(fields, "configuration")) }
     }
 }
 
-fn configure(asked: &Asked, topic: &str, fields: &Fields) -> Markup {
+fn configure(asked: &Asked, topic: &str, fields: &Fields) -> Html {
     super::topic_config::inputs(asked.visit.console.topic(topic).map(|topic| topic.keys).unwrap_or_default(), fields)
 }
 
-fn partitions(fields: &Fields) -> Markup {
+fn partitions(fields: &Fields) -> Html {
     html! {
         label for="partitions" { "New total number of partitions" }
         input #partitions name="partitions" type="number" min="1" required value=(typed(fields, "partitions")) autofocus;
@@ -123,7 +123,7 @@ fn partitions(fields: &Fields) -> Markup {
     }
 }
 
-fn purge(fields: &Fields) -> Markup {
+fn purge(fields: &Fields) -> Html {
     html! {
         p { "Deletes all records. The topic and its configuration stay." }
         label for="partition" { "Partition" }
@@ -131,7 +131,7 @@ fn purge(fields: &Fields) -> Markup {
     }
 }
 
-fn produce(fields: &Fields) -> Markup {
+fn produce(fields: &Fields) -> Html {
     let source = fields.text("source");
     let format = |name: &str, label: &str| {
         let auto =
@@ -168,7 +168,7 @@ fn produce(fields: &Fields) -> Markup {
 }
 
 /// With the newest version, where there is one.
-fn schema(asked: &Asked, subject: Option<&str>, fields: &Fields) -> Markup {
+fn schema(asked: &Asked, subject: Option<&str>, fields: &Fields) -> Html {
     let known = subject.and_then(|subject| asked.visit.console.schema(subject, None, None).ok()).unwrap_or_default();
     let kind = fields.text("type").unwrap_or(&known.subject.kind);
     html! {
@@ -189,7 +189,7 @@ fn schema(asked: &Asked, subject: Option<&str>, fields: &Fields) -> Markup {
     }
 }
 
-fn replay(fields: &Fields) -> Markup {
+fn replay(fields: &Fields) -> Html {
     html! {
         p { "Each record is produced to its original topic and validated again. The dead letters stay in this topic." }
         label for="topic" { "Original topic" }
@@ -200,9 +200,9 @@ fn replay(fields: &Fields) -> Markup {
     }
 }
 
-fn offsets(fields: &Fields) -> Markup {
+fn offsets(fields: &Fields) -> Html {
     let to = fields.text("to").unwrap_or_default();
-    let choice = |value: &'static str, text: Markup| {
+    let choice = |value: &'static str, text: Html| {
         html! { label.choice { input type="radio" name="to" value=(value) checked[to == value]; " " (text) } }
     };
     let input = |name: &str, hint: &str| {

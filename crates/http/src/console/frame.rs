@@ -1,6 +1,6 @@
 //! What is around every page: its head, the way to the others, and the keys.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use stream_admin::text::escaped;
 
 use super::actions::{Action, Actions};
@@ -49,13 +49,13 @@ const KEYS: &[(&str, &str)] = &[
 pub(crate) struct Page {
     pub(crate) title: String,
     /// What the script asks for again and again.
-    pub(crate) live: Markup,
+    pub(crate) live: Html,
     /// What stays as it is.
-    pub(crate) still: Markup,
+    pub(crate) still: Html,
 }
 
 /// What browsers need to know of a page.
-pub(crate) fn head(title: &str) -> Markup {
+pub(crate) fn head(title: &str) -> Html {
     html! {
         head {
             meta charset="utf-8";
@@ -76,11 +76,12 @@ pub(super) fn is_offered(link: &str, actions: Actions<'_>) -> bool {
 }
 
 /// The whole document.
-pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Settings) -> Markup {
+pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Settings) -> Html {
     let parts = address.parts();
     let names: Vec<&str> = parts.iter().map(String::as_str).collect();
     let here = parts.first().map_or_else(|| "/".to_owned(), |part| format!("/{part}"));
     let menu = MENU.iter().filter(|(path, ..)| is_offered(path, Actions(&*visit.permissions)));
+    let is_live = !page.live.clone().into_string().is_empty();
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -102,7 +103,7 @@ pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Se
                 main #main {
                     p #stale role="alert" hidden { "The broker is not responding. This page may be out of date." }
                     @if let Some(notice) = &visit.notice { p.warning role="status" { (notice) } }
-                    @if !page.live.0.is_empty() { div #live data-live=(address.with(&[("part", "live")])) { (page.live) } }
+                    @if is_live { div #live data-live=(address.with(&[("part", "live")])) { (page.live) } }
                     (page.still)
                 }
                 footer {
@@ -117,7 +118,7 @@ pub(crate) fn frame(address: &Address, page: &Page, visit: &Visit, settings: &Se
 }
 
 /// Who looks, and the way out or in.
-fn who(visit: &Visit) -> Markup {
+fn who(visit: &Visit) -> Html {
     html! {
         @if let Some(user) = &visit.user {
             form.who method="post" action="/logout" {
@@ -129,7 +130,7 @@ fn who(visit: &Visit) -> Markup {
     }
 }
 
-fn keys() -> Markup {
+fn keys() -> Html {
     html! {
         dialog #keys aria-labelledby="keys-title" {
             form method="dialog" {
@@ -142,6 +143,6 @@ fn keys() -> Markup {
 }
 
 /// A page that only says something.
-pub(crate) fn note(title: &str, text: &Markup) -> Page {
-    Page { title: title.to_owned(), live: html! { h1 { (title) } (text) }, still: Markup::default() }
+pub(crate) fn note(title: &str, text: &Html) -> Page {
+    Page { title: title.to_owned(), live: html! { h1 { (title) } (text) }, still: Html::default() }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use stream_admin::figure::duration_or_more;
 use stream_admin::holds::GroupHold;
 use stream_types::lag::{LagTrend, TotalLag};
@@ -171,7 +171,7 @@ const MEMBERS: &[Column<Member>] = &[
 ];
 
 /// What each state means, for those who meet it the first time.
-fn state(state: &str) -> Markup {
+fn state(state: &str) -> Html {
     let (class, meaning) = match state {
         "Stable" => ("well", "its members have their assignments"),
         "Empty" => ("note", "it has no members"),
@@ -189,12 +189,12 @@ fn order(a: Option<f64>, b: Option<f64>) -> Ordering {
 }
 
 /// How old the oldest record is that is not read.
-fn age(lag: u64, seconds: Option<f64>) -> Markup {
+fn age(lag: u64, seconds: Option<f64>) -> Html {
     html! { @match seconds { _ if lag == 0 => "–", Some(seconds) => (duration(seconds)), None => span.note { "unknown" } } }
 }
 
 /// With the trend, if that is worth a look.
-fn time_lag(row: &GroupRow) -> Markup {
+fn time_lag(row: &GroupRow) -> Html {
     let has_trend = matches!(trend(row), LagTrend::CatchingUp(_) | LagTrend::FallingBehind(_));
     html! {
         (age(row.lag, row.age_seconds))
@@ -204,14 +204,14 @@ fn time_lag(row: &GroupRow) -> Markup {
 }
 
 /// How long the committed offset has had its value.
-fn standstill(position: &Position) -> Markup {
+fn standstill(position: &Position) -> Html {
     let Some(seconds) = position.standstill_seconds else { return html! { "–" } };
     let text = duration_or_more(seconds, position.is_standstill_lower_bound);
     html! { @if position.stuck.is_some() { span.state.warning { "stuck for " (text) } } @else { (text) } }
 }
 
 /// How long retention leaves it.
-fn kept(seconds: Option<f64>) -> Markup {
+fn kept(seconds: Option<f64>) -> Html {
     html! {
         @match seconds {
             Some(seconds) if seconds <= 0.0 => span.state.warning { "any minute" },
@@ -221,12 +221,12 @@ fn kept(seconds: Option<f64>) -> Markup {
     }
 }
 
-fn lost(lost: u64) -> Markup {
+fn lost(lost: u64) -> Html {
     html! { @if lost > 0 { span.state.warning { (count(lost)) } } @else { "0" } }
 }
 
 /// Links to the next record to consume.
-fn committed(OffsetRow { position: row, may_read, .. }: &OffsetRow) -> Markup {
+fn committed(OffsetRow { position: row, may_read, .. }: &OffsetRow) -> Html {
     let Some(committed) = row.committed else { return html! { span.note { "none" } } };
     let query = format!("?partition={}&from={committed}&limit=1", row.partition);
     html! {
@@ -235,12 +235,12 @@ fn committed(OffsetRow { position: row, may_read, .. }: &OffsetRow) -> Markup {
     }
 }
 
-fn reset(OffsetRow { position, group, may_read }: &OffsetRow) -> Markup {
+fn reset(OffsetRow { position, group, may_read }: &OffsetRow) -> Html {
     let query = format!("?topic={}&partition={}", position.topic, position.partition);
     html! { @if *may_read { a href=(path(&["groups", group, "offsets"]) + &query) aria-label={ "Reset " (position.topic) "-" (position.partition) } { "Reset" } } }
 }
 
-fn lag(row: &Position) -> Markup {
+fn lag(row: &Position) -> Html {
     html! { @if row.committed.is_none() { "–" } @else if let Some(lag) = row.lag { (count(lag)) } @else { "unknown" } }
 }
 
@@ -283,11 +283,11 @@ fn lag_trend_text(trend: LagTrend) -> String {
     }
 }
 
-fn client(row: &Member) -> Markup {
+fn client(row: &Member) -> Html {
     html! { span title=(row.id) { (foreign(&row.client_id)) } @if let Some(instance) = &row.instance_id { " " span.note { (foreign(instance)) } } }
 }
 
-fn reads(row: &Member) -> Markup {
+fn reads(row: &Member) -> Html {
     html! {
         (assignment(&row.assignment))
         @if let Some(tasks) = &row.tasks {
@@ -301,7 +301,7 @@ fn reads(row: &Member) -> Markup {
     }
 }
 
-fn assignment(topics: &[(String, Vec<i32>)]) -> Markup {
+fn assignment(topics: &[(String, Vec<i32>)]) -> Html {
     html! {
         @if topics.is_empty() { span.note { "none" } }
         @for (topic, partitions) in topics {
@@ -328,7 +328,7 @@ pub(super) fn answer(asked: &Asked) -> Response {
             }
             p.note { "Lag counts the records that a group has not consumed, and time lag is the age of the oldest. Lost records were deleted before the group consumed them." }
         };
-        Page { title: "Groups".to_owned(), live, still: Markup::default() }
+        Page { title: "Groups".to_owned(), live, still: Html::default() }
     })
 }
 
@@ -378,7 +378,7 @@ fn progress_text(group: &Group) -> String {
     }
 }
 
-fn page(address: &Address, clients: &model::Address, group: &Group, actions: Actions<'_>, charts: &Markup) -> Page {
+fn page(address: &Address, clients: &model::Address, group: &Group, actions: Actions<'_>, charts: &Html) -> Page {
     let (row, id) = (&group.row, group.row.group.as_str());
     let may_reset = actions.may(Action::ResetOffsets(id));
     let mut readable: BTreeSet<&str> = group.positions.iter().map(|position| position.topic.as_str()).collect();
@@ -441,8 +441,8 @@ fn page(address: &Address, clients: &model::Address, group: &Group, actions: Act
     Page { title: row.group.clone(), live, still }
 }
 
-fn open_transaction(clients: &model::Address, row: &Position) -> Markup {
-    let Some(open) = &row.open_transaction else { return Markup::default() };
+fn open_transaction(clients: &model::Address, row: &Position) -> Html {
+    let Some(open) = &row.open_transaction else { return Html::default() };
     let (topic, partition, start) = (&row.topic, row.partition, open.start_offset);
     let abort = format!("cluster transactions abort --topic {topic} --partition {partition} --start-offset {start}");
     html! {
@@ -498,15 +498,10 @@ mod tests {
             ..Position::default()
         };
         let group = Group { row, members: vec![member], positions: vec![position], ..Group::default() };
-        let page = page(
-            &Address::parse("/groups/x", ""),
-            &model::Address::default(),
-            &group,
-            Actions::ALL,
-            &Markup::default(),
-        )
-        .live
-        .into_string();
+        let page =
+            page(&Address::parse("/groups/x", ""), &model::Address::default(), &group, Actions::ALL, &Html::default())
+                .live
+                .into_string();
         assert!(page.contains("1,200") && page.contains("orders</bdi>: 0, 2") && page.contains("U+202E"), "{page}");
         assert!(
             page.contains("This group is falling behind by 120 records a minute. Retention deletes the oldest"),

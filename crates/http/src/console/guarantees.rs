@@ -1,6 +1,6 @@
 //! Deduplication and the holds on retention, on the pages of topics and groups.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stream_admin::holds::GroupHold;
@@ -39,7 +39,7 @@ impl TopicDedup {
     }
 }
 
-pub(super) fn dedup_figures(dedup: &TopicDedup) -> Markup {
+pub(super) fn dedup_figures(dedup: &TopicDedup) -> Html {
     let ids = html! { (count(dedup.ids)) " ids" @if dedup.is_shortened { "; shortened for lack of memory" } };
     html! {
         (figure("Repeats dropped", &count(dedup.repeats), &html! { (count(dedup.unchecked)) " records stored unchecked" }))
@@ -47,7 +47,7 @@ pub(super) fn dedup_figures(dedup: &TopicDedup) -> Markup {
     }
 }
 
-pub(super) fn holds_section(holds: &[GroupHold]) -> Markup {
+pub(super) fn holds_section(holds: &[GroupHold]) -> Html {
     html! {
         @if !holds.is_empty() { h2 { "Retention holds" } }
         @for hold in holds {

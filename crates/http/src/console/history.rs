@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -116,23 +116,23 @@ pub(crate) fn answer(asked: &Asked) -> Response {
             PastOf::Group(name) => html! { "group " (foreign(name)) },
         };
         let live = html! { h1 { "History of " (title) } (shown(&asked.address, subject, past)) };
-        Page { title: "History".to_owned(), live, still: Markup::default() }
+        Page { title: "History".to_owned(), live, still: Html::default() }
     })
 }
 
 /// For the overview and a broker's page; nothing without data or permission.
-pub(crate) fn of_brokers(asked: &Asked, subject: PastOf<'_>) -> Markup {
+pub(crate) fn of_brokers(asked: &Asked, subject: PastOf<'_>) -> Html {
     let past = past(asked, subject);
     html! { @if !past.tracks.is_empty() { (section(asked, subject, &past)) } }
 }
 
 /// For the page of a group.
-pub(crate) fn group(asked: &Asked, name: &str) -> Markup {
+pub(crate) fn group(asked: &Asked, name: &str) -> Html {
     let subject = PastOf::Group(name);
     section(asked, subject, &past(asked, subject))
 }
 
-fn section(asked: &Asked, subject: PastOf<'_>, past: &Past) -> Markup {
+fn section(asked: &Asked, subject: PastOf<'_>, past: &Past) -> Html {
     html! { h2 { "History" } (shown(&asked.address, subject, past)) }
 }
 
@@ -146,7 +146,7 @@ fn hours(address: &Address) -> u32 {
 }
 
 /// The plots of what there is, and how far back it goes.
-fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Markup {
+fn shown(address: &Address, subject: PastOf<'_>, past: &Past) -> Html {
     let hours = hours(address);
     let begin = past.end.saturating_sub(i64::from(hours) * 3_600_000);
     html! {
@@ -189,7 +189,7 @@ fn nothing(subject: PastOf<'_>) -> &'static str {
     }
 }
 
-fn drawn(drawing: &Drawing, past: &Past) -> Markup {
+fn drawn(drawing: &Drawing, past: &Past) -> Html {
     let track = |name: &str| past.tracks.iter().find(|track| track.name == name);
     let lines = drawing.lines.iter().filter_map(|(name, of)| Some(Line { name, values: &track(of)?.values }));
     let lines: Vec<Line<'_>> = lines.collect();

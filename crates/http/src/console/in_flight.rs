@@ -1,6 +1,6 @@
 //! The section of a share group's page with its locked and waiting records.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::model::InFlightRow;
 use super::parts::figure::count;
@@ -24,7 +24,7 @@ const COLUMNS: &[Column<InFlightRow>] = &[
     Column::unsorted("Held by", false, |row| foreign(row.holder.as_deref().unwrap_or("–"))),
 ];
 
-pub(super) fn section(rows: &[InFlightRow]) -> Markup {
+pub(super) fn section(rows: &[InFlightRow]) -> Html {
     html! {
         @if !rows.is_empty() {
             h2 { "Records in flight" }

@@ -4,7 +4,7 @@
 
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use serde_json::json;
 use zeroize::Zeroizing;
 
@@ -80,11 +80,11 @@ pub(super) fn empty(settings: &Settings, bearer: bool) -> Response {
     html_answer(StatusCode::OK, page(settings, bearer, "/", "", None))
 }
 
-pub(super) fn html_answer(status: StatusCode, page: Markup) -> Response {
+pub(super) fn html_answer(status: StatusCode, page: Html) -> Response {
     (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], page.into_string()).into_response()
 }
 
-pub(super) fn page(settings: &Settings, bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Markup {
+pub(super) fn page(settings: &Settings, bearer: bool, to: &str, typed: &str, why: Option<&str>) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {

@@ -11,7 +11,7 @@ mod table;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::actions::{Action, Actions};
 use super::address::{Address, path};
@@ -97,7 +97,7 @@ pub(crate) fn answer(asked: &Asked, topic: &str) -> Response {
 }
 
 /// For the topic's page.
-pub(super) fn newest(asked: &Asked, topic: &str) -> Markup {
+pub(super) fn newest(asked: &Asked, topic: &str) -> Html {
     let (query, _) = query::parse(&Address::parse("/", "limit=5"));
     let found = asked.may(Action::ReadRecords(topic)).then(|| asked.visit.console.messages(topic, &query)).flatten();
     html! { @if let Some(found) = found.filter(|found| !found.records.is_empty()) { h2 { "Newest records" } (table::short(&found)) } }
@@ -123,7 +123,7 @@ fn page(
     };
     // The script requests the results alone.
     if address.text("part").is_some() {
-        return Page { title, live: results, still: Markup::default() };
+        return Page { title, live: results, still: Html::default() };
     }
     let is_one = query.is_one();
     let is_complete = found.faults.is_empty() && found.missing.is_empty() && found.cursor.is_none();
@@ -147,10 +147,10 @@ fn page(
         div #found { (results) }
         div #searching { span role="status" {} button #stop type="button" hidden { "Stop" } }
     };
-    Page { title, live: Markup::default(), still }
+    Page { title, live: Html::default(), still }
 }
 
-fn views(address: &Address, is_one: bool) -> Markup {
+fn views(address: &Address, is_one: bool) -> Html {
     // A single record is always expanded.
     let views = VIEWS.get(usize::from(is_one)..).unwrap_or_default();
     let current = address.text("as").unwrap_or_default();
@@ -165,7 +165,7 @@ fn views(address: &Address, is_one: bool) -> Markup {
     }
 }
 
-fn downloads(address: &Address, found: &Messages) -> Markup {
+fn downloads(address: &Address, found: &Messages) -> Html {
     let partial = if found.is_partial() { "true" } else { "" };
     let link = |file| address.with(&[("file", file), ("limit", ""), ("cursor", ""), ("partial", partial)]);
     html! {
@@ -178,7 +178,7 @@ fn downloads(address: &Address, found: &Messages) -> Markup {
 }
 
 /// Needs the script, and a page that begins at the end of the log.
-fn follow(query: &MessageQuery) -> Markup {
+fn follow(query: &MessageQuery) -> Html {
     let is_at_end = query.from.is_none() && query.cursor.is_none() && query.search.until.is_empty();
     html! {
         @if is_at_end && query.order == Order::NewestFirst {
@@ -190,7 +190,7 @@ fn follow(query: &MessageQuery) -> Markup {
     }
 }
 
-fn empty(clients: &model::Address, query: &MessageQuery, topic: &str) -> Markup {
+fn empty(clients: &model::Address, query: &MessageQuery, topic: &str) -> Html {
     let side = if query.order == Order::NewestFirst { "before" } else { "after" };
     html! {
         section.empty {

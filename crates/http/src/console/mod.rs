@@ -57,7 +57,7 @@ mod transactions;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 use stream_admin::holds::GroupHold;
@@ -314,12 +314,12 @@ impl Asked {
         self.actions().may(action)
     }
 
-    fn button(&self, action: Action<'_>, label: &str) -> Markup {
+    fn button(&self, action: Action<'_>, label: &str) -> Html {
         self.actions().button(action, label)
     }
 
     /// What forms carry to show that they are ours.
-    fn form_key(&self) -> Markup {
+    fn form_key(&self) -> Html {
         html! { input type="hidden" name="form_key" value=(self.visit.form_key); }
     }
 

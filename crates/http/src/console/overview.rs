@@ -1,7 +1,7 @@
 //! `/`: the cluster's health and problems, its totals, and how to connect.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use stream_admin::problems::NAMED_MAX;
 use stream_types::ProblemKind;
 
@@ -27,7 +27,7 @@ pub(super) fn answer(asked: &Asked) -> Response {
     asked.show(&overview, |overview| page(overview, asked.actions(), &history::of_brokers(asked, PastOf::Cluster)))
 }
 
-fn page(overview: &Overview, actions: Actions<'_>, charts: &Markup) -> Page {
+fn page(overview: &Overview, actions: Actions<'_>, charts: &Html) -> Page {
     let (state, mark, title, headline) = health(overview);
     let live = html! {
         div role="status" { h1.verdict.(state) { span.mark aria-hidden="true" { (mark) } (headline) } }
@@ -76,7 +76,7 @@ fn severity(problem: &Problem) -> &'static str {
 }
 
 /// One card for each kind, where its first problem ranks.
-fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Markup {
+fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Html {
     let mut cards: Vec<Vec<&Problem>> = Vec::new();
     for problem in problems {
         match cards.iter_mut().find(|card| (&card[0].kind, severity(card[0])) == (&problem.kind, severity(problem))) {
@@ -91,7 +91,7 @@ fn problem_list(problems: &[Problem], actions: Actions<'_>) -> Markup {
     }
 }
 
-fn card(problems: &[&Problem], actions: Actions<'_>) -> Markup {
+fn card(problems: &[&Problem], actions: Actions<'_>) -> Html {
     let first = problems[0];
     let details = |problem: &Problem| {
         html! {
@@ -132,11 +132,11 @@ fn plural(problem: &Problem) -> String {
 }
 
 /// Counts what a list leaves out.
-fn rest(all: usize, shown: usize) -> Markup {
+fn rest(all: usize, shown: usize) -> Html {
     html! { @if all > shown { p.note { "And " (count((all - shown) as u64)) " more; " a href="/api/v1/overview" { "the JSON" } " has all." } } }
 }
 
-fn begin(overview: &Overview) -> Markup {
+fn begin(overview: &Overview) -> Html {
     html! {
         section.empty {
             h2 { "No topics yet" }
@@ -147,7 +147,7 @@ fn begin(overview: &Overview) -> Markup {
     }
 }
 
-fn figures(overview: &Overview) -> Markup {
+fn figures(overview: &Overview) -> Html {
     let fullest =
         overview.log_dirs.iter().filter(|dir| dir.state != DirState::Offline).min_by_key(|dir| dir.free_bytes);
     let up = overview.brokers - overview.brokers_down.len();
@@ -175,7 +175,7 @@ mod tests {
     fn shown_with(problems: Vec<Problem>) -> String {
         let overview =
             Overview { brokers: 1, voters: 1, quorum_leader: Some(1), topics: 1, problems, ..Overview::default() };
-        page(&overview, Actions::ALL, &Markup::default()).live.into_string()
+        page(&overview, Actions::ALL, &Html::default()).live.into_string()
     }
 
     #[test]
@@ -207,13 +207,13 @@ mod tests {
     fn a_partial_result_is_not_called_healthy() {
         let missing = vec![crate::console::Missing { broker: Some(2), what: "Broker 2 is missing.".into() }];
         let page =
-            page(&Overview { missing, ..Overview::default() }, Actions::ALL, &Markup::default()).live.into_string();
+            page(&Overview { missing, ..Overview::default() }, Actions::ALL, &Html::default()).live.into_string();
         assert!(page.contains("partly unknown") && page.contains("Broker 2 is missing."), "{page}");
     }
 
     #[test]
     fn an_empty_broker_says_how_to_begin() {
-        let page = page(&Overview { brokers: 1, ..Overview::default() }, Actions::ALL, &Markup::default());
+        let page = page(&Overview { brokers: 1, ..Overview::default() }, Actions::ALL, &Html::default());
         assert!(page.live.into_string().contains("hanzo-stream topics create orders"));
     }
 }

@@ -79,7 +79,7 @@ pub(super) async fn add(prefix: &str, mut response: Response) -> Response {
     }
 }
 
-/// Markup escapes every quote in text and in values, so `="/` is always the start of an attribute's value.
+/// Html escapes every quote in text and in values, so `="/` is always the start of an attribute's value.
 fn add_to_links(prefix: &str, html: &str) -> String {
     const START: &str = "=\"/";
     let mut prefixed = String::with_capacity(html.len());

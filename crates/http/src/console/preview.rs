@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::actions::Action;
@@ -142,7 +142,7 @@ fn preview(asked: &Asked, status: StatusCode, change: &Change, effect: &Effect, 
             }
         }
     };
-    asked.page(status, &Page { title: format!("Preview: {}", verb(change)), live: Markup::default(), still })
+    asked.page(status, &Page { title: format!("Preview: {}", verb(change)), live: Html::default(), still })
 }
 
 fn verb(change: &Change) -> &'static str {
@@ -206,13 +206,13 @@ fn done(asked: &Asked, change: &Change, effect: &Effect) -> Response {
     Redirect::to(&to).into_response()
 }
 
-fn result(asked: &Asked, title: &str, effect: &Effect, actions: &Markup) -> Response {
+fn result(asked: &Asked, title: &str, effect: &Effect, actions: &Html) -> Response {
     let still = html! { h1 { (title) } (summary(effect)) (actions) };
-    asked.page(StatusCode::OK, &Page { title: title.to_owned(), live: Markup::default(), still })
+    asked.page(StatusCode::OK, &Page { title: title.to_owned(), live: Html::default(), still })
 }
 
 /// A form that resets the group to its previous offsets.
-fn undo(asked: &Asked, group: &str, effect: &Effect) -> Markup {
+fn undo(asked: &Asked, group: &str, effect: &Effect) -> Html {
     let before = effect.offsets.iter().map(|moved| format!("{}:{}={}", moved.topic, moved.partition, moved.before));
     html! {
         form.fields method="post" action=(path(&["groups", group, "offsets"])) {
@@ -264,14 +264,14 @@ const OFFSETS: &[Column<Moved>] = &[
     },
 ];
 
-fn difference(row: &Moved) -> Markup {
+fn difference(row: &Moved) -> Html {
     let records = count(row.after.abs_diff(row.before));
     html! {
         @if row.after < row.before { (records) " consumed again" } @else if row.after > row.before { (records) " skipped" } @else { "unchanged" }
     }
 }
 
-fn summary(effect: &Effect) -> Markup {
+fn summary(effect: &Effect) -> Html {
     html! {
         (banner(&effect.missing))
         @for warning in &effect.warnings { p.warning { strong { "Warning: " } (inert(warning)) } }

@@ -1,6 +1,6 @@
 //! The section of a share group's page with its settings, its HTTP workers and what became of its records.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use stream_admin::queues::QueueActivity;
 
 use super::model::Group;
@@ -24,7 +24,7 @@ const OUTCOMES: &[Column<QueueActivity>] = &[
 const SETTINGS: &[Column<(String, String)>] =
     &[Column::unsorted("Key", false, |row| foreign(&row.0)), Column::unsorted("Value", false, |row| foreign(&row.1))];
 
-pub(super) fn section(group: &Group) -> Markup {
+pub(super) fn section(group: &Group) -> Html {
     let has_workers = !group.members.is_empty()
         || group.in_flight.iter().any(|row| row.locked > 0)
         || group.queues.iter().any(|queue| !queue.http_workers.is_empty());

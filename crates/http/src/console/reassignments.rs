@@ -1,7 +1,7 @@
 //! `/cluster/reassignments`: the partitions that are moving, and how much of them is copied.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 use stream_admin::text::list;
@@ -158,22 +158,22 @@ const COLUMNS: &[Column<ReplicaMove>] = &[
     },
 ];
 
-fn total(row: &ReplicaMove) -> Markup {
+fn total(row: &ReplicaMove) -> Html {
     html! { @if let Some(total) = row.total_bytes { (size(total)) } @else { span.note { "unknown" } } }
 }
 
-fn copied(row: &ReplicaMove) -> Markup {
+fn copied(row: &ReplicaMove) -> Html {
     let total = row.total_bytes.filter(|total| *total > 0);
     html! { (size(row.copied_bytes)) @if let Some(total) = total { " " progress aria-label="Copied" value=(row.copied_bytes) max=(total) {} } }
 }
 
 /// The brokers of a preview.
-pub(super) fn loads(brokers: &[BrokerLoadChange]) -> Markup {
+pub(super) fn loads(brokers: &[BrokerLoadChange]) -> Html {
     plain("Brokers before and after", LOAD_COLUMNS, brokers)
 }
 
 /// The partitions of a preview.
-pub(super) fn planned(moves: &[ReplicaMove]) -> Markup {
+pub(super) fn planned(moves: &[ReplicaMove]) -> Html {
     let (shown, others) = moves.split_at(moves.len().min(PREVIEW_ROWS_MAX));
     html! {
         (plain("Partitions", &COLUMNS[..COLUMNS.len() - 1], shown))
@@ -213,5 +213,5 @@ fn page(asked: &Asked, model: &Reassignments) -> Page {
             }
         }
     };
-    Page { title: "Reassignments".to_owned(), live, still: Markup::default() }
+    Page { title: "Reassignments".to_owned(), live, still: Html::default() }
 }

@@ -1,6 +1,6 @@
 //! The section of a group's page with its last rebalances.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::model::Rebalance;
 use super::parts::table::{Column, plain};
@@ -12,7 +12,7 @@ const COLUMNS: &[Column<Rebalance>] = &[
     Column::unsorted("Cause", false, |row| foreign(&row.cause)),
 ];
 
-pub(super) fn section(rows: &[Rebalance]) -> Markup {
+pub(super) fn section(rows: &[Rebalance]) -> Html {
     html! {
         @if !rows.is_empty() {
             h2 { "Last rebalances" }

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -103,7 +103,7 @@ fn page(asked: &Asked, rows: &Rows<Subject>) -> Page {
             section.empty { p { "No schemas yet. Serializers register one with their first record, or use " code { "hanzo-stream schemas register" } "." } }
         } @else { (table(&asked.address, "Subjects", COLUMNS, rows)) }
     };
-    Page { title: "Schemas".to_owned(), live, still: Markup::default() }
+    Page { title: "Schemas".to_owned(), live, still: Html::default() }
 }
 
 fn schema_page(asked: &Asked, schema: &Schema) -> Page {
@@ -142,10 +142,10 @@ fn schema_page(asked: &Asked, schema: &Schema) -> Page {
             p { (schema.used_by.iter().map(i64::to_string).collect::<Vec<_>>().join(", ")) }
         }
     };
-    Page { title: subject.clone(), live: Markup::default(), still }
+    Page { title: subject.clone(), live: Html::default(), still }
 }
 
-fn choice(name: &str, versions: &[i64], chosen: Option<i64>, none: Option<&str>) -> Markup {
+fn choice(name: &str, versions: &[i64], chosen: Option<i64>, none: Option<&str>) -> Html {
     html! {
         select name=(name) {
             @if let Some(none) = none { option value="" selected[chosen.is_none()] { (none) } }
@@ -155,7 +155,7 @@ fn choice(name: &str, versions: &[i64], chosen: Option<i64>, none: Option<&str>)
 }
 
 /// Line by line; what is said by colour is said by a sign, too.
-fn compared(before: &str, after: &str) -> Markup {
+fn compared(before: &str, after: &str) -> Html {
     if before == after {
         return html! { p.empty { "Both versions are the same." } };
     }

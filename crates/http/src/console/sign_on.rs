@@ -7,7 +7,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use zeroize::Zeroizing;
 
 use super::address::Address;
@@ -65,7 +65,7 @@ pub enum SignOnError {
 
 /// A link, because `form-action 'self'` would block a form's redirect to the provider. It is absolute, because the cookie must be set
 /// for the host that gets the callback.
-pub(super) fn button(console_url: &str, to: &str) -> Markup {
+pub(super) fn button(console_url: &str, to: &str) -> Html {
     let start = Address::parse(START_PATH, "").with(&[("to", to)]);
     html! { a #sign-on.button href={ (console_url) (start) } { "Log in with single sign-on" } }
 }

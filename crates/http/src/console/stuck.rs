@@ -1,6 +1,6 @@
 //! Stuck partitions, on their group's page and in the overview.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use stream_admin::problems::{NAMED_MAX, StuckPartition};
 
 use super::address::path;
@@ -10,7 +10,7 @@ use super::parts::text::inert;
 use super::{Action, Actions};
 
 /// The first stuck partitions of a group, each with its record and the skip.
-pub(super) fn section(clients: &Address, group: &Group, actions: Actions<'_>) -> Markup {
+pub(super) fn section(clients: &Address, group: &Group, actions: Actions<'_>) -> Html {
     let stuck = group.positions.iter().filter_map(|position| position.stuck.as_deref());
     html! {
         @for partition in stuck.take(NAMED_MAX) {
@@ -21,7 +21,7 @@ pub(super) fn section(clients: &Address, group: &Group, actions: Actions<'_>) ->
 }
 
 /// Empty for a user who may not read the topic.
-pub(super) fn record_link(stuck: &StuckPartition, actions: Actions<'_>) -> Markup {
+pub(super) fn record_link(stuck: &StuckPartition, actions: Actions<'_>) -> Html {
     let query = format!("?partition={}&from={}&limit=1&order=oldest", stuck.partition, stuck.offset);
     let link = path(&["topics", &stuck.topic, "messages"]) + &query;
     html! { @if actions.may(Action::ReadRecords(&stuck.topic)) { " " a href=(link) { "Show the record" } } }
@@ -38,10 +38,10 @@ pub(super) fn next_command(clients: &Address, group: &str, stuck: &StuckPartitio
     }
 }
 
-fn skip(clients: &Address, group: &str, stuck: &StuckPartition, actions: Actions<'_>) -> Markup {
+fn skip(clients: &Address, group: &str, stuck: &StuckPartition, actions: Actions<'_>) -> Html {
     let Some(offset) = stuck.skip_to() else { return html! { p { (no_skip(stuck)) } } };
     if !actions.may(Action::ResetOffsets(group)) || !actions.may(Action::ReadRecords(&stuck.topic)) {
-        return Markup::default();
+        return Html::default();
     }
 
     let query = format!("?topic={}&partition={}&to=offset&offset={offset}", stuck.topic, stuck.partition);

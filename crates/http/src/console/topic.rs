@@ -1,7 +1,7 @@
 //! `/topics/T`
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::address::{Address, path};
 use super::frame::Page;
@@ -127,7 +127,7 @@ const SETTINGS: &[Column<Setting>] = &[
     },
 ];
 
-fn leader(row: &Partition) -> Markup {
+fn leader(row: &Partition) -> Html {
     html! { @if let Some(leader) = row.leader { (leader) } @else { span.state.outage { "offline" } } }
 }
 
@@ -136,7 +136,7 @@ fn in_sync(row: &Partition) -> usize {
     if row.leader.is_some() { row.in_sync.len() } else { 0 }
 }
 
-fn replicas(row: &Partition) -> Markup {
+fn replicas(row: &Partition) -> Html {
     let ids = |are_in_sync: bool| {
         let ids = row.replicas.iter().filter(|id| row.in_sync.contains(id) == are_in_sync);
         ids.map(i32::to_string).collect::<Vec<_>>().join(", ")
@@ -164,11 +164,11 @@ fn end(row: &Partition) -> Option<i64> {
     row.log.map(|log| log.end)
 }
 
-fn offset(offset: Option<i64>) -> Markup {
+fn offset(offset: Option<i64>) -> Html {
     html! { @if let Some(offset) = offset { (offset) } @else { "–" } }
 }
 
-fn setting(row: &Setting) -> Markup {
+fn setting(row: &Setting) -> Html {
     html! { @if let Some(value) = &row.value { @if value.is_empty() { span.note { "empty" } } @else { code { (foreign(value)) } @if let Some(meaning) = meaning(&row.name, value) { " " span.note { (meaning) } } } } @else { span.note { @if row.is_sensitive && row.is_set { "hidden" } @else { "none" } } } }
 }
 
@@ -198,7 +198,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
         }
         (banner(&topic.missing))
         dl.figures {
-            (figure("Records", &total(row, count(row.records)), &Markup::default()))
+            (figure("Records", &total(row, count(row.records)), &Html::default()))
             (figure("Records in", &format!("{}/s", per_second(row.messages_in)), &html! { a href=(history) { "History" } }))
             (figure("Size", &total(row, size(row.bytes)), &html! { "per replica; replication factor\u{a0}" (row.replicas) }))
             @if row.remote_bytes > 0 {
@@ -234,7 +234,7 @@ fn page(asked: &Asked, topic: &Topic) -> Page {
     Page { title: row.name.clone(), live, still: configuration(asked, &clients, topic) }
 }
 
-fn configuration(asked: &Asked, clients: &model::Address, topic: &Topic) -> Markup {
+fn configuration(asked: &Asked, clients: &model::Address, topic: &Topic) -> Html {
     let name = topic.row.name.as_str();
     html! {
         (settings(&topic.configuration, "topic"))
@@ -247,7 +247,7 @@ fn configuration(asked: &Asked, clients: &model::Address, topic: &Topic) -> Mark
 }
 
 /// The configuration of a topic or a broker. It is empty without DescribeConfigs on `resource`.
-pub(super) fn settings(configuration: &[Setting], resource: &str) -> Markup {
+pub(super) fn settings(configuration: &[Setting], resource: &str) -> Html {
     let (set, others): (Vec<Setting>, Vec<Setting>) = configuration.iter().cloned().partition(|entry| entry.is_set);
     html! {
         h2 { "Configuration" }

@@ -1,6 +1,6 @@
 //! The archive on a topic's page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -19,7 +19,7 @@ pub struct TopicArchive {
     pub pending: Option<u64>,
 }
 
-pub(super) fn archive_figure(archive: &TopicArchive) -> Markup {
+pub(super) fn archive_figure(archive: &TopicArchive) -> Html {
     let note = html! {
         "retention waits for these records"
         @if let Some(group) = &archive.group { "; group " a href=(path(&["groups", group])) { (foreign(group)) } }

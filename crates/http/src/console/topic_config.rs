@@ -1,6 +1,6 @@
 //! The form for a topic's configuration: one field for each key, with its default and its meaning.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::fields::Fields;
 use super::parts::figure::meaning;
@@ -48,7 +48,7 @@ pub(super) fn edited(fields: &Fields) -> Vec<String> {
 }
 
 /// `keys` is empty for a user without DescribeConfigs, who gets a text box.
-pub(super) fn inputs(mut keys: Vec<TopicKey>, fields: &Fields) -> Markup {
+pub(super) fn inputs(mut keys: Vec<TopicKey>, fields: &Fields) -> Html {
     let rank = |key: &TopicKey| COMMON_KEYS.iter().position(|name| *name == key.name);
     keys.sort_by_key(|key| (rank(key).unwrap_or(COMMON_KEYS.len()), key.name));
     let (first, others): (Vec<&TopicKey>, Vec<&TopicKey>) =
@@ -73,7 +73,7 @@ pub(super) fn inputs(mut keys: Vec<TopicKey>, fields: &Fields) -> Markup {
     }
 }
 
-fn input(key: &TopicKey, shown: &str, fields: &Fields) -> Markup {
+fn input(key: &TopicKey, shown: &str, fields: &Fields) -> Html {
     let name = format!("{FIELD_PREFIX}{}", key.name);
     let initial = shown.lines().find_map(|line| line.strip_prefix(key.name)?.strip_prefix('='));
     let typed = fields.whole(&name);
@@ -92,7 +92,7 @@ fn input(key: &TopicKey, shown: &str, fields: &Fields) -> Markup {
     }
 }
 
-fn value(key: &str, value: &str) -> Markup {
+fn value(key: &str, value: &str) -> Html {
     let is_unlimited = value.parse::<i64>() == Ok(i64::MAX) || (value == "-1" && key.contains("retention."));
     html! {
         @if value.is_empty() { "empty" } @else if is_unlimited { "no limit" }

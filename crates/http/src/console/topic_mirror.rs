@@ -1,6 +1,6 @@
 //! The mirror on a topic's page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ pub struct TopicMirror {
     pub reason: String,
 }
 
-pub(super) fn mirror_figure(mirror: &TopicMirror) -> Markup {
+pub(super) fn mirror_figure(mirror: &TopicMirror) -> Html {
     let note = html! {
         @if mirror.is_read_only { "read-only" } @else { "accepts writes" }
         @if !mirror.reason.is_empty() { "; " (foreign(&mirror.reason)) }

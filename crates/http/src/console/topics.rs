@@ -1,7 +1,7 @@
 //! `/topics`
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -91,7 +91,7 @@ pub(super) fn is_listed_last(topic: &str) -> bool {
     topic.starts_with('_')
 }
 
-fn lag(row: &TopicRow) -> Markup {
+fn lag(row: &TopicRow) -> Html {
     html! { @if row.groups == 0 { "–" } @else { (super::groups::total_lag(row.lag, usize::from(row.is_lag_partial))) } }
 }
 
@@ -99,7 +99,7 @@ fn retained(row: &TopicRow) -> Option<[u64; 2]> {
     row.retention.map(|retention| [retention.ms, retention.bytes].map(|limit| limit.unwrap_or(u64::MAX)))
 }
 
-fn retention(row: &TopicRow) -> Markup {
+fn retention(row: &TopicRow) -> Html {
     let Some(limits) = row.retention.map(limits) else {
         return html! { span title="Needs the DescribeConfigs permission" { "–" } };
     };
@@ -117,7 +117,7 @@ fn age(ms: u64) -> String {
 }
 
 /// For a topic's page. `is_held` says that retention waits for groups.
-pub(super) fn retention_figure(retention: Option<Retention>, is_held: bool) -> Markup {
+pub(super) fn retention_figure(retention: Option<Retention>, is_held: bool) -> Html {
     let Some(Retention { ms, bytes, is_compacted }) = retention else {
         return figure("Retention", "–", &html! { "needs DescribeConfigs" });
     };
@@ -128,7 +128,7 @@ pub(super) fn retention_figure(retention: Option<Retention>, is_held: bool) -> M
         (None, None) if is_compacted => {
             return figure("Retention", "Compacted", &html! { "the newest record of each key" });
         }
-        (None, None) => return figure("Retention", "Unlimited", &Markup::default()),
+        (None, None) => return figure("Retention", "Unlimited", &Html::default()),
     };
     figure(
         "Retention",
@@ -141,12 +141,12 @@ fn severity(row: &TopicRow) -> [usize; 4] {
     [row.offline, row.under_min_isr, row.unknown_partitions, row.under_replicated]
 }
 
-fn name(row: &TopicRow) -> Markup {
+fn name(row: &TopicRow) -> Html {
     html! { a href=(path(&["topics", &row.name])) { (row.name) } }
 }
 
 /// The worst state of the topic's partitions.
-pub(crate) fn state(row: &TopicRow) -> Markup {
+pub(crate) fn state(row: &TopicRow) -> Html {
     html! {
         @if row.offline > 0 { span.state.outage { (row.offline) " offline" } }
         @else if row.under_min_isr > 0 { span.state.outage { (row.under_min_isr) " under min ISR" } }
@@ -168,7 +168,7 @@ pub(super) fn total(row: &TopicRow, sum: String) -> String {
 }
 
 /// Follows a local size.
-pub(super) fn remote_size(bytes: u64) -> Markup {
+pub(super) fn remote_size(bytes: u64) -> Html {
     html! { @if bytes > 0 { " " span.note { "local, " (size(bytes)) " remote" } } }
 }
 
@@ -196,6 +196,6 @@ pub(super) fn answer(asked: &Asked) -> Response {
                 @else { a href=(address.with(&[("internal", "yes"), ("page", "")])) { "Show internal topics" } }
             }
         };
-        Page { title: "Topics".to_owned(), live, still: Markup::default() }
+        Page { title: "Topics".to_owned(), live, still: Html::default() }
     })
 }

@@ -1,7 +1,7 @@
 //! `/transactions`: the open transactions of the whole cluster.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Asked;
 use super::address::path;
@@ -68,7 +68,7 @@ const COLUMNS: &[Column<Transaction>] = &[
     },
 ];
 
-fn partitions(row: &Transaction) -> Markup {
+fn partitions(row: &Transaction) -> Html {
     html! {
         @for (index, (topic, partition)) in row.partitions.iter().take(NAMED_MAX).enumerate() {
             @if index > 0 { ", " }

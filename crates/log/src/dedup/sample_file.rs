@@ -35,7 +35,7 @@ impl Log {
         let content = self.sample_file();
         let mut is_stale = content.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
         let (content, mut samples) = (content.unwrap_or_default(), Samples::default());
-        for entry in content.chunks_exact(ENTRY_BYTES) {
+        for entry in content.as_chunks::<ENTRY_BYTES>().0 {
             match decode(now, entry) {
                 Some(sample) => {
                     samples.truncate(sample.offset);

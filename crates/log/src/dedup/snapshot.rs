@@ -113,7 +113,7 @@ impl Log {
             return;
         }
         let ids = || {
-            let ids = snapshot.ids.chunks_exact(ID_BYTES);
+            let ids = snapshot.ids.as_chunks::<ID_BYTES>().0.iter().map(|id| id.as_slice());
             let ids = ids.map(|mut id| (Offset(id.get_i64()), [id.get_u32(), id.get_u32(), id.get_u32()]));
             ids.filter(|(offset, _)| (wanted..end).contains(offset))
         };

@@ -68,7 +68,7 @@ pub(crate) fn encode(entries: &[IndexEntry]) -> Vec<u8> {
 }
 
 pub(crate) fn decode(bytes: &[u8]) -> impl Iterator<Item = IndexEntry> {
-    bytes.chunks_exact(ENTRY_BYTES).filter_map(parse)
+    bytes.as_chunks::<ENTRY_BYTES>().0.iter().filter_map(|entry| parse(entry))
 }
 
 fn parse(entry: &[u8]) -> Option<IndexEntry> {

@@ -67,7 +67,11 @@ pub(super) fn reserve(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
 
 fn parse(text: &str) -> Option<Notes> {
     let (body, crc) = text.split_at_checked(text.len().checked_sub(9)?)?;
-    let mut lines = Some(body.lines()).filter(|_| crc == format!("{:08x}\n", crc32c(body.as_bytes())))?;
+    if crc != format!("{:08x}\n", crc32c(body.as_bytes())) {
+        return None;
+    }
+
+    let mut lines = body.lines();
     let mut notes = Notes::default();
     notes.generation = lines.next()?.strip_prefix("0 ")?.parse().ok()?;
     for line in lines {

@@ -169,7 +169,7 @@ impl<H: Host> Chain<'_, H> {
     /// Runs until it is dropped.
     pub(super) async fn beat(&self, period: Duration) -> Option<()> {
         let period_ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
-        for count in 0.. {
+        for count in 0..=u64::MAX {
             let began = Instant::now();
             let write = || async {
                 let written = self.write_heartbeat(count, period_ms).await;

@@ -14,7 +14,9 @@ pub(super) fn connect(config: &StoreConfig, bucket: &str, connection: Connection
         .with_bucket_name(bucket)
         .with_base_url(server)
         .with_client_options(connection.options)
-        .with_retry(connection.retry);
+        .with_retry(connection.retry)
+        // Batches belong to the JSON API, and every other request of ours to the XML API.
+        .with_disable_bulk_delete(true);
     let builder = match &config.credentials {
         Credentials::ServiceAccount(key) => builder.with_service_account_key(key),
         Credentials::Platform => builder,

@@ -134,6 +134,7 @@ impl Client {
 impl Bucket {
     fn new(config: &StoreConfig, provider: Provider, name: &str) -> object_store::Result<Bucket> {
         // An error means that it is installed already.
+        #[expect(deprecated, reason = "the provider of the listeners: see `stream_client::crypto_provider`")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let is_plain = config.is_plain_http();
         let options = ClientOptions::new()

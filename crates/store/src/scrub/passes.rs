@@ -36,12 +36,12 @@ pub(super) async fn run(scrubber: &Scrubber, pace: Pace, random: u64) {
     let first_round = random >> 1;
     sleep(pace.first_pause()).await;
     let tier = async {
-        for round in first_round.. {
+        for round in first_round..=u64::MAX {
             sleep(scrubber.tier_pass(pace, &budget, round).await).await;
         }
     };
     let backups = async {
-        for round in first_round.. {
+        for round in first_round..=u64::MAX {
             sleep(scrubber.backup_pass(pace, &budget, round).await).await;
         }
     };

@@ -526,7 +526,7 @@ fn a_deduplicating_follower_catches_up_with_a_leader_that_tiers_quickly() {
         cluster.stop(&[2]).await;
 
         let load = async {
-            for key in 0.. {
+            for key in 0..=u32::MAX {
                 cluster.produce_batch("orders", 0, &record(Some(&key.to_string()), Some("value"))).await;
                 sleep(Duration::from_millis(100)).await;
             }

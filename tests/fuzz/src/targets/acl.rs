@@ -30,13 +30,13 @@ fn pick<T: Copy>(values: &[T], byte: u8) -> T {
 pub(super) fn decide(bytes: &[u8]) {
     let Some((count, rest)) = bytes.split_first() else { return };
     let (described, questions) = rest.split_at(rest.len().min(usize::from(*count) * ACL_BYTES));
-    let acls: Vec<NewAcl> = described.chunks_exact(ACL_BYTES).map(acl).collect();
+    let acls: Vec<NewAcl> = described.as_chunks::<ACL_BYTES>().0.iter().map(|bytes| acl(bytes)).collect();
     let settings = AuthorizerSettings {
         super_users: [Principal::user("root")].into(),
         allow_everyone_if_no_acl_found: *count > 127,
     };
     let authorizer = Authorizer::new(settings.clone(), acls.iter().map(NewAcl::binding));
-    for question in questions.chunks_exact(3).take(64) {
+    for question in questions.as_chunks::<3>().0.iter().take(64) {
         let name = pick(&NAMES[1..], question[0]);
         let operation = pick(&OPERATIONS[1..], question[1]);
         let resource_type = pick(&TYPES, question[1] / 8);

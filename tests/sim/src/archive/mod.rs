@@ -251,7 +251,7 @@ impl<'a> Archive<'a> {
                 let is_unanswered = self.now < FAULTS_END && self.random.chance(150);
                 let delay = self.random.below(if is_unanswered { 3_000 } else { 200 });
                 if !is_unanswered || self.random.chance(700) {
-                    self.commands.push((self.now + delay, Some(token).filter(|_| !is_unanswered), command));
+                    self.commands.push((self.now + delay, (!is_unanswered).then_some(token), command));
                 }
                 if is_unanswered {
                     self.trace.outcome("archive/commit-unanswered");

@@ -106,7 +106,7 @@ fn payload(bytes: &Bytes, decoded: Result<Option<Decoded>, String>, rendering: R
         Err(problem) => {
             let payload = Payload::of(bytes, rendering);
             // Text is readable without its schema.
-            let problem = Some(problem).filter(|_| payload.text.is_none());
+            let problem = payload.text.is_none().then_some(problem);
             Payload { problem, ..payload }
         }
     }

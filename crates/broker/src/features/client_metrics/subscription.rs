@@ -68,7 +68,7 @@ impl Subscriptions {
             prefixes.retain(|prefix| prefix == ALL_METRICS);
         }
         // FNV-1a, which is the same on every broker and in every release.
-        let bytes = prefixes.iter().flat_map(|prefix| prefix.bytes().chain([b',']));
+        let bytes = prefixes.iter().flat_map(|prefix| prefix.bytes().chain(*b","));
         let bytes = bytes.chain(interval_ms.to_be_bytes()).chain(sender.instance_id.0);
         let hash = bytes.fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
         Requested { id: hash.cast_signed(), interval_ms, prefixes }

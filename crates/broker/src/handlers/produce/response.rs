@@ -73,7 +73,7 @@ impl PendingResponse {
 
     /// The same error for every slot.
     pub(super) fn all_failed(&self, error: ErrorCode) -> AppendOutcomes {
-        AppendOutcomes::from_elem(AppendOutcome::refused(error, None), self.slot_count())
+        std::iter::repeat_n(AppendOutcome::refused(error, None), self.slot_count()).collect()
     }
 
     /// Mutes the connection if the client is over its quota. Returns `throttle_time_ms`.

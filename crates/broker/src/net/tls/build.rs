@@ -8,6 +8,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use stream_client::crypto_provider;
 use stream_config::{CIPHER_SUITES, ClientAuth, ConfigError, Store, StoreContent, TlsSettings};
 use stream_security::key_store::{self, KeyMaterial, KeyStoreError, StoreType};
 use stream_security::{CertificateFacts, Secret, certificate_facts};
@@ -35,10 +36,7 @@ pub(super) fn build(settings: &TlsSettings) -> Result<Built, ConfigError> {
     let builder = match client_roots(settings)? {
         None => builder.with_no_client_auth(),
         Some(roots) => {
-            let verifier = WebPkiClientVerifier::builder_with_provider(
-                Arc::new(roots),
-                Arc::new(rustls::crypto::ring::default_provider()),
-            );
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(crypto_provider()));
             let verifier =
                 if settings.client_auth == ClientAuth::Required { verifier } else { verifier.allow_unauthenticated() };
             let trust_store = settings.trust_store.as_ref().unwrap_or(store);
@@ -61,7 +59,7 @@ fn certified(
     key: PrivateKeyDer<'static>,
     facts: &CertificateFacts,
 ) -> Result<CertifiedKey, ConfigError> {
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = crypto_provider();
     let key = provider.key_provider.load_private_key(key);
     let key = key.map_err(|error| problem(store, format!("the private key cannot be used: {error}")))?;
     match key.public_key() {
@@ -79,7 +77,7 @@ fn versions(settings: &TlsSettings) -> Vec<&'static SupportedProtocolVersion> {
 
 /// ring, with those suites that are named, in this order.
 fn provider(names: &[String]) -> CryptoProvider {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = crypto_provider();
     if !names.is_empty() {
         let all = std::mem::take(&mut provider.cipher_suites);
         let named = |name: &String| all.iter().find(|suite| iana_name(suite.suite()) == Some(name.as_str())).copied();

@@ -1,7 +1,7 @@
 //! Warnings at the start about client certificates that Apache Kafka accepts and this broker rejects. Only rustls decides which are
 //! accepted.
 
-use rustls::crypto::ring;
+use stream_client::crypto_provider;
 use stream_config::{ClientAuth, ConfigError, HTTP_LISTENER, ServerConfig, TlsSettings};
 use stream_security::{CertificateFacts, certificate_facts};
 
@@ -74,6 +74,6 @@ pub(super) fn client_certificate_warnings(settings: &TlsSettings) -> Result<Vec<
 
 /// Whether rustls has an algorithm for signatures of this key.
 fn can_check(facts: &CertificateFacts) -> bool {
-    let algorithms = ring::default_provider().signature_verification_algorithms;
+    let algorithms = crypto_provider().signature_verification_algorithms;
     algorithms.all.iter().any(|algorithm| algorithm.public_key_alg_id().as_ref() == facts.key_algorithm)
 }

@@ -68,7 +68,7 @@ pub(super) fn place_for_copy(disk: &dyn Disk, dirs: &[PathBuf]) -> Option<usize>
         LogPresence::Absent => has_partitions(),
         LogPresence::SetAside => true,
     };
-    Some(holder).filter(|_| is_lost && find(disk, dirs).is_ok())
+    (is_lost && find(disk, dirs).is_ok()).then_some(holder)
 }
 
 fn is_metadata_log(entry: &DirEntry) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use stream_log::{AppendError, Appended, SyncWork};
 use stream_partition::{Append, Appender, Outcome, Refusal, Writer};
 use stream_types::{ErrorCode, Monotonic};
@@ -15,7 +15,7 @@ use crate::clock::Clock;
 use crate::net::Closer;
 
 /// The batches of several partitions, in the order in which they came.
-pub(super) type Gathered = SmallVec<[(Arc<Partition>, AppendRequests); 1]>;
+pub(super) type Gathered = SmallVec<(Arc<Partition>, AppendRequests), 1>;
 
 /// Adds batches to those of their partitions.
 pub(super) fn gather(appends: &mut Gathered, requests: impl IntoIterator<Item = AppendRequest>) {
@@ -23,7 +23,7 @@ pub(super) fn gather(appends: &mut Gathered, requests: impl IntoIterator<Item = 
         // Few partitions are written at a time: a scan beats a map.
         match appends.iter_mut().find(|(partition, _)| Arc::ptr_eq(partition, &request.partition)) {
             Some((_, gathered)) => gathered.push(request),
-            None => appends.push((Arc::clone(&request.partition), smallvec![request])),
+            None => appends.push((Arc::clone(&request.partition), SmallVec::from([request]))),
         }
     }
 }

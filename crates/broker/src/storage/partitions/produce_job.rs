@@ -29,7 +29,7 @@ pub(crate) struct AppendOutcome {
 }
 
 /// The outcomes of one request, in slot order.
-pub(crate) type AppendOutcomes = SmallVec<[AppendOutcome; 1]>;
+pub(crate) type AppendOutcomes = SmallVec<AppendOutcome, 1>;
 
 impl AppendOutcome {
     /// Nothing was stored.
@@ -102,7 +102,7 @@ impl AppendReply {
 
 #[derive(Debug)]
 struct Slots {
-    outcomes: SmallVec<[Option<AppendOutcome>; 1]>,
+    outcomes: SmallVec<Option<AppendOutcome>, 1>,
     open: usize,
     done: Option<oneshot::Sender<AppendOutcomes>>,
 }

@@ -47,7 +47,7 @@ pub(crate) struct AppendRequest {
 }
 
 /// Batches in the order of their arrival. Usually there is one.
-pub(crate) type AppendRequests = SmallVec<[AppendRequest; 1]>;
+pub(crate) type AppendRequests = SmallVec<AppendRequest, 1>;
 
 impl AppendRequest {
     /// Whether the response waits for the high watermark. For a transactional batch it does so with acks=1 too.

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use zeroize::Zeroizing;
 
 use super::{Form, Inputs, acls, optional, required};
@@ -207,7 +207,7 @@ pub(super) fn form(asked: &Asked, kind: &str, verb: &str, inputs: Inputs<'_>) ->
     Some(Form { title, trail: Some((path(&["access"]), "Access".to_owned())), inputs })
 }
 
-fn quota_inputs(inputs: Inputs<'_>) -> Markup {
+fn quota_inputs(inputs: Inputs<'_>) -> Html {
     html! {
         p { "Enter a user, a client id, both, or an IP address. " code { (DEFAULT_ENTITY) } " stands for each one without a quota of its own." }
         (inputs.optional("user", "User name", "", ""))
@@ -218,7 +218,7 @@ fn quota_inputs(inputs: Inputs<'_>) -> Markup {
 }
 
 /// For the preview page.
-pub(crate) fn password_inputs(user: &str) -> Markup {
+pub(crate) fn password_inputs(user: &str) -> Html {
     html! {
         // Keeps password managers from saving it as the password of the user who is logged in.
         input type="text" hidden autocomplete="username" value=(user);

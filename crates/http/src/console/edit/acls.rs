@@ -1,6 +1,6 @@
 //! The form for ACLs, and its presets.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::access::AclFields;
 use super::{Inputs, optional, required};
@@ -63,7 +63,7 @@ fn of_preset(preset: &str, typed: &AclFields, group: Option<String>) -> Result<V
     Ok(acls.collect())
 }
 
-pub(super) fn inputs(asked: &Asked, inputs: Inputs<'_>) -> Markup {
+pub(super) fn inputs(asked: &Asked, inputs: Inputs<'_>) -> Html {
     let console = &asked.visit.console;
     // A refused form is shown to anybody.
     let users = if asked.may(Action::DescribeCluster) { console.access().users } else { Vec::new() };

@@ -7,7 +7,7 @@ pub(super) mod offsets;
 pub(super) mod replicas;
 pub(super) mod subjects;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Asked;
 use super::api::Route;
@@ -23,7 +23,7 @@ pub(super) struct Form {
     pub(super) title: &'static str,
     /// The path and the name of what is changed.
     pub(super) trail: Option<(String, String)>,
-    pub(super) inputs: Markup,
+    pub(super) inputs: Html,
 }
 
 /// As [`Change::of`].
@@ -59,16 +59,16 @@ fn required(fields: &Fields, name: &str) -> Result<String, String> {
 struct Inputs<'a>(&'a Fields);
 
 impl Inputs<'_> {
-    fn required(self, name: &str, label: &str, note: &str) -> Markup {
+    fn required(self, name: &str, label: &str, note: &str) -> Html {
         self.text(name, label, note, None)
     }
 
     /// `default` says what an empty field means.
-    fn optional(self, name: &str, label: &str, note: &str, default: &str) -> Markup {
+    fn optional(self, name: &str, label: &str, note: &str, default: &str) -> Html {
         self.text(name, label, note, Some(default))
     }
 
-    fn text(self, name: &str, label: &str, note: &str, default: Option<&str>) -> Markup {
+    fn text(self, name: &str, label: &str, note: &str, default: Option<&str>) -> Html {
         html! {
             label for=(name) { (label) @if !note.is_empty() { " " span.note { (note) } } }
             input id=(name) name=(name) value=[self.0.text(name)] placeholder=[default] required[default.is_none()]
@@ -77,7 +77,7 @@ impl Inputs<'_> {
     }
 
     /// A text field that suggests these values.
-    fn suggesting(self, name: &str, label: &str, note: &str, values: &[String]) -> Markup {
+    fn suggesting(self, name: &str, label: &str, note: &str, values: &[String]) -> Html {
         html! {
             label for=(name) { (label) " " span.note { (note) } }
             input id=(name) name=(name) value=[self.0.text(name)] list={ (name) "-list" } autocomplete="off" autocapitalize="none" spellcheck="false";
@@ -85,7 +85,7 @@ impl Inputs<'_> {
         }
     }
 
-    fn checkboxes(self, name: &str, label: &str, options: &[&str]) -> Markup {
+    fn checkboxes(self, name: &str, label: &str, options: &[&str]) -> Html {
         let chosen = self.0.words(name);
         let is_chosen = |value: &str| chosen.iter().any(|word| word.eq_ignore_ascii_case(value));
         html! {
@@ -96,7 +96,7 @@ impl Inputs<'_> {
         }
     }
 
-    fn select(self, name: &str, label: &str, options: &[&str]) -> Markup {
+    fn select(self, name: &str, label: &str, options: &[&str]) -> Html {
         let chosen = self.0.text(name).unwrap_or_default();
         html! {
             label for=(name) { (label) }

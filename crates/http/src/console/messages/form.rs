@@ -1,6 +1,6 @@
 //! The search form, with each error beside its field.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::query::LIMIT;
 use crate::console::address::Address;
@@ -11,7 +11,7 @@ use crate::console::record::{MessageQuery, Messages, Order};
 const LISTED_PARTITIONS_MAX: usize = 200;
 const LIMITS: &[usize] = &[10, 50, 200, 500];
 
-pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
+pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) -> Html {
     let search = &query.search;
     let is_asked = !search.is_empty() || query.partition.is_some() || query.from.is_some() || query.cursor.is_some();
     let wheres = if search.wheres.is_empty() { &[String::new()][..] } else { &search.wheres };
@@ -49,7 +49,7 @@ pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) ->
     }
 }
 
-fn partition(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
+fn partition(address: &Address, query: &MessageQuery, found: &Messages) -> Html {
     let typed = address.text("partition").unwrap_or_default();
     let is_listed = query.partition.is_some_and(|partition| found.partitions.contains(&partition));
     if found.partitions.len() > LISTED_PARTITIONS_MAX || !(typed.is_empty() || is_listed) {
@@ -66,7 +66,7 @@ fn partition(address: &Address, query: &MessageQuery, found: &Messages) -> Marku
     field(found, "partition", "Partition", &select)
 }
 
-fn text(found: &Messages, name: &'static str, label: &str, value: &str, example: &str) -> Markup {
+fn text(found: &Messages, name: &'static str, label: &str, value: &str, example: &str) -> Html {
     let is_wrong = found.faults.iter().any(|fault| fault.field == name);
     let keyboard = matches!(name, "partition" | "from").then_some("numeric");
     let is_time = matches!(name, "since" | "until").then_some("");
@@ -77,7 +77,7 @@ fn text(found: &Messages, name: &'static str, label: &str, value: &str, example:
 }
 
 /// A field with its label above it and its errors below.
-fn field(found: &Messages, name: &'static str, label: &str, input: &Markup) -> Markup {
+fn field(found: &Messages, name: &'static str, label: &str, input: &Html) -> Html {
     html! {
         div.field data-field=(name) {
             label { span { (label) } (input) }

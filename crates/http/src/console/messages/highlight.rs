@@ -1,7 +1,7 @@
 //! Indents and highlights JSON. It works on the text, so numbers and key order stay as they were written, and a truncated value is
 //! shown as far as it goes.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use serde::de::IgnoredAny;
 
 use crate::console::parts::text::inert;
@@ -16,7 +16,7 @@ pub(super) fn is_json(text: &str, is_cut: bool) -> bool {
     text.trim_start().starts_with(['{', '[']) && is_valid()
 }
 
-pub(super) fn highlight(text: &str) -> Markup {
+pub(super) fn highlight(text: &str) -> Html {
     let (mut out, mut rest, mut depth) = (String::new(), text.trim_start(), 0_usize);
     let new_line = |out: &mut String, depth: usize| out.extend(["\n", &"  ".repeat(depth.min(DEPTH_MAX))]);
     for _ in 0..TOKENS_MAX {
@@ -50,7 +50,7 @@ pub(super) fn highlight(text: &str) -> Markup {
         }
     }
     // `out` is punctuation and escaped markup.
-    html! { (PreEscaped(out)) (inert(rest)) }
+    html! { (Html::from_already_escaped(out)) (inert(rest)) }
 }
 
 /// The length of the first token of a text that does not begin with whitespace.

@@ -1,6 +1,6 @@
 //! The progress of a search, and the link to its next piece.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::console::address::Address;
 use crate::console::parts::figure::{count, many};
@@ -9,7 +9,7 @@ use crate::console::parts::time::time;
 use crate::console::record::{MessageQuery, Messages, Order};
 
 /// The script reads the attributes: where new records begin, and whether the piece ended before it had enough.
-pub(super) fn progress(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
+pub(super) fn progress(address: &Address, query: &MessageQuery, found: &Messages) -> Html {
     let next = found.cursor.as_ref().map(|cursor| address.with(&[("cursor", &cursor.to_string()), ("after", "")]));
     let is_search = !query.search.is_empty();
     let continues = is_search && next.is_some() && found.records.len() < query.limit;
@@ -29,7 +29,7 @@ pub(super) fn progress(address: &Address, query: &MessageQuery, found: &Messages
     }
 }
 
-fn summary(order: Order, found: &Messages) -> Markup {
+fn summary(order: Order, found: &Messages) -> Html {
     let scanned = many(usize::try_from(found.looked).unwrap_or(usize::MAX), "record", "records");
     let reached = if order == Order::NewestFirst { ", back to " } else { ", up to " };
     html! {

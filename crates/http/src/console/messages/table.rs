@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use stream_schema::parse_json;
 
@@ -21,7 +21,7 @@ const KEY_CHARS_MAX: usize = 40;
 const SUGGESTIONS_MAX: usize = 12;
 const SAMPLES_MAX: usize = 5;
 
-pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, may_produce: bool) -> Markup {
+pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, may_produce: bool) -> Html {
     let (sort, arrow, reverse) = match query.order {
         Order::NewestFirst => ("descending", " ↓", "oldest"),
         Order::OldestFirst => ("ascending", " ↑", ""),
@@ -47,7 +47,7 @@ pub(super) fn table(address: &Address, query: &MessageQuery, found: &Messages, m
 }
 
 /// Rows that do not expand, but link to their records.
-pub(super) fn short(found: &Messages) -> Markup {
+pub(super) fn short(found: &Messages) -> Html {
     let cell = |payload: &Option<Payload>, chars_max| html! { @if let Some(it) = payload { (preview(it, chars_max)) } @else { span.note { "null" } } };
     html! {
         div.scroll.newest tabindex="0" role="region" aria-label="Newest records" {
@@ -65,7 +65,7 @@ pub(super) fn short(found: &Messages) -> Markup {
 }
 
 /// Links that add fields of the first records as columns.
-pub(super) fn suggested_columns(address: &Address, query: &MessageQuery, found: &Messages) -> Markup {
+pub(super) fn suggested_columns(address: &Address, query: &MessageQuery, found: &Messages) -> Html {
     let texts = found.records.iter().filter_map(|record| record.value.as_ref()?.text.as_deref());
     let values: Vec<Value> = texts.filter_map(|text| parse_json(text.as_bytes())).take(SAMPLES_MAX).collect();
     let mut seen: BTreeSet<String> = query.columns.iter().cloned().collect();
@@ -103,12 +103,12 @@ fn scalar_paths(value: &Value) -> Vec<String> {
     paths
 }
 
-fn remove_column(address: &Address, query: &MessageQuery, column: &str) -> Markup {
+fn remove_column(address: &Address, query: &MessageQuery, column: &str) -> Html {
     let others: Vec<&str> = query.columns.iter().map(String::as_str).filter(|other| *other != column).collect();
     html! { a.remove href=(address.with(&[("columns", &others.join(","))])) aria-label="Remove this column" { "×" } }
 }
 
-fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, may_produce: bool) -> Markup {
+fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, may_produce: bool) -> Html {
     let Message { partition, offset, key, value, .. } = record;
     let view = address.text("as").filter(|view| super::VIEWS.iter().any(|(known, _)| known == view));
     let view = view.map(|view| format!("&as={view}")).unwrap_or_default();
@@ -139,7 +139,7 @@ fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, m
     }
 }
 
-fn labels(record: &Message) -> Markup {
+fn labels(record: &Message) -> Html {
     let value = record.value.as_ref();
     html! {
         @match record.transaction {
@@ -153,7 +153,7 @@ fn labels(record: &Message) -> Markup {
 }
 
 /// The start of a payload on one line. `data-whole` tells the script that it can be copied from the page.
-fn preview(payload: &Payload, chars_max: usize) -> Markup {
+fn preview(payload: &Payload, chars_max: usize) -> Html {
     let text = payload.text.as_deref().or(payload.hex.as_deref()).unwrap_or_default();
     let start = text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end]);
     let is_whole = start.len() == text.len() && !payload.is_cut;
@@ -163,7 +163,7 @@ fn preview(payload: &Payload, chars_max: usize) -> Markup {
     }
 }
 
-fn expanded(query: &MessageQuery, record: &Message, link: &str) -> Markup {
+fn expanded(query: &MessageQuery, record: &Message, link: &str) -> Html {
     let Message { key, value, headers, .. } = record;
     let mut payloads = [key, value].into_iter().chain(headers.iter().map(|(_, value)| value)).flatten();
     let is_truncated = record.headers_left_out > 0 || payloads.any(|payload| payload.is_cut);
@@ -193,7 +193,7 @@ fn expanded(query: &MessageQuery, record: &Message, link: &str) -> Markup {
     }
 }
 
-fn payload(payload: &Payload, highlights: bool) -> Markup {
+fn payload(payload: &Payload, highlights: bool) -> Html {
     let facts = [
         payload.hex.as_ref().map(|_| "as hex".to_owned()),
         payload.written_in.map(str::to_owned),

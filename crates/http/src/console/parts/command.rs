@@ -1,6 +1,6 @@
 //! Commands to type, with everything in them quoted for a shell: names of groups are what clients wrote.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 pub(crate) use stream_admin::text::quoted;
 
 use crate::console::model::Address;
@@ -30,7 +30,7 @@ pub(crate) fn command(address: &Address, what: &str, name: Option<&str>) -> Stri
 }
 
 /// Shown to be copied.
-pub(crate) fn shown(text: &str) -> Markup {
+pub(crate) fn shown(text: &str) -> Html {
     html! {
         div.command {
             pre tabindex="0" { code { (text) } }

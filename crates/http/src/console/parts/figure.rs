@@ -1,6 +1,6 @@
 //! Numbers for people.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 pub(crate) use stream_admin::figure::{count, duration, rate, size};
 
 /// `3 partitions`, `1 partition`.
@@ -25,7 +25,7 @@ pub(crate) fn meaning(key: &str, value: &str) -> Option<String> {
 }
 
 /// A figure with its name.
-pub(crate) fn figure(name: &str, value: &str, note: &Markup) -> Markup {
+pub(crate) fn figure(name: &str, value: &str, note: &Html) -> Html {
     html! {
         div.figure {
             dt { (name) }

@@ -1,6 +1,6 @@
 //! What a partial result lacks.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -65,7 +65,7 @@ impl Missing {
 }
 
 /// Empty if the result is complete.
-pub(crate) fn banner(missing: &[Missing]) -> Markup {
+pub(crate) fn banner(missing: &[Missing]) -> Html {
     html! {
         @if !missing.is_empty() {
             div.missing role="status" {

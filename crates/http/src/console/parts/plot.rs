@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::figure::{count, duration, per_second, rate, size};
 use super::time::iso;
@@ -76,7 +76,7 @@ pub(crate) struct Plot<'a> {
 }
 
 /// The plot with its text.
-pub(crate) fn plot(plot: &Plot<'_>) -> Markup {
+pub(crate) fn plot(plot: &Plot<'_>) -> Html {
     let steps = plot.lines.iter().map(|line| line.values.len()).max().unwrap_or(0).max(2);
     let largest = plot.lines.iter().filter_map(|line| largest(line.values)).map(|(_, value)| value);
     let top = plot.unit.top(largest.fold(0.0, f64::max));
@@ -107,7 +107,7 @@ pub(crate) fn plot(plot: &Plot<'_>) -> Markup {
 }
 
 /// How a line looks.
-fn sample(style: &str) -> Markup {
+fn sample(style: &str) -> Html {
     html! { svg.sample viewBox="0 0 24 8" aria-hidden="true" { path.line.(style) d="M0 4H24" {} } }
 }
 
@@ -152,7 +152,7 @@ fn time_of_day(millis: i64) -> String {
 }
 
 /// The same for people; the script shows it in their zone.
-fn clock(millis: i64) -> Markup {
+fn clock(millis: i64) -> Html {
     html! { time.clock datetime=[iso(millis)] { (time_of_day(millis)) } }
 }
 

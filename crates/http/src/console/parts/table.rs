@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -22,12 +22,12 @@ pub(crate) struct Column<T> {
     /// Whether it has numbers: those stand at the right, and the largest come first.
     pub(crate) is_number: bool,
     pub(crate) order: fn(&T, &T) -> Ordering,
-    pub(crate) cell: fn(&T) -> Markup,
+    pub(crate) cell: fn(&T) -> Html,
 }
 
 impl<T> Column<T> {
     /// For a [`plain`] table.
-    pub(crate) const fn unsorted(title: &'static str, is_number: bool, cell: fn(&T) -> Markup) -> Column<T> {
+    pub(crate) const fn unsorted(title: &'static str, is_number: bool, cell: fn(&T) -> Html) -> Column<T> {
         Column { key: title, title, is_number, order: |_, _| Ordering::Equal, cell }
     }
 }
@@ -76,7 +76,7 @@ pub(crate) fn choose<T>(
 }
 
 /// The rows with what sorts, filters and turns them.
-pub(crate) fn table<T>(address: &Address, what: &str, columns: &[Column<T>], rows: &Rows<T>) -> Markup {
+pub(crate) fn table<T>(address: &Address, what: &str, columns: &[Column<T>], rows: &Rows<T>) -> Html {
     html! {
         @if rows.has_names { (filter(address, what, rows)) }
         @if rows.rows.is_empty() {
@@ -94,7 +94,7 @@ pub(crate) fn table<T>(address: &Address, what: &str, columns: &[Column<T>], row
 }
 
 /// The same without anything to choose.
-pub(crate) fn plain<T>(what: &str, columns: &[Column<T>], rows: &[T]) -> Markup {
+pub(crate) fn plain<T>(what: &str, columns: &[Column<T>], rows: &[T]) -> Html {
     html! {
         div.scroll tabindex="0" role="region" aria-label=(what) {
             table {
@@ -106,12 +106,7 @@ pub(crate) fn plain<T>(what: &str, columns: &[Column<T>], rows: &[T]) -> Markup 
 }
 
 /// The same a page at a time, for a second table of a page: `parameter` has the number of the page in the address.
-pub(crate) fn paged<T>(
-    address: &Address,
-    (what, parameter): (&str, &str),
-    columns: &[Column<T>],
-    rows: &[T],
-) -> Markup {
+pub(crate) fn paged<T>(address: &Address, (what, parameter): (&str, &str), columns: &[Column<T>], rows: &[T]) -> Html {
     let count = rows.len().div_ceil(ROWS_MAX).max(1);
     let page = address.number(parameter).unwrap_or(1).clamp(1, count);
     html! {
@@ -124,7 +119,7 @@ fn class<T>(column: &Column<T>) -> Option<&'static str> {
     column.is_number.then_some("number")
 }
 
-fn cells<T>(columns: &[Column<T>], row: &T) -> Markup {
+fn cells<T>(columns: &[Column<T>], row: &T) -> Html {
     html! {
         tr {
             @for (index, column) in columns.iter().enumerate() {
@@ -138,7 +133,7 @@ fn cells<T>(columns: &[Column<T>], row: &T) -> Markup {
     }
 }
 
-fn heading<T>(address: &Address, columns: &[Column<T>], column: &Column<T>) -> Markup {
+fn heading<T>(address: &Address, columns: &[Column<T>], column: &Column<T>) -> Html {
     let now = order_of(address, columns).filter(|(sorted, _)| sorted.key == column.key).map(|(_, is_down)| is_down);
     // Whoever sorts by a number looks for the largest.
     let next_is_down = now.map_or(column.is_number, |is_down| !is_down);
@@ -155,7 +150,7 @@ fn heading<T>(address: &Address, columns: &[Column<T>], column: &Column<T>) -> M
     }
 }
 
-fn filter<T>(address: &Address, what: &str, rows: &Rows<T>) -> Markup {
+fn filter<T>(address: &Address, what: &str, rows: &Rows<T>) -> Html {
     let label = format!("Filter {}", what.to_lowercase());
     html! {
         form.filter role="search" aria-label=(label) {
@@ -170,7 +165,7 @@ fn filter<T>(address: &Address, what: &str, rows: &Rows<T>) -> Markup {
     }
 }
 
-fn pages(address: &Address, (label, parameter): (&str, &str), page: usize, count: usize) -> Markup {
+fn pages(address: &Address, (label, parameter): (&str, &str), page: usize, count: usize) -> Html {
     let to = |page: usize| address.with(&[(parameter, &page.to_string())]);
     html! {
         @if count > 1 {

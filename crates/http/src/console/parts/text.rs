@@ -1,17 +1,17 @@
 //! Text that clients wrote. It is never markup, and what would be invisible or turn the text around is written out.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Invisible characters of a text that are marked; the others are only written out, or a page could become very large.
 const MARKED_MAX: usize = 200;
 
 /// Shows a text as it is, in a direction of its own.
-pub(crate) fn foreign(text: &str) -> Markup {
+pub(crate) fn foreign(text: &str) -> Html {
     html! { bdi { (inert(text)) } }
 }
 
 /// The text with its invisible characters written out.
-pub(crate) fn inert(text: &str) -> Markup {
+pub(crate) fn inert(text: &str) -> Html {
     html! {
         @for (index, (seen, hidden)) in pieces(text).enumerate() {
             (seen)

@@ -1,10 +1,10 @@
 //! Times in UTC, as the command line writes them.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use time::UtcDateTime;
 
 /// Milliseconds since 1970; the script shows them in the zone of whoever looks.
-pub(crate) fn time(millis: i64) -> Markup {
+pub(crate) fn time(millis: i64) -> Html {
     let Some(text) = iso(millis) else { return html! { span.note { "no time" } } };
     html! { time datetime=(text) { (text) } }
 }
