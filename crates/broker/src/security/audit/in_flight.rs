@@ -16,6 +16,7 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use stream_types::panics::isolated;
 use stream_types::{ErrorCode, limits};
+use tokio::task::JoinError;
 
 use super::AuditTrail;
 use super::event::{Event, shorten};
@@ -63,6 +64,9 @@ pub(crate) enum ChangeError {
     TooMany,
     #[error("this broker is stopping, so nothing was changed; retry")]
     Stopping,
+    /// The runtime has dropped its task.
+    #[error("this broker is stopping, and the change may or may not have been made")]
+    Interrupted,
     /// Its task has panicked.
     #[error("the change has failed; see the broker's log")]
     Failed,
@@ -90,7 +94,7 @@ impl AuditTrail {
     /// `bytes` is the size of its request.
     ///
     /// # Errors
-    /// As [`AuditTrail::admit`], and if the change panics.
+    /// As [`AuditTrail::admit`], and if the change panics or the broker stops before its end.
     pub(crate) fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         self: &Arc<Self>,
         session: &Session,
@@ -102,7 +106,7 @@ impl AuditTrail {
             let change: BoxFuture<'static, T> = Box::pin(change(admitted));
             tokio::spawn(isolated(change))
         });
-        Box::pin(async { task?.await.map_err(|_| ChangeError::Failed) })
+        Box::pin(async { task?.await.map_err(ChangeError::from) })
     }
 
     /// Admits a change that runs on a blocking thread, where nothing cancels it. A task uses [`AuditTrail::run`].
@@ -215,12 +219,19 @@ impl InFlight {
     }
 }
 
+impl From<JoinError> for ChangeError {
+    fn from(error: JoinError) -> ChangeError {
+        if error.is_cancelled() { ChangeError::Interrupted } else { ChangeError::Failed }
+    }
+}
+
 impl ChangeError {
-    /// Kafka's error for it. Both refusals are retriable.
+    /// Kafka's error for it. All but a panic are retriable.
     pub(crate) fn code(self) -> ErrorCode {
         match self {
             ChangeError::TooMany => ErrorCode::ThrottlingQuotaExceeded,
             ChangeError::Stopping => ErrorCode::NotController,
+            ChangeError::Interrupted => ErrorCode::RequestTimedOut,
             ChangeError::Failed => ErrorCode::UnknownServerError,
         }
     }
@@ -229,7 +240,7 @@ impl ChangeError {
     pub(crate) fn coordinator_code(self) -> ErrorCode {
         match self {
             ChangeError::TooMany => ErrorCode::CoordinatorLoadInProgress,
-            ChangeError::Stopping => ErrorCode::NotCoordinator,
+            ChangeError::Stopping | ChangeError::Interrupted => ErrorCode::NotCoordinator,
             ChangeError::Failed => ErrorCode::UnknownServerError,
         }
     }
@@ -332,6 +343,14 @@ mod tests {
     use super::*;
 
     const SHARE: usize = limits::CHANGES_BYTES_PER_PRINCIPAL_MAX;
+
+    #[tokio::test]
+    async fn a_client_may_retry_a_change_whose_task_was_dropped() {
+        let task = tokio::spawn(std::future::pending::<()>());
+        task.abort();
+        let error = ChangeError::from(task.await.unwrap_err());
+        assert_eq!((error.code(), error.coordinator_code()), (ErrorCode::RequestTimedOut, ErrorCode::NotCoordinator));
+    }
 
     #[test]
     fn one_principal_cannot_take_the_room_of_the_others() {
