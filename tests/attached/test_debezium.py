@@ -55,7 +55,7 @@ def test_a_snapshot_and_later_changes_reach_a_sink(own_production, tmp_path):
     cluster.start()
     for flags in re.findall(r"acls add --principal User:connect (.+)", PAGE):
         cluster.allow(user, *flags.split())
-    [documented] = re.findall(r"```json\n(.+?)```", PAGE, re.DOTALL)
+    [documented] = (block for block in re.findall(r"```json\n(.+?)```", PAGE, re.DOTALL) if "io.debezium" in block)
     address = {"database.hostname": "127.0.0.1", "database.port": str(port), "database.dbname": "postgres", "database.user": "test"}
     sink = {
         "connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector", "file": str(copied), "topics": TOPIC,
