@@ -94,6 +94,7 @@ BAD = {
     "-1 headers": (encode_with(b"\x0c\0\0\0\x01\x01\x01"), {INVALID_RECORD, CORRUPT_MESSAGE}),
     "offset deltas from 5": (encode_with(b"\x0c\0\0\x0a\x01\x01\0"), {INVALID_RECORD, CORRUPT_MESSAGE}),
     "bytes after the last record": (encode_with(RECORD + b"\0\0\0"), {INVALID_RECORD, CORRUPT_MESSAGE}),
+    "lz4 without its end mark": (encode_with(lz4.frame.compress(RECORD)[:-4], attributes=LZ4), {INVALID_RECORD}),
     "next century": (Batch([b"a"], timestamp_ms=4_102_444_800_000).encode(), {INVALID_TIMESTAMP}),
     "an idempotent batch without a sequence": (Batch([b"a"], producer_id=1, producer_epoch=0).encode(), {INVALID_RECORD}),
 }  # fmt: skip

@@ -4,7 +4,7 @@
 //! limit. Snappy is read in both its forms, plain blocks (librdkafka, franz-go) and the xerial
 //! framing (Java), and written in the second, which every client reads.
 
-mod lz4;
+pub(crate) mod lz4;
 mod pack;
 mod small;
 mod snappy;

@@ -26,7 +26,7 @@ impl Batch {
         limit: usize,
         is_found: impl Fn(RecordPlace) -> bool,
     ) -> Result<Option<RecordPlace>, BatchError> {
-        let body = self.stored_body();
+        let body = self.readable_body();
         self.header()
             .attributes
             .compression()?

@@ -31,7 +31,7 @@ pub struct OpenedRecords<'a> {
 impl Batch {
     /// Opens the records, of which at most `limit` bytes are uncompressed.
     pub fn opened(&self, limit: usize) -> Result<OpenedRecords<'_>, BatchError> {
-        OpenedRecords::new(self.header(), self.stored_body(), limit)
+        OpenedRecords::new(self.header(), self.readable_body(), limit)
     }
 }
 
@@ -146,7 +146,7 @@ impl<'a> OpenedRecords<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::BatchBuilder;
+    use crate::batch::{BatchBuilder, check_body, check_small_body};
 
     fn batch(compression: Compression, records: i64, value: &[u8]) -> Batch {
         let mut builder = BatchBuilder::new().compression(compression);
@@ -154,6 +154,13 @@ mod tests {
             builder.push(number, Some(&number.to_be_bytes()), Some(value), &[]);
         }
         Batch::parse_checked(&builder.build().expect("a batch")).expect("a batch")
+    }
+
+    fn with_body(batch: &Batch, body: &[u8]) -> Batch {
+        let mut header = *batch.header();
+        header.batch_length = (body.len() + 49) as i32;
+        header.seal(body);
+        Batch::parse_checked(&[&header.to_bytes()[..], body].concat().into()).expect("the header is right")
     }
 
     fn walk(batch: &Batch, limit: usize) -> Result<Vec<i32>, BatchError> {
@@ -181,6 +188,24 @@ mod tests {
     }
 
     #[test]
+    fn an_lz4_frame_without_its_end_mark_is_refused_but_can_be_read() {
+        const LIMIT: usize = 1 << 27;
+        for value in [vec![7; 5], vec![7; 100_000], vec![7; 3 * 1024 * 1024]] {
+            let whole = batch(Compression::Lz4, 3, &value);
+            let body = whole.stored_body();
+            let batch = with_body(&whole, &body[..body.len() - 4]);
+
+            let mut budget = LIMIT;
+            assert!(check_body(batch.bytes(), batch.header(), LIMIT).is_err());
+            assert_eq!(check_small_body(batch.bytes(), batch.header(), &mut budget), Ok(None));
+
+            assert_eq!(walk(&batch, LIMIT), Ok(vec![0, 1, 2]));
+            assert!(batch.open_body(LIMIT) == whole.open_body(LIMIT));
+            assert_eq!(batch.find(LIMIT, |_| false), Ok(None));
+        }
+    }
+
+    #[test]
     fn a_large_body_that_lies_is_an_error() {
         let zeros = Compression::Zstd.compress(&vec![0; 9 << 20]).expect("compresses");
         let huge = {
@@ -190,11 +215,7 @@ mod tests {
             Compression::Zstd.compress(&body).expect("compresses")
         };
         for (packed, too_large) in [(zeros, false), (huge, true)] {
-            let mut header = *batch(Compression::Zstd, 2, b"").header();
-            header.batch_length = (packed.len() + 49) as i32;
-            header.seal(&packed);
-            let bytes = [&header.to_bytes()[..], &packed].concat();
-            let batch = Batch::parse_checked(&bytes.into()).expect("the header is right");
+            let batch = with_body(&batch(Compression::Zstd, 2, b""), &packed);
             let error = walk(&batch, 1 << 27).expect_err("no records");
             assert_eq!(matches!(error, BatchError::TooLarge { .. }), too_large, "{error}");
         }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use stream_types::Offset;
 
 use super::{BatchError, BatchHeader, HEADER_BYTES, RecordIter, RecordView, TimestampType, check_checksum};
-use crate::compression::Compression;
+use crate::compression::{Compression, lz4};
 
 /// One whole batch and its header.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,9 +46,18 @@ impl Batch {
         self.bytes.slice(HEADER_BYTES..)
     }
 
+    /// The stored body in a form that its codec reads, whichever release has accepted it.
+    pub(super) fn readable_body(&self) -> Bytes {
+        let stored = self.stored_body();
+        if self.header.attributes.compression() != Ok(Compression::Lz4) {
+            return stored;
+        }
+        lz4::with_end_mark(&stored).map_or(stored, Bytes::from)
+    }
+
     /// The records uncompressed, at most `limit` bytes of them.
     pub fn open_body(&self, limit: usize) -> Result<Bytes, BatchError> {
-        let stored = self.stored_body();
+        let stored = self.readable_body();
         match self.header.attributes.compression()? {
             Compression::None => Ok(stored),
             compression => Ok(compression.decompress(&stored, limit)?.into()),

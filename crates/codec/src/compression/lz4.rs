@@ -10,6 +10,12 @@ const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 /// Flags of a frame whose blocks need no others; without the second bit they refer back to those before.
 const INDEPENDENT: u8 = 0b0110_0000;
 const LINKED: u8 = 0b0100_0000;
+/// The other flags: what the descriptor, each block and the frame's end have besides.
+const HAS_DICTIONARY: u8 = 0b0000_0001;
+const HAS_CONTENT_CHECKSUM: u8 = 0b0000_0100;
+const HAS_CONTENT_SIZE: u8 = 0b0000_1000;
+const HAS_BLOCK_CHECKSUMS: u8 = 0b0001_0000;
+const END_MARK: [u8; 4] = [0; 4];
 /// How far back blocks refer (bytes).
 const WINDOW: usize = 64 * 1024;
 /// A length has this bit where the block is stored as it is.
@@ -59,8 +65,36 @@ fn begin(input: &[u8]) -> Option<(u8, usize, &[u8])> {
         0x70 => 4 * 1024 * 1024,
         _ => return None,
     };
-    let [_, second, ..] = XxHash32::oneshot(0, &[*flags, *sizes]).to_le_bytes();
-    (matches!(*flags, INDEPENDENT | LINKED) && second == *check).then_some((*flags, block_bytes_max, rest))
+    let is_usual = matches!(*flags, INDEPENDENT | LINKED) && descriptor_checksum(*flags, *sizes) == *check;
+    is_usual.then_some((*flags, block_bytes_max, rest))
+}
+
+/// A valid copy of a frame whose blocks are whole, but which lacks its end mark. `None` for any other input.
+///
+/// A producer's batch with such a frame is refused, as in Kafka. Releases up to 0.8.0 stored it, so it must stay readable.
+pub(crate) fn with_end_mark(frame: &[u8]) -> Option<Vec<u8>> {
+    let (&[flags, sizes], rest) = frame.strip_prefix(&MAGIC)?.split_first_chunk()?;
+    let bytes_if = |flag: u8, bytes: usize| if flags & flag == 0 { 0 } else { bytes };
+    let blocks = rest.get(bytes_if(HAS_CONTENT_SIZE, 8) + bytes_if(HAS_DICTIONARY, 4) + 1..)?;
+
+    let mut rest = blocks;
+    while let Some((length, after)) = rest.split_first_chunk() {
+        if *length == END_MARK {
+            return None;
+        }
+        let block_bytes = usize::try_from(u32::from_le_bytes(*length) & !STORED).ok()?;
+        rest = after.get(block_bytes + bytes_if(HAS_BLOCK_CHECKSUMS, 4)..)?;
+    }
+    let blocks = blocks.strip_suffix(rest)?;
+
+    // The decoder compares the content's size and checksum at the end mark, so those releases never did.
+    let flags = flags & !(HAS_CONTENT_SIZE | HAS_CONTENT_CHECKSUM);
+    Some([&MAGIC[..], &[flags, sizes, descriptor_checksum(flags, sizes)], blocks, &END_MARK].concat())
+}
+
+fn descriptor_checksum(flags: u8, sizes: u8) -> u8 {
+    let [_, second, ..] = XxHash32::oneshot(0, &[flags, sizes]).to_le_bytes();
+    second
 }
 
 #[cfg(test)]
@@ -137,6 +171,30 @@ mod tests {
         let checked = packed(&input, FrameInfo::new().content_checksum(true));
         let two = [&frame[..], &frame].concat();
         assert_eq!((open(&checked, 1 << 20, &mut output), open(&two, 1 << 20, &mut output)), (None, None));
+    }
+
+    #[test]
+    fn only_a_frame_that_ends_behind_a_block_gets_an_end_mark() {
+        let input = text(200_000);
+        for options in 0..16 {
+            let has = |bit: u8| options >> bit & 1 == 1;
+            let info = FrameInfo::new()
+                .block_size(BlockSize::Max64KB)
+                .block_mode(if has(0) { BlockMode::Linked } else { BlockMode::Independent })
+                .block_checksums(has(1))
+                .content_checksum(has(2))
+                .content_size(has(3).then_some(input.len() as u64));
+            let frame = packed(&input, info);
+            let blocks_end = frame.len() - if has(2) { 8 } else { 4 };
+
+            for end in blocks_end..blocks_end + END_MARK.len() {
+                assert!(Compression::Lz4.decompress(&frame[..end], input.len()).is_err(), "{options} {end}");
+                let completed = with_end_mark(&frame[..end]).expect("the blocks are whole");
+                assert!(Compression::Lz4.decompress(&completed, input.len()) == Ok(input.clone()), "{options} {end}");
+            }
+            assert_eq!(with_end_mark(&frame), None, "{options}");
+            assert_eq!(with_end_mark(&frame[..blocks_end - 1]), None, "{options}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::hash::Hasher;
 use std::sync::Arc;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
-use stream_codec::batch::{BatchError, RecordView};
+use stream_codec::batch::{BatchError, OpenedRecords, RecordView};
 
 use crate::check::CheckedBatch;
 
@@ -110,8 +110,12 @@ impl BatchIds {
 
     /// Of all records of a batch.
     pub fn of(hasher: Arc<IdHasher>, batch: &CheckedBatch) -> Result<BatchIds, BatchError> {
+        BatchIds::of_records(hasher, &batch.opened()?)
+    }
+
+    pub(super) fn of_records(hasher: Arc<IdHasher>, records: &OpenedRecords<'_>) -> Result<BatchIds, BatchError> {
         let mut ids = BatchIds::new(hasher);
-        batch.each(|record| {
+        records.each(|record| {
             ids.push(&record);
             Ok(true)
         })?;

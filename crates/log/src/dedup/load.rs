@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchIter};
+use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{Monotonic, Now, Offset};
 
 use super::samples::{interval_ms, is_expired};
 use super::{BatchIds, Dedup, SampleAge};
-use crate::check::CheckedBatch;
 use crate::error::{AppendError, ReadError};
 use crate::log::Log;
 use crate::open_files::awaiting_descriptors;
@@ -141,12 +141,11 @@ impl Dedup {
         if self.indexed_to == from || header.attributes.is_transactional() || header.attributes.is_control() {
             return;
         }
-        let hasher = Arc::clone(&self.config.hasher);
+
         // Records that cannot be decoded have no ids.
-        let Ok(ids) = CheckedBatch::trusted(batch.bytes().clone()).and_then(|batch| BatchIds::of(hasher, &batch))
-        else {
-            return;
-        };
+        let Ok(records) = batch.opened(DECOMPRESSED_BATCH_BYTES_MAX) else { return };
+        let Ok(ids) = BatchIds::of_records(Arc::clone(&self.config.hasher), &records) else { return };
+
         self.note_unreadable(&ids, header.base_offset);
         for (delta, hash) in ids.hashes {
             let offset = header.base_offset.plus(delta.into());
