@@ -97,7 +97,7 @@ impl Broker {
             Scope::Critical(Some("accept a loss")).wrap(async move {
                 tokio::select! {
                     biased;
-                    () = broker.stopping.requested() => Err(ErrorCode::UnknownServerError),
+                    () = broker.stopping.requested() => Err(ChangeError::Interrupted.code()),
                     report = broker.accept_and_audit(&change, &partition, &request) => Ok(report),
                 }
             })

@@ -126,8 +126,7 @@ async fn serve_append(context: Arc<Context>, append: Append) -> Result<(), Error
     let partition = admit(&context, &append)?;
     let (rules, now) = (partition.rules(), context.clock.wall());
     let checked = spawn_blocking(isolated_fn(move || CheckedBatch::check(append.request.batch, &rules, now))).await;
-    let batch =
-        checked.map_err(|_| ErrorCode::UnknownServerError)?.map_err(|error| error_map::check_error(&error).error)?;
+    let batch = checked.map_err(error_map::task_error)?.map_err(|error| error_map::check_error(&error).error)?;
     if batch.header().has_producer_id() || batch.header().attributes.is_transactional() {
         return Err(ErrorCode::InvalidRecord);
     }

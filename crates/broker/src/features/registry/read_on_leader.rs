@@ -93,7 +93,7 @@ impl Schemas {
             return Ok(ReadResponse { high_watermark, batches: Bytes::new() });
         }
         let read = move || reader.read_intact(offset, READ_BYTES_MAX as usize, ReadBound::HighWatermark);
-        let batches = spawn_blocking(isolated_fn(read)).await.map_err(|_| ErrorCode::UnknownServerError)?;
+        let batches = spawn_blocking(isolated_fn(read)).await.map_err(error_map::task_error)?;
         let batches = batches.map_err(|error| {
             partition.read_failed(&error);
             error_map::read_error(&partition.id, &error)

@@ -111,7 +111,7 @@ impl Queues {
             }
             Ok((batch, count, draft.due))
         });
-        let (batch, count, due) = built.await.map_err(Failure::Rejected)?;
+        let (batch, count, due) = built.await.map_err(|code| code.to_string()).flatten().map_err(Failure::Rejected)?;
         if let Some(batch) = batch {
             let _room = self.memory.reserve_for_download(batch.len());
             append_checked(&self.context, &queue.partition.id.topic, target.clone(), ROUTE, batch)

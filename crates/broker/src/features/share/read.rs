@@ -151,20 +151,20 @@ impl Queues {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ErrorCode> {
-        self.context.permits.queue_reads.run(work).await.map_err(|_| ErrorCode::UnknownServerError)
+        self.context.permits.queue_reads.run(work).await.map_err(error_map::task_error)
     }
 
     /// Runs `work`, which decompresses one batch at a time, on a thread that may block.
     pub(super) async fn decompressing<T: Send + 'static>(
         &self,
-        work: impl FnOnce() -> Result<T, String> + Send + 'static,
-    ) -> Result<T, String> {
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ErrorCode> {
         let room = self.memory.reserve_for_decompression().await;
         let result = self.on_disk_thread(move || {
             let _room = room;
             work()
         });
-        result.await.map_err(|error| error.to_string())?
+        result.await
     }
 }
 

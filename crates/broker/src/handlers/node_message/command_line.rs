@@ -20,6 +20,7 @@ use crate::coordinators::shards::OFFSETS_TOPIC;
 use crate::monitoring::health;
 use crate::monitoring::reports::{Viewer, symptoms};
 use crate::net::{Pending, Session};
+use crate::storage::partitions::error_map;
 
 /// The group id or topic name that is the content of a request.
 pub(super) fn resource_name(content: &[u8]) -> Result<&str, ErrorCode> {
@@ -112,6 +113,6 @@ pub(super) fn findings(broker: &Arc<Broker>, request: &Request, content: &[u8]) 
             findings.extend(health::findings(&broker));
             Finding::encode_all(&findings)
         }));
-        Pending::Ready(responder.respond(&response(content.await.map_err(|_| ErrorCode::UnknownServerError))))
+        Pending::Ready(responder.respond(&response(content.await.map_err(error_map::task_error))))
     })
 }

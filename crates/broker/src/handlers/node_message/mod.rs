@@ -43,6 +43,7 @@ use crate::replication::has_room;
 use crate::replication::leader_logs::{self, LeaderLogsRequest};
 use crate::security::audit;
 use crate::security::credentials::RedundantCredentialsRequest;
+use crate::storage::partitions::error_map;
 
 pub(crate) use poll_quorum::probe_overdue_brokers;
 
@@ -243,8 +244,8 @@ fn respond_blocking(
 ) -> Pending {
     let responder = request.responder;
     Pending::beginning(async move {
-        let content = permits.run(compute);
-        Pending::Ready(responder.respond(&response(content.await.unwrap_or(Err(ErrorCode::UnknownServerError)))))
+        let content = permits.run(compute).await.map_err(error_map::task_error).flatten();
+        Pending::Ready(responder.respond(&response(content)))
     })
 }
 

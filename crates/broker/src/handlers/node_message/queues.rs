@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_rpc::to_json;
 use stream_security::acl::{Operation, ResourceType};
-use stream_types::ErrorCode;
 use stream_types::panics::isolated;
 
 use super::{Request, command_line, respond_blocking, serve};
@@ -13,12 +12,13 @@ use crate::broker::Broker;
 use crate::features::share::Handover;
 use crate::features::share::http::{AcknowledgeRequest, AcquireRequest, WatchRequest};
 use crate::net::Pending;
+use crate::storage::partitions::error_map;
 
 pub(super) fn acquire(broker: &Broker, request: &Request, content: Bytes) -> Pending {
     serve(request, content, |acquire: AcquireRequest| {
         // Spawned, because the requests of a connection are polled one at a time.
         let response = tokio::spawn(isolated(Arc::clone(&broker.queues).serve_acquire(acquire)));
-        async { response.await.unwrap_or(Err(ErrorCode::UnknownServerError)) }
+        async { response.await.map_err(error_map::task_error)? }
     })
 }
 
@@ -30,7 +30,7 @@ pub(super) fn acknowledge(broker: &Broker, request: &Request, content: Bytes) ->
     serve(request, content, |receipts: AcknowledgeRequest| {
         // Spawned for the same reason.
         let response = tokio::spawn(isolated(Arc::clone(&broker.queues).serve_acknowledge(receipts)));
-        async { response.await.unwrap_or(Err(ErrorCode::UnknownServerError)) }
+        async { response.await.map_err(error_map::task_error)? }
     })
 }
 

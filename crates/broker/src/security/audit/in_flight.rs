@@ -64,7 +64,7 @@ pub(crate) enum ChangeError {
     TooMany,
     #[error("this broker is stopping, so nothing was changed; retry")]
     Stopping,
-    /// The runtime has dropped its task.
+    /// The stop has ended its task.
     #[error("this broker is stopping, and the change may or may not have been made")]
     Interrupted,
     /// Its task has panicked.

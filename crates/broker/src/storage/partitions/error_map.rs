@@ -4,6 +4,7 @@ use stream_codec::batch::BatchError;
 use stream_codec::compression::CompressionError;
 use stream_log::{AppendError, CheckError, LogError, ReadError};
 use stream_types::{ErrorCode, TopicPartition};
+use tokio::task::JoinError;
 
 use super::AppendOutcome;
 
@@ -90,5 +91,26 @@ pub(crate) fn read_error(partition: &TopicPartition, error: &ReadError) -> Error
             tracing::error!(%partition, "read failed: {error}");
             ErrorCode::KafkaStorageError
         }
+    }
+}
+
+/// The error code for a request whose task has ended without a result.
+pub(crate) fn task_error(error: JoinError) -> ErrorCode {
+    // An exiting process cancels its tasks in any order, so a connection may outlive this one. Its client can retry elsewhere.
+    if error.is_cancelled() { ErrorCode::RequestTimedOut } else { ErrorCode::UnknownServerError }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_task_that_panics_is_an_unknown_server_error() {
+        let cancelled = tokio::spawn(std::future::pending::<()>());
+        cancelled.abort();
+        assert_eq!(cancelled.await.map_err(task_error), Err(ErrorCode::RequestTimedOut));
+
+        let panicked = tokio::spawn(async { std::panic::resume_unwind(Box::new(())) });
+        assert_eq!(panicked.await.map_err(task_error), Err::<(), _>(ErrorCode::UnknownServerError));
     }
 }

@@ -21,6 +21,7 @@ use super::{AcknowledgeRequest, AcquireRequest, Receipt, Watch, WatchRequest};
 use crate::clock;
 use crate::features::share::Queues;
 use crate::features::share::fetch::LOAD_WAIT_MAX;
+use crate::storage::partitions::error_map;
 
 const ROUTE: Route = Route { lane: Lane::QueueAcquire, timeout: Duration::from_secs(10) };
 /// Before a leader that has failed is called again.
@@ -147,7 +148,7 @@ impl Queues {
             };
             Ok(Acquired { queues, request, records: response.records, is_loading: response.is_loading })
         }));
-        call.await.unwrap_or(Err(ErrorCode::UnknownServerError))
+        call.await.map_err(error_map::task_error)?
     }
 
     /// Watches every leader, those in `loading` only until they have loaded. `None` if there is no leader.

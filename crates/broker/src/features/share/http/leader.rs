@@ -100,8 +100,8 @@ impl Queues {
         let mut deliveries = Vec::new();
         for (_, delivery) in pass.deliveries {
             let min_one = response.records.is_empty();
-            let decoded = self.decompressing(move || Ok((decode(&delivery, bytes_max, min_one), delivery))).await;
-            let (Decoded { records, gaps, excess }, delivery) = decoded.map_err(|_| ErrorCode::UnknownServerError)?;
+            let decoded = self.decompressing(move || (decode(&delivery, bytes_max, min_one), delivery));
+            let (Decoded { records, gaps, excess }, delivery) = decoded.await?;
             delivery.queue.update(|machine, now| {
                 machine.cancel(&owner, excess);
                 // If the lock has expired, the next acquisition finds these gaps.
