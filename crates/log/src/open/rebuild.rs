@@ -123,6 +123,11 @@ impl Opening<'_> {
     fn replace_aborted(&mut self, replayed: &Derivation) -> Result<(), DiskError> {
         let changed = self.adopt_aborted(replayed);
         for (path, content) in &changed {
+            if !content.is_empty() {
+                // Without that file nothing would remember the lost aborts, so the log waits until the disk takes it.
+                let unfinished = path.with_added_extension("tmp");
+                self.source.disk.create(&unfinished).context("create", &unfinished)?;
+            }
             self.rebuild(path.clone(), content)?;
         }
 

@@ -322,3 +322,14 @@ fn an_abort_behind_a_hole_survives_when_the_survey_learns_whose_marker_it_had() 
         Crash(Random),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_lost_txn_index_is_not_forgotten_when_a_full_disk_refuses_to_create_its_replacement() {
+    run(Settings { disk_seed: 6032217, segment_bytes: 400, ..TIERED }, &[
+        Plain(3), Produce(0), Produce(1), Commit(0), Produce(3), Plain(3), Plain(1), Abort(1), Plain(3), Commit(2),
+        MoveToOtherDisk, Commit(0), Produce(1), Abort(1), Plain(1), Crash(Everything), Plain(2), Abort(2), Produce(0),
+        Commit(2), Crash(Random), Damage(LoseAll(".txnindex")), Plain(3), Inject(NoSpace, 18), Acknowledge, Produce(1),
+        Crash(Everything), Damage(LoseExtent), Crash(Nothing),
+    ]);
+}
