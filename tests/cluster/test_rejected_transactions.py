@@ -100,8 +100,10 @@ def test_a_new_coordinator_knows_of_the_rejection_in_both_protocols(own_deployme
         coordinator = deployment.leader_of("__transaction_state")
         deployment.kill(coordinator)
         deployment.start(coordinator)
-        assert own.retry(lambda: old.end(True, version=3)) == "INVALID_TXN_STATE"
-        assert own.retry(lambda: new.end(True)) == "TRANSACTION_ABORTABLE"
+        # The second round is the retry of a client that has not got the first response.
+        for _ in range(2):
+            assert own.retry(lambda: old.end(True, version=3)) == "INVALID_TXN_STATE"
+            assert own.retry(lambda: new.end(True)) == "TRANSACTION_ABORTABLE"
         assert [result(deployment, own, partition) for partition in partitions] == [([], -1)] * 2
 
         new.must(new.end, False)

@@ -71,6 +71,7 @@ impl Transaction {
     /// With a transaction open, which begins now unless there is one.
     pub(super) fn opened(&self, now: Now, bumps_epoch: bool) -> Transaction {
         let started = if self.state == TxnState::Ongoing { self.started } else { now.wall };
-        Transaction { state: TxnState::Ongoing, bumps_epoch, started, updated: now.wall, ..self.clone() }
+        let rejection = self.rejection.opened();
+        Transaction { state: TxnState::Ongoing, bumps_epoch, rejection, started, updated: now.wall, ..self.clone() }
     }
 }

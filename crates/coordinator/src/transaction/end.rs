@@ -60,6 +60,13 @@ impl<Token> Transactions<Token> {
         let entry = self.ids.get_mut(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
         let current = &entry.transaction;
         let spare_id = end.spare_id.ok_or(ErrorCode::CoordinatorLoadInProgress);
+
+        // The refusal has bumped the epoch. A retry still gets the same error, since the others are fatal to a client.
+        let refusal = if end.bumps_epoch { ErrorCode::TransactionAbortable } else { ErrorCode::InvalidTxnState };
+        if end.is_commit && current.rejection == Rejection::CommitRefused && current.follows(end.producer) {
+            return Err(refusal);
+        }
+
         match action(current.state, current.sender(end)?, end.is_commit) {
             Action::Reject(error) => Err(error),
             Action::Confirm if current.successor().epoch <= LAST_CLIENT_EPOCH => Ok(current.successor()),
@@ -74,8 +81,9 @@ impl<Token> Transactions<Token> {
                 Err(ErrorCode::ConcurrentTransactions)
             }
             Action::Prepare if end.is_commit && current.rejection == Rejection::InOpenTransaction => {
-                self.abort(now, id, true, step);
-                Err(if end.bumps_epoch { ErrorCode::TransactionAbortable } else { ErrorCode::InvalidTxnState })
+                let prepared = Transaction { rejection: Rejection::CommitRefused, ..self.begin_abort(now, id, true) };
+                self.prepare(now, id, &prepared, step);
+                Err(refusal)
             }
             Action::Prepare => {
                 let mut prepared = current.prepared(now, end.is_commit, end.bumps_epoch);
@@ -93,12 +101,17 @@ impl<Token> Transactions<Token> {
 
     /// Aborts the open transaction and bumps the epoch. `may_resume`: its producer may ask for the new epoch (KIP-360).
     pub(super) fn abort(&mut self, now: Now, id: &Str, may_resume: bool, step: &mut TxnStep<Token>) {
+        let prepared = self.begin_abort(now, id, may_resume);
+        self.prepare(now, id, &prepared, step);
+    }
+
+    /// Returns the state that [`Transactions::abort`] writes.
+    fn begin_abort(&mut self, now: Now, id: &Str, may_resume: bool) -> Transaction {
         let entry = self.ids.get_mut(id).expect("an open transaction has an entry");
         assert_eq!(entry.transaction.state, TxnState::Ongoing);
         entry.bumped_from = may_resume.then_some(entry.transaction.producer);
         entry.end_guard = EndGuard::default();
-        let prepared = entry.transaction.prepared(now, false, true);
-        self.prepare(now, id, &prepared, step);
+        entry.transaction.prepared(now, false, true)
     }
 
     fn prepare(&mut self, now: Now, id: &Str, prepared: &Transaction, step: &mut TxnStep<Token>) {
@@ -115,17 +128,23 @@ impl<Token> Transactions<Token> {
 impl Transaction {
     fn sender(&self, end: &EndTxn) -> Result<Sender, ErrorCode> {
         let TxnProducer { id, epoch } = end.producer;
-        let was_bumped = id == self.producer.id && epoch.get().checked_add(1) == Some(self.producer.epoch.get());
-        let was_rotated = Some(id) == self.previous_id && epoch == LAST_CLIENT_EPOCH && self.producer.epoch.get() == 0;
         if end.producer == self.successor() && epoch <= LAST_CLIENT_EPOCH {
             Ok(if end.bumps_epoch { Sender::Bumping } else { Sender::Keeping })
-        } else if end.bumps_epoch && self.bumps_epoch && (was_bumped || was_rotated) {
+        } else if end.bumps_epoch && self.bumps_epoch && self.follows(end.producer) {
             Ok(Sender::Retrying)
         } else if id == self.producer.id {
             Err(ErrorCode::ProducerFenced)
         } else {
             Err(ErrorCode::InvalidProducerIdMapping)
         }
+    }
+
+    /// Whether the stored producer is the next one after `earlier`.
+    fn follows(&self, earlier: TxnProducer) -> bool {
+        let TxnProducer { id, epoch } = earlier;
+        let was_bumped = id == self.producer.id && epoch.get().checked_add(1) == Some(self.producer.epoch.get());
+        let was_rotated = Some(id) == self.previous_id && epoch == LAST_CLIENT_EPOCH && self.producer.epoch.get() == 0;
+        was_bumped || was_rotated
     }
 
     fn prepared(&self, now: Now, is_commit: bool, bumps_epoch: bool) -> Transaction {

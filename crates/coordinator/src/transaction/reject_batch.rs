@@ -13,12 +13,19 @@ pub(super) enum Rejection {
     None = 0,
     InOpenTransaction = 1,
     InEarlierTransaction = 2,
+    /// In the previous epoch, whose commit was therefore refused. Older releases read this as `None`.
+    CommitRefused = 3,
 }
 
 impl Rejection {
     pub(super) fn from_stored(number: i8) -> Rejection {
-        let known = [Rejection::InOpenTransaction, Rejection::InEarlierTransaction];
+        let known = [Rejection::InOpenTransaction, Rejection::InEarlierTransaction, Rejection::CommitRefused];
         known.into_iter().find(|rejection| *rejection as i8 == number).unwrap_or(Rejection::None)
+    }
+
+    /// Once a transaction is open. Its producer then no longer retries an earlier commit.
+    pub(super) fn opened(self) -> Rejection {
+        if self == Rejection::CommitRefused { Rejection::None } else { self }
     }
 
     /// After the end of the open transaction.
@@ -38,7 +45,7 @@ impl<Token> Transactions<Token> {
         let current = self.writable(id, reject.producer)?;
         let is_lost = match current.rejection {
             // Clients recover from a sequence error that a leader change has caused.
-            Rejection::None => reject.cause == RejectCause::Validation,
+            Rejection::None | Rejection::CommitRefused => reject.cause == RejectCause::Validation,
             Rejection::InEarlierTransaction => true,
             Rejection::InOpenTransaction => return Ok(()),
         };
