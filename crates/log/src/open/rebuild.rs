@@ -13,7 +13,7 @@ use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError};
 use crate::extent::Extent;
 use crate::name;
-use crate::transaction::encode;
+use crate::transaction::{encode, mark_unfinished};
 
 impl Opening<'_> {
     /// Compares both with the extent, and rebuilds what it does not confirm. `walked` are the batches that recovery
@@ -125,8 +125,7 @@ impl Opening<'_> {
         for (path, content) in &changed {
             if !content.is_empty() {
                 // Without that file nothing would remember the lost aborts, so the log waits until the disk takes it.
-                let unfinished = path.with_added_extension("tmp");
-                self.source.disk.create(&unfinished).context("create", &unfinished)?;
+                mark_unfinished(&*self.source.disk, path)?;
             }
             self.rebuild(path.clone(), content)?;
         }

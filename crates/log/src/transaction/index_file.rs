@@ -56,6 +56,12 @@ pub(crate) fn save_index(
     Ok(Some(file))
 }
 
+/// Creates the temporary file with which a replacement of this index begins. A start that finds it derives the aborts again.
+pub(crate) fn mark_unfinished(disk: &dyn Disk, path: &Path) -> Result<(), DiskError> {
+    let temporary = path.with_added_extension("tmp");
+    disk.create(&temporary).map(drop).context("create", &temporary)
+}
+
 pub(crate) fn encode(entries: &[IndexEntry]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(entries.len() * ENTRY_BYTES);
     for IndexEntry { transaction, last_stable } in entries {

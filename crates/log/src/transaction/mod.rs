@@ -21,7 +21,7 @@ use stream_types::{Offset, ProducerEpoch, ProducerId, WallMillis};
 
 pub use aborted::AbortedTransaction;
 pub(crate) use aborted::{AbortedIndex, IndexEntry};
-pub(crate) use index_file::{decode, encode, load_indexes, read_index, save_index};
+pub(crate) use index_file::{decode, encode, load_indexes, mark_unfinished, read_index, save_index};
 
 /// A transaction without a marker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
