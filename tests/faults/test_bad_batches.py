@@ -103,7 +103,7 @@ BAD = {
 # What Apache Kafka says where it says something else: 0 takes the batch, -1 is UNKNOWN_SERVER_ERROR, None no answer at all.
 KAFKA_SAYS = {
     "null": None, "with a byte too many": 0, "an unknown codec": -1, "length 2^31-1": -1, "a varint without end": -1, "a key of length -2": 0,
-    "offset deltas from 5": 0,
+    "offset deltas from 5": 0, "lz4 without its end mark": -1,
 }  # fmt: skip
 
 
