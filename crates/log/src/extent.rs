@@ -125,10 +125,14 @@ impl Extent {
         self.crc_of_aborted(aborted) ^ self.aborted_crc == u32::from(had_same_holes)
     }
 
-    /// Whether the closed segments are the recorded ones, and no repair has split the last.
+    /// Whether the closed segments are the recorded ones, and no repair has split the last or added a first.
     pub(crate) fn has_same_segments(&self, segments: &[Arc<Segment>]) -> bool {
         let is_split = segments.iter().any(|it| self.last_segment < it.base_offset && it.base_offset < self.end);
-        self.crc_of_segments(segments) ^ self.segments_crc <= 1 && !is_split
+
+        // A hole may begin at a log start within a batch. Its fill then begins below the segments that the checksum covers.
+        let spans_start =
+            segments.windows(2).any(|it| it[0].base_offset < self.start && self.start < it[1].base_offset);
+        self.crc_of_segments(segments) ^ self.segments_crc <= 1 && !is_split && !spans_start
     }
 
     /// The offsets before the first segment that the log should have.

@@ -333,3 +333,12 @@ fn a_lost_txn_index_is_not_forgotten_when_a_full_disk_refuses_to_create_its_repl
         Crash(Everything), Damage(LoseExtent), Crash(Nothing),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_fill_that_begins_below_the_log_start_is_a_repair_since_the_extent() {
+    run(Settings { disk_seed: 6390146, index_interval_bytes: 4096, segment_bytes: 400, deduplicates: true, ..PLAIN }, &[
+        Plain(3), Produce(0), Damage(File(".log", Share(28), Remove)), Abort(0), DeleteRecords(Share(42)),
+        Crash(Random), Damage(File(".txnindex", Share(46), Halve)), Produce(0), Acknowledge, Restore, Crash(Random),
+    ]);
+}
