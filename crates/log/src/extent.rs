@@ -129,7 +129,7 @@ impl Extent {
     pub(crate) fn has_same_segments(&self, segments: &[Arc<Segment>]) -> bool {
         let is_split = segments.iter().any(|it| self.last_segment < it.base_offset && it.base_offset < self.end);
 
-        // A hole may begin at a log start within a batch. Its fill then begins below the segments that the checksum covers.
+        // A hole may begin at a log start within a batch. Its fill then begins below what the checksum covers.
         let spans_start =
             segments.windows(2).any(|it| it[0].base_offset < self.start && self.start < it[1].base_offset);
         self.crc_of_segments(segments) ^ self.segments_crc <= 1 && !is_split && !spans_start

@@ -71,7 +71,7 @@ fn begin(input: &[u8]) -> Option<(u8, usize, &[u8])> {
 
 /// A valid copy of a frame whose blocks are whole, but which lacks its end mark. `None` for any other input.
 ///
-/// A producer's batch with such a frame is refused, as in Kafka. Releases up to 0.8.0 stored it, so it must stay readable.
+/// Produce refuses such a frame, as in Kafka. Releases up to 0.8.0 stored it, so it must stay readable.
 pub(crate) fn with_end_mark(frame: &[u8]) -> Option<Vec<u8>> {
     let (&[flags, sizes], rest) = frame.strip_prefix(&MAGIC)?.split_first_chunk()?;
     let bytes_if = |flag: u8, bytes: usize| if flags & flag == 0 { 0 } else { bytes };

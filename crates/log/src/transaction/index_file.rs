@@ -56,7 +56,7 @@ pub(crate) fn save_index(
     Ok(Some(file))
 }
 
-/// Creates the temporary file with which a replacement of this index begins. A start that finds it derives the aborts again.
+/// Creates the temporary file of this index's replacement. A start that finds it derives the aborts again.
 pub(crate) fn mark_unfinished(disk: &dyn Disk, path: &Path) -> Result<(), DiskError> {
     let temporary = path.with_added_extension("tmp");
     disk.create(&temporary).map(drop).context("create", &temporary)

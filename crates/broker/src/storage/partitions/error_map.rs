@@ -96,7 +96,7 @@ pub(crate) fn read_error(partition: &TopicPartition, error: &ReadError) -> Error
 
 /// The error code for a request whose task has ended without a result.
 pub(crate) fn task_error(error: JoinError) -> ErrorCode {
-    // An exiting process cancels its tasks in any order, so a connection may outlive this one. Its client can retry elsewhere.
+    // An exiting process cancels its tasks in any order, so the connection may outlive this one. The client can retry.
     if error.is_cancelled() { ErrorCode::RequestTimedOut } else { ErrorCode::UnknownServerError }
 }
 
