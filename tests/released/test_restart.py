@@ -1,5 +1,7 @@
 """A broker uses the segment checkpoint, the queue handover and the inherited objects of a release. record_restart.py recorded them."""
 
+import gzip
+import json
 from pathlib import Path
 
 import pytest
@@ -7,7 +9,7 @@ import pytest
 from lib import backups, released
 from lib.broker import wait_for
 from lib.committed import read_committed
-from lib.console_cluster import append
+from lib.console_cluster import append, commit
 from lib.object_store import Directory
 from lib.production import OneNode, deployed
 from lib.queues import Worker
@@ -20,6 +22,12 @@ from released.record_recovery import ORDERS, continuous_settings, restore_lost_v
 from released.record_restart import CHECKPOINT_SETTINGS, LARGE_VALUE, SHORT_DELAY_MS, inherited_objects, segment_of_orders
 
 BACKED_UP = [LARGE_VALUE, b"in the tail", b"after the restore"]
+EXPIRING_SETTINGS = {
+    "hanzo.backup.interval.ms": "200",
+    "hanzo.backup.retention.ms": "1000",
+    # The broker's clock is set back to the recording, and the producer's is not.
+    "log.message.timestamp.after.max.ms": str(2**63 - 1),
+}
 
 
 def for_each_recording(name: str) -> pytest.MarkDecorator:
@@ -78,18 +86,43 @@ def test_restore_reads_the_objects_that_its_backup_has_inherited(recording, tmp_
     assert node.unexpected_complaints() == []
 
 
+def continue_backup(node: OneNode, store: Directory, age_seconds: int) -> None:
+    """Starts the node when its backup has that age, and backs up one more record."""
+    newest = json.loads(gzip.decompress(store.read(backups.manifests(store, generation=1)[-1])))
+    start_at(node, newest["time"] / 1000 + age_seconds)
+    append(node, *ORDERS, [b"new"])
+    backups.wait_for_tail(node)
+
+
 @for_each_recording("inherited")
 def test_its_inherited_objects_outlive_their_generation(recording, tmp_path):
     recorded = released.load(recording, tmp_path)
     store = Directory(tmp_path / "store")
-    expiring = {"hanzo.backup.interval.ms": "200", "hanzo.backup.retention.ms": "1000"}
-    with deployed(OneNode(tmp_path, continuous_settings(store) | expiring)) as node:
-        node.start()
-        append(node, *ORDERS, [b"new"])
-        backups.wait_for_tail(node)
+    with deployed(OneNode(tmp_path, continuous_settings(store) | EXPIRING_SETTINGS)) as node:
+        continue_backup(node, store, age_seconds=60)
         wait_for(lambda: set(store.keys("backup/data/0/")) <= set(recorded["inherited"]), SECONDS, "generation 0 expires")
         node.stop()
         assert inherited_objects(store), "the node has uploaded everything again"
+
+        restore_lost_volume(node)
+        assert read_committed(node.client(), ORDERS) == [*BACKED_UP, b"new"]
+    assert node.unexpected_complaints() == []
+
+
+@for_each_recording("inherited")
+def test_its_inherited_objects_are_rewritten_after_a_week(recording, tmp_path):
+    released.load(recording, tmp_path)
+    store = Directory(tmp_path / "store")
+    with deployed(OneNode(tmp_path, continuous_settings(store) | EXPIRING_SETTINGS)) as node:
+        continue_backup(node, store, age_seconds=8 * 86_400)
+
+        # The last two backups never expire, so only further ones release the old objects.
+        def is_generation_gone() -> bool:
+            commit(node, "billing", ORDERS.topic, {0: 1})
+            return not store.keys("backup/data/0/")
+
+        wait_for(is_generation_gone, SECONDS, "generation 0 is deleted", every=0.2)
+        node.stop()
 
         restore_lost_volume(node)
         assert read_committed(node.client(), ORDERS) == [*BACKED_UP, b"new"]
