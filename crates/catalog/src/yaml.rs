@@ -209,6 +209,20 @@ mod tests {
         }
     }
 
+    /// A broker does not start with a catalog that it cannot read, so a stricter parser would stop an upgrade.
+    #[test]
+    fn invalid_yaml_that_releases_have_accepted_is_still_read() {
+        for (text, expected) in [
+            ("a: b # \u{1b}[0m\n", r#"{a="b"}"#),
+            ("a: [>1, |]\n", r#"{a=[">1" "|"]}"#),
+            ("a:\n  - \"b\n  c\"\n", r#"{a=["b c"]}"#),
+            ("a:\n  - \"b\n  \tc\"\n", r#"{a=["b c"]}"#),
+            ("? a\n:\t'b': c\n", r#"{a={b="c"}}"#),
+        ] {
+            assert_eq!(parse(text).map(|node| show(&node)).map_err(|error| error.to_string()), Ok(expected.into()));
+        }
+    }
+
     #[test]
     fn what_could_grow_or_mislead_is_refused_with_its_place() {
         for (text, expected) in [
