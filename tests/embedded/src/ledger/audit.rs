@@ -1,8 +1,9 @@
 //! The checks at the end of a round, when the faults and the clients have ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use stream_client::{AclFilter, ClientError, ConfigResource, OffsetSpec};
+use stream_client::{AclFilter, ClientError, ConfigResource, OffsetSpec, Target};
+use stream_wire::metadata::MetadataRequest;
 
 use super::clients::{read_log, read_log_with_responses};
 use super::model::{Fate, Model, Read};
@@ -18,6 +19,8 @@ impl Run {
         for partition in PARTITIONS {
             for replica in self.cluster.wait_for_partition(TOPIC, partition, |_| true).await.replicas {
                 self.cluster.elect(TOPIC, partition, replica).await;
+                self.wait_until_brokers_agree(partition).await;
+
                 let (read, responses) = read_log_with_responses(&self.cluster, (TOPIC, partition)).await;
                 self.check_log(&self.cluster, &read).unwrap_or_else(|broken| panic!("on broker {replica}: {broken}"));
                 self.audit_state(partition, &responses, read.offsets.end).await;
@@ -41,6 +44,24 @@ impl Run {
         self.note_tiering().await;
         self.cluster.wait_until_healthy().await;
         retry("rule 2: the replicas agree", async || self.compare_replicas()).await;
+    }
+
+    /// A former leader names itself and serves consumers until it learns of the election. The audit would then read its
+    /// log instead of the elected replica's.
+    async fn wait_until_brokers_agree(&self, partition: i32) {
+        let request = MetadataRequest { topics: None, ..Default::default() };
+        retry("rule 4: every broker knows the leader", async || {
+            let mut epochs = BTreeSet::new();
+            for broker in self.cluster.brokers() {
+                let response = self.cluster.client.call(Target::Node(*broker), &request).await;
+                let topics = response.map_err(|error| error.to_string())?.topics;
+                let topic = topics.iter().find(|it| it.name.as_deref() == Some(TOPIC));
+                let known = topic.and_then(|it| it.partitions.iter().find(|it| it.partition_index == partition));
+                epochs.insert(known.map(|it| it.leader_epoch));
+            }
+            if epochs.len() == 1 { Ok(()) } else { Err(format!("leader epochs {epochs:?}")) }
+        })
+        .await;
     }
 
     /// What consumers have read during the faults.
