@@ -99,6 +99,7 @@ impl Compression {
             Compression::Snappy => snappy::compress(input),
             Compression::Gzip | Compression::Lz4 | Compression::Zstd => {
                 let mut packer = Packer::new(self, level)?;
+                packer.set_input_size(input.len())?;
                 packer.push(input)?;
                 packer.finish()
             }

@@ -5,6 +5,9 @@ use std::io::{self, Write};
 use super::snappy::XerialWriter;
 use super::{Compression, CompressionError};
 
+/// A known size also selects a slower search, which above this costs more than the small context saves.
+const ZSTD_SMALL_INPUT_BYTES: usize = 4096;
+
 /// Takes bytes and gives their compressed form in the end.
 pub struct Packer {
     compression: Compression,
@@ -44,6 +47,19 @@ impl Packer {
             }
         };
         Ok(Packer { compression, encoder })
+    }
+
+    /// Announces the size of all input, before the first push. zstd then fits its context to a small input, such as one
+    /// dead letter, instead of allocating 3.6 MB for it.
+    pub(super) fn set_input_size(&mut self, size: usize) -> Result<(), CompressionError> {
+        match &mut self.encoder {
+            // Kafka's frames do not state their content size, so these do not either.
+            Encoder::Zstd(encoder) if size <= ZSTD_SMALL_INPUT_BYTES => encoder
+                .include_contentsize(false)
+                .and_then(|()| encoder.set_pledged_src_size(Some(size as u64)))
+                .map_err(|error| self.compression.invalid(error)),
+            _ => Ok(()),
+        }
     }
 
     /// Takes the next bytes.
@@ -106,6 +122,19 @@ mod tests {
                 let packed = packer.finish().expect("finishes");
                 assert_eq!(compression.decompress(&packed, len), Ok(input), "{compression} {len}");
             }
+        }
+    }
+
+    /// zstd sizes its context by the window, which the sixth byte of a frame states.
+    #[test]
+    fn zstd_fits_its_window_to_a_small_input_and_writes_no_content_size() {
+        for (size, window_log) in [(300, 10), (0, 10), (4096, 12), (4097, 21)] {
+            let input: Vec<u8> = (0..size).map(|index: usize| (index % 251) as u8).collect();
+            let frame = Compression::Zstd.compress(&input).expect("compresses");
+
+            let [flags, window] = [frame[4], frame[5]];
+            assert_eq!((flags, 10 + (window >> 3)), (0, window_log), "{size} bytes");
+            assert_eq!(Compression::Zstd.decompress(&frame, size), Ok(input));
         }
     }
 }
