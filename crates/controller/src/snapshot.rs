@@ -71,7 +71,7 @@ impl<Token> QuorumController<Token> {
         if !is_wanted && !self.snapshots.is_due(now, self.committed_index) {
             return None;
         }
-        let written = encode_entry(&self.committed.to_records())
+        let written = encode_entry(self.committed.records())
             .map_err(|error| error.to_string())
             .and_then(|data| self.node.snapshot(self.committed_index, data).map_err(|error| error.to_string()));
         match written {

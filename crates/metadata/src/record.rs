@@ -4,6 +4,8 @@
 //! entry each record is preceded by its length (an unsigned varint); a record is the frame version
 //! (1), its kind and its version as unsigned varints, and the body.
 
+use std::borrow::Borrow;
+
 use bytes::Bytes;
 use stream_codec::stored::{decode_metadata_frame, encode_metadata_record};
 use stream_codec::{DecodeError, Decoder, EncodeError, Encoder, Message};
@@ -125,10 +127,10 @@ metadata_records! {
 }
 
 /// The bytes of one Raft entry: the records of one decision in their order.
-pub fn encode_entry(records: &[MetadataRecord]) -> Result<Bytes, MetadataError> {
+pub fn encode_entry(records: impl IntoIterator<Item: Borrow<MetadataRecord>>) -> Result<Bytes, MetadataError> {
     let mut entry = Encoder::new();
     for record in records {
-        let framed = record.encode()?;
+        let framed = record.borrow().encode()?;
         let length = u32::try_from(framed.len())
             .map_err(|_| MetadataError::Malformed { reason: "a record is longer than 4 GiB".to_owned() })?;
         entry.unsigned_varint(length);

@@ -89,10 +89,10 @@ impl MetadataImage {
         }
     }
 
-    pub(super) fn archive_records(&self, records: &mut Vec<MetadataRecord>) {
-        for (topic_id, partitions) in self.archive.iter() {
-            records.extend(partitions.iter().map(|(index, progress)| archive_record(*topic_id, *index, *progress)));
-        }
+    pub(super) fn archive_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.archive.iter().flat_map(|(topic_id, partitions)| {
+            partitions.iter().map(|(index, progress)| archive_record(*topic_id, *index, *progress))
+        })
     }
 }
 

@@ -85,12 +85,14 @@ impl MetadataImage {
         }
     }
 
-    pub(super) fn mirror_records(&self, records: &mut Vec<MetadataRecord>) {
+    pub(super) fn mirror_records(&self) -> impl Iterator<Item = MetadataRecord> {
         let mirrors = &self.mirrors;
-        records.extend((mirrors.source != MirrorSource::default()).then(|| mirrors.source.to_record()));
-        records.extend(mirrors.topics.iter().map(|(id, mirror)| mirror.to_record(*id)));
-        records.extend(mirrors.partitions.iter().map(|((id, index), partition)| partition.to_record(*id, *index)));
-        records.extend(mirrors.marks.iter().map(|(key, ())| mark_record(key, true)));
+        let source = (mirrors.source != MirrorSource::default()).then(|| mirrors.source.to_record());
+        source
+            .into_iter()
+            .chain(mirrors.topics.iter().map(|(id, mirror)| mirror.to_record(*id)))
+            .chain(mirrors.partitions.iter().map(|((id, index), partition)| partition.to_record(*id, *index)))
+            .chain(mirrors.marks.iter().map(|(key, ())| mark_record(key, true)))
     }
 
     fn existing_partition(&self, topic_id: Uuid, partition: PartitionIndex) -> Result<&PartitionImage, MetadataError> {

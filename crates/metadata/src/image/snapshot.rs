@@ -1,96 +1,113 @@
 //! The records that rebuild an image on an empty one: what a snapshot of the metadata log holds.
 
+use std::iter::once;
+
 use stream_codec::Str;
 use stream_codec::stored::metadata::{
     BrokerEndpoint, BrokerFeature, ClientQuotaRecord, ConfigRecord, ControllerEndpoint, ControllerFeature,
     DeclaredAclsRecord, EntityData, FeatureLevelRecord, FoundingIdRecord, PartitionRecord, ProducerIdsRecord,
     RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
-use stream_types::NodeId;
+use stream_types::{NodeId, Uuid};
 
-use super::{BrokerRegistration, ControllerRegistration, MetadataImage, PartitionImage, PartitionRecovery};
+use super::{BrokerRegistration, ControllerRegistration, MetadataImage, PartitionImage, PartitionRecovery, TopicImage};
 use crate::record::MetadataRecord;
 
 /// The broker id of a record that only says which broker epochs are used up.
 const NO_BROKER: i32 = -1;
 
 impl MetadataImage {
-    /// Records that make an image equal to this one when they are replayed on an empty image of the
-    /// same cluster.
-    pub fn to_records(&self) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
-        for (name, level) in self.features.iter() {
-            records.push(FeatureLevelRecord { name: name.into(), feature_level: *level }.into());
-        }
-        records.extend(self.controllers.values().map(|controller| register_controller(controller).into()));
-        records.extend(self.brokers.values().map(|broker| register_broker(broker).into()));
-        if self.brokers.values().all(|broker| broker.epoch < self.broker_epoch_highest) {
-            let gone = UnregisterBrokerRecord { broker_id: NO_BROKER, broker_epoch: self.broker_epoch_highest };
-            records.push(gone.into());
-        }
-        for id in self.deleted_topics.iter().copied() {
-            // Kafka has no record of a topic that is gone; one that comes and goes says the same. Its name does not matter.
-            records.push(TopicRecord { name: Str::from(id.to_string()), topic_id: id }.into());
-            records.push(RemoveTopicRecord { topic_id: id }.into());
-        }
-        for topic in self.topics.iter() {
-            records.push(TopicRecord { name: Str::from(&*topic.name), topic_id: topic.id }.into());
-            for (index, partition) in &topic.partitions {
-                let mut record = partition_record(partition);
-                record.topic_id = topic.id;
-                record.partition_id = index.get();
-                records.push(record.into());
-                if partition.recovery != PartitionRecovery::default() {
-                    records.push(partition.recovery.to_record(topic.id, *index).into());
-                }
-            }
-        }
-        self.config_records(&mut records);
-        self.tiered_records(&mut records);
-        self.archive_records(&mut records);
-        self.mirror_records(&mut records);
-        records.extend(self.topic_restores.iter().map(|(id, restore)| restore.to_record(*id)));
-        self.security_records(&mut records);
-        if self.next_producer_id > 0 {
-            let ids = ProducerIdsRecord { next_producer_id: self.next_producer_id, ..Default::default() };
-            records.push(ids.into());
-        }
-        records.extend(self.founding_id.map(|founding_id| FoundingIdRecord { founding_id }.into()));
-        self.store_records(&mut records);
-        records.extend(self.history.records());
-        records
+    /// Records that make an image equal to this one when they are replayed on an empty image of the same cluster.
+    ///
+    /// They are made one at a time. A record takes several times the memory of its encoding, and the allocator would
+    /// keep what a list of them all has needed.
+    pub fn records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let producer_ids = (self.next_producer_id > 0)
+            .then(|| ProducerIdsRecord { next_producer_id: self.next_producer_id, ..Default::default() }.into());
+
+        self.node_records()
+            .chain(self.deleted_topics().flat_map(deleted_topic_records))
+            .chain(self.topics.iter().flat_map(|topic| topic_records(topic)))
+            .chain(self.config_records())
+            .chain(self.tiered_records())
+            .chain(self.archive_records())
+            .chain(self.mirror_records())
+            .chain(self.topic_restores.iter().map(|(id, restore)| restore.to_record(*id)))
+            .chain(self.security_records())
+            .chain(producer_ids)
+            .chain(self.founding_id.map(|founding_id| FoundingIdRecord { founding_id }.into()))
+            .chain(self.store_records())
+            .chain(self.history.records())
     }
 
-    fn config_records(&self, records: &mut Vec<MetadataRecord>) {
-        for (resource, keys) in self.configs.iter() {
-            for (key, value) in keys.iter() {
-                let record = ConfigRecord {
+    /// [`MetadataImage::records`] as a list.
+    pub fn to_records(&self) -> Vec<MetadataRecord> {
+        self.records().collect()
+    }
+
+    /// The feature levels, and the registrations of controllers and brokers.
+    fn node_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let features = self.features.iter();
+        let used_epochs =
+            self.brokers.values().all(|broker| broker.epoch < self.broker_epoch_highest).then(|| {
+                UnregisterBrokerRecord { broker_id: NO_BROKER, broker_epoch: self.broker_epoch_highest }.into()
+            });
+
+        features
+            .map(|(name, level)| FeatureLevelRecord { name: name.into(), feature_level: *level }.into())
+            .chain(self.controllers.values().map(|controller| register_controller(controller).into()))
+            .chain(self.brokers.values().map(|broker| register_broker(broker).into()))
+            .chain(used_epochs)
+    }
+
+    fn config_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.configs.iter().flat_map(|(resource, keys)| {
+            keys.iter().map(|(key, value)| {
+                MetadataRecord::from(ConfigRecord {
                     resource_type: resource.kind.code(),
                     resource_name: Str::from(&resource.name),
                     name: key.into(),
                     value: Some(value.into()),
-                };
-                records.push(record.into());
-            }
-        }
+                })
+            })
+        })
     }
 
-    fn security_records(&self, records: &mut Vec<MetadataRecord>) {
-        records.extend(self.security.scram.values().cloned().map(MetadataRecord::from));
-        for ((entity, key), value) in self.security.quotas.iter() {
+    fn security_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let security = &self.security;
+        let users = security.scram.values().cloned().map(MetadataRecord::from);
+        let quotas = security.quotas.iter().map(|((entity, key), value)| {
             let entity = entity
                 .iter()
                 .map(|(kind, name)| EntityData { entity_type: kind.into(), entity_name: name.as_ref().map(Str::from) })
                 .collect();
-            records.push(ClientQuotaRecord { entity, key: key.into(), value: *value, remove: false }.into());
-        }
-        records.extend(self.security.tokens.values().cloned().map(MetadataRecord::from));
-        records.extend(self.security.console_sessions.iter().map(|(id, session)| session.to_record(id)));
-        records.extend(self.security.acls.values().cloned().map(MetadataRecord::from));
-        if !self.security.declared_acls.is_empty() {
-            records.push(DeclaredAclsRecord { ids: self.security.declared_acls.iter().copied().collect() }.into());
-        }
+            ClientQuotaRecord { entity, key: key.into(), value: *value, remove: false }.into()
+        });
+        let declared_acls = (!security.declared_acls.is_empty())
+            .then(|| DeclaredAclsRecord { ids: security.declared_acls.iter().copied().collect() }.into());
+
+        users
+            .chain(quotas)
+            .chain(security.tokens.values().cloned().map(MetadataRecord::from))
+            .chain(security.console_sessions.iter().map(|(id, session)| session.to_record(id)))
+            .chain(security.acls.values().cloned().map(MetadataRecord::from))
+            .chain(declared_acls)
     }
+}
+
+/// Kafka has no record of a topic that is gone; one that comes and goes says the same. Its name does not matter.
+fn deleted_topic_records(topic_id: Uuid) -> [MetadataRecord; 2] {
+    [TopicRecord { name: Str::from(topic_id.to_string()), topic_id }.into(), RemoveTopicRecord { topic_id }.into()]
+}
+
+fn topic_records(topic: &TopicImage) -> impl Iterator<Item = MetadataRecord> {
+    let partitions = topic.partitions.iter().flat_map(|(index, partition)| {
+        let record = PartitionRecord { topic_id: topic.id, partition_id: index.get(), ..partition_record(partition) };
+        let recovery = (partition.recovery != PartitionRecovery::default())
+            .then(|| partition.recovery.to_record(topic.id, *index).into());
+        once(record.into()).chain(recovery)
+    });
+    once(TopicRecord { name: Str::from(&*topic.name), topic_id: topic.id }.into()).chain(partitions)
 }
 
 /// The record that registers a broker like this one.

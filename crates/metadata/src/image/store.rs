@@ -45,16 +45,14 @@ impl MetadataImage {
         self.store_claim = StoreClaim { sequence, token, previous };
     }
 
-    pub(super) fn store_records(&self, records: &mut Vec<MetadataRecord>) {
-        if self.store_generation > 0 {
-            records.push(StoreGenerationRecord { generation: self.store_generation.cast_signed() }.into());
-        }
-        if self.store_claim.sequence > 0 {
-            records.push(claim_record(self.store_claim));
-        }
-        if self.is_clone {
-            records.push(StoreCloneRecord {}.into());
-        }
+    pub(super) fn store_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let generation = StoreGenerationRecord { generation: self.store_generation.cast_signed() };
+        let records = [
+            (self.store_generation > 0).then(|| generation.into()),
+            (self.store_claim.sequence > 0).then(|| claim_record(self.store_claim)),
+            self.is_clone.then(|| StoreCloneRecord {}.into()),
+        ];
+        records.into_iter().flatten()
     }
 }
 

@@ -122,10 +122,10 @@ impl MetadataImage {
         Arc::make_mut(&mut self.tiered).topics.remove(&topic_id);
     }
 
-    pub(super) fn tiered_records(&self, records: &mut Vec<MetadataRecord>) {
-        records.extend(self.tiered_entries().map(|(id, index, range)| manifest_record(id, index, &range)));
+    pub(super) fn tiered_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let manifests = self.tiered_entries().map(|(id, index, range)| manifest_record(id, index, &range));
         let removal = |topic_id| MetadataRecord::from(TieredTopicRemovalRecord { topic_id, is_complete: false });
-        records.extend(self.deleted_tiered_topics().map(removal));
+        manifests.chain(self.deleted_tiered_topics().map(removal))
     }
 }
 

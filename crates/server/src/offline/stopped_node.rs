@@ -80,7 +80,7 @@ impl StoppedNode {
 
     /// Makes `image` the metadata, with this node as the sole voter.
     pub(super) fn replace_metadata(&self, image: &MetadataImage) -> Result<(), OfflineError> {
-        self.log.replace_as_sole_voter(encode_entry(&image.to_records())?)?;
+        self.log.replace_as_sole_voter(encode_entry(image.records())?)?;
         self.dirs.iter().try_for_each(|dir| restore_owner(dir))
     }
 }

@@ -186,11 +186,12 @@ impl EncodedImage {
             return Ok(records.clone());
         }
 
-        let mut records = image.to_records();
         // Otherwise each backup would be a change for the next one: it renews the claim, which its term counts. A
         // restore drops both.
-        records.retain(|record| !matches!(record, MetadataRecord::StoreClaim(_) | MetadataRecord::ControllerTerm(_)));
-        let records = encode_entry(&records).map_err(|error| format!("cannot encode the metadata: {error}"))?;
+        let records = image
+            .records()
+            .filter(|record| !matches!(record, MetadataRecord::StoreClaim(_) | MetadataRecord::ControllerTerm(_)));
+        let records = encode_entry(records).map_err(|error| format!("cannot encode the metadata: {error}"))?;
 
         *last = Some((Arc::clone(image), records.clone()));
         Ok(records)

@@ -253,7 +253,7 @@ fn write_first_backup(
         metadata: Metadata {
             cluster_id: image.cluster_id().to_owned(),
             offset: 0,
-            image: encode_entry(&image.to_records())?,
+            image: encode_entry(image.records())?,
         },
         partitions: partitions.map(|one| (one.id, &one.records)).collect(),
         is_consistent: !plan.may_split_transactions,

@@ -83,8 +83,7 @@ pub fn recover_metadata(
     let created = disk.create_dir(&metadata_dir).and_then(|()| disk.sync_dir(&dirs.holder));
     created.map_err(|error| OfflineError::write(format!("cannot create {}: {error}", metadata_dir.display())))?;
     data_dir::close_to_others(&dirs.holder);
-    let kept =
-        salvage.replace(dirs.replica, &dirs.cluster_id, encode_entry(&image.to_records())?, clock::random_u64())?;
+    let kept = salvage.replace(dirs.replica, &dirs.cluster_id, encode_entry(image.records())?, clock::random_u64())?;
     restore_owner(&dirs.holder)?;
     print_fact("damaged files", &kept.display().to_string());
     if config.store.is_some() {
