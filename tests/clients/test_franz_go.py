@@ -21,6 +21,8 @@ SHARE_GROUPS = {
 }  # fmt: skip
 # It skips itself unless Produce is advertised from version 3. Like Apache Kafka, we advertise it from 0 for old librdkafka.
 OLD_PRODUCE = "TestIssueProduceBrokerTooOldFailsRecords"
+# It needs a listener that accepts unsigned OAUTHBEARER tokens, which we do not support (docs/security.md).
+UNSIGNED_TOKENS = "TestOAuthAuth"
 
 
 @pytest.fixture
@@ -63,4 +65,4 @@ def test_kgo(hosts, own_broker, tmp_path):
     print(f"{len(named('PASS'))} tests and subtests passed; skipped: {named('SKIP')}")
     assert (done.returncode, named("FAIL")) == (0, []), f"see kgo.out and kgo.log in {tmp_path}"
     assert {"TestTxnEtl", "TestGroupETL", "TestSCRAMAuth", *SHARE_GROUPS} <= set(named("PASS"))
-    assert set(named("SKIP")) <= {OLD_PRODUCE}
+    assert set(named("SKIP")) <= {OLD_PRODUCE, UNSIGNED_TOKENS}
