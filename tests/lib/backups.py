@@ -68,9 +68,13 @@ def manifests(store: ObjectStore, generation: int = 0, node: int = 1) -> list[st
     return sorted(key for key in store.keys(f"backup/manifests/{generation}/{node}/") if "latest" not in key and "heartbeat" not in key)
 
 
+def read_manifest(store: ObjectStore, key: str) -> dict:
+    return json.loads(gzip.decompress(store.read(key)))
+
+
 def objects_of(store: ObjectStore, manifest_key: str) -> tuple[str, list[str]]:
     """The keys of a manifest's metadata image and of its pieces."""
-    manifest = json.loads(gzip.decompress(store.read(manifest_key)))
+    manifest = read_manifest(store, manifest_key)
 
     def key(blob: dict) -> str:
         return "backup/data/{generation}/{node}/{backup:020}-{number}".format(**blob.get("inherited_from", manifest["writer"]), **blob)

@@ -1,7 +1,5 @@
 """A broker uses the segment checkpoint, the queue handover and the inherited objects of a release. record_restart.py recorded them."""
 
-import gzip
-import json
 from pathlib import Path
 
 import pytest
@@ -88,7 +86,7 @@ def test_restore_reads_the_objects_that_its_backup_has_inherited(recording, tmp_
 
 def continue_backup(node: OneNode, store: Directory, age_seconds: int) -> None:
     """Starts the node when its backup has that age, and backs up one more record."""
-    newest = json.loads(gzip.decompress(store.read(backups.manifests(store, generation=1)[-1])))
+    newest = backups.read_manifest(store, backups.manifests(store, generation=1)[-1])
     start_at(node, newest["time"] / 1000 + age_seconds)
     append(node, *ORDERS, [b"new"])
     backups.wait_for_tail(node)
