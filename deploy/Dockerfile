@@ -1,5 +1,5 @@
 # The image of hanzo-stream: one static binary, the names of Kafka's tools as links to it, and a shell for runbooks and start scripts.
-#   docker build -f deploy/Dockerfile -t hanzoai/stream:0.9.0 .
+#   docker build -f deploy/Dockerfile -t hanzoai/stream:0.10.0 .
 # With --build-context binary=DIR, it takes DIR/amd64/hanzo-stream or DIR/arm64/hanzo-stream instead of compiling.
 
 FROM rust:1.100-bookworm AS build

@@ -6,7 +6,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    image: hanzoai/stream:0.9.0
+    image: hanzoai/stream:0.10.0
     hostname: kafka
     environment:
       KAFKA_CFG_NODE_ID: "0"

@@ -23,7 +23,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: adopt
-          image: hanzoai/stream:0.9.0
+          image: hanzoai/stream:0.10.0
           args: [adopt, --dry-run, /bitnami/kafka/data]
           securityContext:
             allowPrivilegeEscalation: false

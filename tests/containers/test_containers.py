@@ -29,7 +29,7 @@ def engine(tmp_path_factory):
         sandbox.environment |= dict(variable.split("=", 1) for variable in exported) | CLIENT_VARIABLES
         (sandbox.directory / "bin/docker").symlink_to(TOOLS / "containers/bin/podman")
         sandbox.output(f"tests/containers/build-image {release_binary()} {sandbox.directory}")
-        sandbox.output("docker tag hanzoai/stream hanzoai/stream:0.9.0")
+        sandbox.output("docker tag hanzoai/stream hanzoai/stream:0.10.0")
         sandbox.output(*documented("Testcontainers", "containers"))
         service = sandbox.start("podman", "podman", "system", "service", "--time", "0", CLIENT_VARIABLES["DOCKER_HOST"])
         service.wait_until(lambda: sandbox.run("test -S /run/podman.sock").returncode == 0, 60, "Podman serves")

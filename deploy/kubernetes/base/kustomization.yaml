@@ -22,4 +22,4 @@ resources:
   - prometheus-rule.yaml
 images:
   - name: hanzoai/stream
-    newTag: 0.9.0
+    newTag: 0.10.0

@@ -105,7 +105,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: kafka
-          image: "hanzoai/stream:0.9.0"
+          image: "hanzoai/stream:0.10.0"
           imagePullPolicy: IfNotPresent
           ports:
             - {name: kafka, containerPort: 9092}

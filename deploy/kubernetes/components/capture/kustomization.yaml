@@ -10,4 +10,4 @@ resources:
   - service-monitor.yaml
 images:
   - name: hanzoai/stream
-    newTag: 0.9.0
+    newTag: 0.10.0
