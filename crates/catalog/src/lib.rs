@@ -42,9 +42,9 @@ pub use naming::{GroupStyle, NamingPolicy, TopicStyle};
 pub use queue::QueueDeclaration;
 pub use quota::QuotaDeclaration;
 pub use schema::{ReferenceDeclaration, SchemaDeclaration, SchemaEvolution, SchemaSource};
-pub use stream_metadata::config_def::retention_groups;
+pub use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY, retention_groups};
 pub use stream_metadata::deletion_protection;
-pub use stream_metadata::image::ARCHIVE_GAP_KEY;
+pub use stream_metadata::image::{ARCHIVE_GAP_KEY, ARCHIVE_GROUP_KEY, ARCHIVE_KEY};
 pub use tiering::{TIERING_KEY, Tiering};
 pub use topic::{
     Compatibility, DEAD_LETTER_KEY, DEFAULT_DEAD_LETTER_TOPIC, KEY_FIELD_KEY, RETENTION_KEY, TopicDeclaration,

@@ -232,6 +232,11 @@ pub struct TopicStatus {
 }
 
 impl TopicStatus {
+    /// Whether the mirror still owns it, also if the copying has failed.
+    pub fn is_mirror(&self) -> bool {
+        ![MirrorState::Promoted, MirrorState::Demoted].iter().any(|state| state.name() == self.state)
+    }
+
     /// Whether it is Mirroring or Promoting.
     pub fn is_copying(&self) -> bool {
         [MirrorState::Mirroring, MirrorState::Promoting].iter().any(|state| state.name() == self.state)

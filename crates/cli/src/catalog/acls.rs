@@ -9,6 +9,7 @@ use stream_types::ErrorCode;
 
 use super::change::{Action, Change, Difference};
 use super::kind::{Comparison, Context, Kind, Work};
+use super::needed;
 use crate::acls::removal::removal_warnings;
 use crate::acls::text::{description, operations, removal_command, together};
 use crate::acls::warnings::unmatched;
@@ -160,7 +161,15 @@ fn differences(wanted: &BTreeSet<Acl>, found: &BTreeSet<Acl>, own_user: Option<&
     }
     // What forbids comes first: in between nobody may more than is meant.
     comparison.changes.sort_by_key(|change| change.dangers.is_empty());
-    for acls in together(found.difference(wanted)) {
+
+    let (for_nodes, undeclared): (Vec<&Acl>, Vec<&Acl>) =
+        found.difference(wanted).partition(|acl| needed::is_for_nodes(acl));
+    for acl in for_nodes {
+        let note = format!("ClusterAction of {} is not declared, and is kept because nodes need it", description(acl));
+        comparison.notes.push(note);
+    }
+
+    for acls in together(undeclared.into_iter()) {
         let Some(first) = acls.first() else { continue };
         if own_user.is_some_and(|user| first.principal == format!("User:{user}")) {
             let note = format!(

@@ -9,6 +9,7 @@ use stream_client::{Client, ConfigChange, ConfigResource, ListedGroup, ResourceT
 
 use super::change::{Action, Change, Difference};
 use super::kind::{Comparison, Context, Kind, Work};
+use super::needed;
 use super::topics::{config_change, is_same};
 use crate::error::{CliError, Tried};
 
@@ -25,6 +26,13 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     let client = context.client;
     let found = client.list_groups().await.tried(|| "reading groups".to_owned())?;
     let mut comparison = if context.catalog.has("groups") { presence(context, &found) } else { Comparison::default() };
+
+    // So far the only changes are deletions.
+    if !comparison.changes.is_empty() {
+        let needed = Box::pin(needed::groups(context, &mut comparison.notes)).await?;
+        comparison.changes.retain(|deletion| !needed.contains(&deletion.name));
+    }
+
     for declared in &context.catalog.queues {
         comparison.changes.extend(queue(context, declared, &found, &mut comparison.notes).await?);
     }

@@ -11,6 +11,7 @@ mod export;
 mod file;
 mod groups;
 mod kind;
+mod needed;
 mod permissions;
 mod quotas;
 mod run;

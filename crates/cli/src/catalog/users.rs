@@ -14,6 +14,7 @@ use stream_types::ErrorCode;
 use super::change::{Action, Change, Difference};
 use super::file;
 use super::kind::{Comparison, Context, Kind, Work};
+use super::needed;
 use crate::error::{CliError, Tried};
 use crate::text_file;
 
@@ -50,6 +51,18 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         skipped.extend(credential.password.take().map(|_| credential.username.clone()));
     }
     let mut comparison = differences(&credentials, &found, context.wishes.set_passwords, own_user.as_deref(), password);
+
+    if comparison.changes.iter().any(|change| change.is_undeclared) {
+        let of_nodes = needed::users(context, &mut comparison.notes).await?;
+        for kept in comparison.changes.extract_if(.., |change| change.is_undeclared && of_nodes.contains(&change.name))
+        {
+            comparison.notes.push(format!(
+                "user {} is not declared, and is kept because it has ClusterAction, as nodes do",
+                kept.name
+            ));
+        }
+    }
+
     if !skipped.is_empty() {
         let users = skipped.join(", ");
         comparison.notes.push(format!("no password is stored for users that the brokers declare themselves: {users}"));

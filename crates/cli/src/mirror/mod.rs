@@ -11,8 +11,9 @@ mod status;
 mod verify;
 
 use clap::{Args, Subcommand};
-use stream_mirror::api::{Change, ChangeRequest, Finding};
+use stream_mirror::api::{Change, ChangeRequest, Finding, Status};
 
+use crate::connection::ConnectionArguments;
 use crate::error::CliError;
 use crate::output::escaped;
 
@@ -72,4 +73,9 @@ pub(crate) async fn run(command: MirrorCommand) -> Result<(), CliError> {
         MirrorCommand::Skip(arguments) => skip::run(&arguments).await,
         MirrorCommand::Resume(arguments) => Box::pin(resume::run(&arguments)).await,
     }
+}
+
+/// What the mirror coordinator last saw, for commands outside `mirror`.
+pub(crate) async fn last_status(connection: &ConnectionArguments) -> Result<Status, CliError> {
+    session::Session::new(connection, "reading the mirror's status")?.status(false).await
 }

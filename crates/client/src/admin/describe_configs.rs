@@ -1,11 +1,17 @@
 //! DescribeConfigs.
 
+use std::collections::BTreeMap;
+
+use stream_types::ErrorCode;
 use stream_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
 
 use crate::client::{Client, Target};
 use crate::error::ClientError;
+
+/// How many resources one request names.
+const RESOURCES_PER_REQUEST: usize = 500;
 
 /// What has a configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -185,5 +191,40 @@ impl Client {
         let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(ConfigEntry::from_wire).collect();
         entries.sort_by(|left, right| left.name.cmp(&right.name));
         Ok(entries)
+    }
+
+    /// The values of `keys` for these topics or groups, by name and key. A topic that no longer exists is left out.
+    ///
+    /// # Errors
+    /// Kafka's first error for a resource, or when no broker responds in time.
+    pub async fn config_values(
+        &self,
+        resource_type: ResourceType,
+        names: &[String],
+        keys: &[&str],
+    ) -> Result<BTreeMap<String, BTreeMap<String, String>>, ClientError> {
+        let resource = |name: &String| DescribeConfigsResource {
+            resource_type: resource_type.code(),
+            resource_name: name.as_str().into(),
+            configuration_keys: Some(keys.iter().map(|key| (*key).into()).collect()),
+        };
+
+        let mut values = BTreeMap::new();
+        for piece in names.chunks(RESOURCES_PER_REQUEST) {
+            let resources = piece.iter().map(resource).collect();
+            let response = self.call(Target::Any, &DescribeConfigsRequest { resources, ..Default::default() }).await?;
+
+            for result in response.results {
+                if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
+                    continue;
+                }
+                let resource = ConfigResource { resource_type, name: result.resource_name.to_string() };
+                ClientError::check(resource.what(), result.error_code, result.error_message.as_deref())?;
+
+                let entries = result.configs.into_iter().map(ConfigEntry::from_wire);
+                values.insert(resource.name, entries.filter_map(|entry| Some((entry.name, entry.value?))).collect());
+            }
+        }
+        Ok(values)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stream_types::ErrorCode;
 use stream_wire::streams_group_describe::{
-    Member, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, Subtopology, TaskIds,
+    DescribedGroup as WireGroup, Member, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, Subtopology, TaskIds,
 };
 
 use super::find_coordinator::{CoordinatorKey, group_name};
@@ -48,7 +48,23 @@ impl Client {
         }
     }
 
-    async fn describe_streams_group(&self, group: &str) -> Result<DescribedGroup, ClientError> {
+    /// The changelog and repartition topics of a streams group, which its coordinator creates whenever they are missing.
+    ///
+    /// # Errors
+    /// Kafka's error for the group, or when its coordinator does not respond in time.
+    pub async fn streams_internal_topics(&self, group: &str) -> Result<Vec<String>, ClientError> {
+        let described = match self.request_streams_group(group).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(Vec::new()),
+            described => described?.1,
+        };
+
+        let subtopologies = described.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        let topics = subtopologies.iter().flat_map(|one| [&one.state_changelog_topics, &one.repartition_source_topics]);
+        Ok(topics.flatten().map(|topic| topic.name.to_string()).collect())
+    }
+
+    /// Returns the coordinator's id, and its description of the group.
+    async fn request_streams_group(&self, group: &str) -> Result<(i32, WireGroup), ClientError> {
         let request = |_| StreamsGroupDescribeRequest { group_ids: vec![group.into()], ..Default::default() };
         let check = |response: &StreamsGroupDescribeResponse| match response.groups.first() {
             Some(found) => ClientError::check(group_name(group), found.error_code, found.error_message.as_deref()),
@@ -56,7 +72,11 @@ impl Client {
         };
         let (coordinator, response) =
             self.call_coordinator_of(CoordinatorKey::Group(group), i16::MAX, request, check).await?;
-        let described = response.groups.into_iter().next().unwrap_or_default();
+        Ok((coordinator, response.groups.into_iter().next().unwrap_or_default()))
+    }
+
+    async fn describe_streams_group(&self, group: &str) -> Result<DescribedGroup, ClientError> {
+        let (coordinator, described) = self.request_streams_group(group).await?;
         let subtopologies = described.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
         let names: BTreeSet<&str> = subtopologies.iter().flat_map(input_topics).collect();
         let topics = self.topics(&Vec::from_iter(names)).await?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stream_admin::holds::release_warning;
 use stream_admin::reassign::throttle::REPLICAS_KEYS;
 use stream_catalog::retention_groups::GROUPS_KEY;
-use stream_catalog::{ARCHIVE_GAP_KEY, TopicDeclaration, deletion_protection};
+use stream_catalog::{ARCHIVE_GAP_KEY, DEAD_LETTER_ENABLE_KEY, TopicDeclaration, deletion_protection};
 use stream_client::NewTopic;
 
 use super::{TopicWork, config_change};
@@ -13,7 +13,7 @@ use crate::catalog::change::{Action, Change, Difference};
 use crate::catalog::kind::{Comparison, Kind, Work};
 
 /// An operator sets these on purpose, and pruning must not undo that.
-const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY, ARCHIVE_GAP_KEY, GROUPS_KEY];
+const UNPRUNED_KEYS: &[&str] = &[deletion_protection::KEY, ARCHIVE_GAP_KEY, GROUPS_KEY, DEAD_LETTER_ENABLE_KEY];
 
 /// A topic as it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

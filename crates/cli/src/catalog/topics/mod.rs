@@ -19,6 +19,7 @@ use stream_types::ErrorCode;
 
 pub(super) use self::difference::{Existing, Setting, is_same};
 use super::kind::{Comparison, Context, Work};
+use super::needed;
 use crate::cluster;
 use crate::error::{CliError, Tried};
 use crate::loss::LossCounter;
@@ -46,7 +47,8 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
     let client = context.client;
     let mut declared = context.catalog.all_topics();
     let topics = existing(client).await?;
-    let read = describe_managed(context, &declared, &topics).await?;
+    let mut notes = Vec::new();
+    let read = describe_managed(context, &declared, &topics, &mut notes).await?;
     if let Some(section) = &context.catalog.dead_letter {
         dead_letters::inherit_replication(section, &mut declared, &read);
     }
@@ -60,8 +62,8 @@ pub(super) async fn compare(context: &Context<'_>) -> Result<Comparison, CliErro
         }
     }
     let brokers = client.describe_cluster().await.tried(|| "counting brokers".to_owned())?.brokers;
-    let notes =
-        optional::drop_unavailable(client, brokers.first().map_or(0, |broker| broker.id), &mut declared, &read).await?;
+    let any_broker = brokers.first().map_or(0, |broker| broker.id);
+    notes.extend(optional::drop_unavailable(client, any_broker, &mut declared, &read).await?);
     let brokers = brokers.len();
     if let Some(topic) = difference::too_replicated(&declared, &read, brokers) {
         let (replicas, plural) = (topic.replication.unwrap_or_default(), if brokers == 1 { "" } else { "s" });
@@ -150,15 +152,23 @@ fn value_after(existing: &Existing, changes: &[ConfigChange], key: &str) -> Opti
     }
 }
 
-/// The topics that the catalog declares or may prune: not its exceptions, and not dead-letter topics in use.
+/// The topics that the catalog declares or may prune: not its exceptions, and not those that the cluster needs.
 async fn describe_managed(
     context: &Context<'_>,
     declared: &[TopicDeclaration],
     topics: &[Topic],
+    notes: &mut Vec<String>,
 ) -> Result<BTreeMap<String, Existing>, CliError> {
     let names: BTreeSet<&str> = declared.iter().map(|topic| topic.name.as_str()).collect();
-    let is_exception = |name: &str| !names.contains(name) && context.catalog.naming.is_exception(name);
+    let is_undeclared = |name: &str| !names.contains(name) && !context.catalog.naming.is_exception(name);
+
+    let mut needed = BTreeSet::new();
+    if topics.iter().any(|topic| is_undeclared(&topic.name)) {
+        needed = Box::pin(needed::topics(context, notes)).await?;
+    }
+    let is_exception = |name: &str| !names.contains(name) && (!is_undeclared(name) || needed.contains(name));
     let is_unmanaged = |name: &str| is_exception(name) || (name == DEFAULT_DEAD_LETTER_TOPIC && !names.contains(name));
+
     let mut read: BTreeMap<String, Existing> = BTreeMap::new();
     for topic in topics {
         match describe(context.client, topic).await {
@@ -167,6 +177,7 @@ async fn describe_managed(
             found => read.extend(found?.map(|existing| (topic.name.clone(), existing))),
         }
     }
+
     let in_use = dead_letters::in_use(declared, &read, read.keys().filter(|name| is_exception(name)));
     read.retain(|name, _| names.contains(name.as_str()) || !(is_exception(name) || in_use.contains(name)));
     Ok(read)
