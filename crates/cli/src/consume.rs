@@ -8,6 +8,7 @@ pub(crate) mod selection;
 pub(crate) mod start;
 pub(crate) mod tail;
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
@@ -292,58 +293,50 @@ async fn alone(
     let selection = &printer.arguments.selection;
     let tried = || format!("consuming {}", what(topics));
     let partitions = partitions(topics, &selection.partition)?;
-    let log_ends = if selection.has_end() { Some(offsets(client, &partitions, selection.end()).await?) } else { None };
-    if let Some(log_ends) = &log_ends
-        && selection.has_until()
-    {
-        printer.ends = Ends::new(selection, log_ends)?;
-    }
-    let is_at_end = |consumer: &Consumer| {
-        let Some(ends) = &log_ends else { return false };
-        consumer.positions().iter().all(|(partition, at)| ends.get(partition).is_none_or(|end| at >= end))
+    let log_ends = if selection.has_end() || selection.tail.is_some() {
+        offsets(client, &partitions, selection.end()).await?
+    } else {
+        BTreeMap::new()
     };
+    if selection.has_end() {
+        printer.ends = Ends::new(selection, &log_ends)?;
+    }
 
     let options = ConsumerOptions { read_committed: selection.read_committed, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
     let starts = match selection.tail {
-        Some(count) => print_tail(client, &mut consumer, &partitions, count, printer).await?,
+        Some(count) => print_tail(client, &mut consumer, &log_ends, count, printer).await?,
         None => starts(client, selection, &partitions).await?,
     };
+    consumer.set_ends(printer.ends.offsets());
     consumer.assign(&starts).await.tried(tried)?;
+
     tokio::pin!(stop);
     let mut silence = Silence::new(topics, printer.arguments);
     let silent_until = tokio::time::Instant::now() + Silence::PATIENCE;
-    loop {
-        if selection.has_until() {
-            printer.ends.unassign_finished(&mut consumer);
-        }
-        if printer.is_done() || is_at_end(&consumer) {
-            return Ok(());
-        }
-        // Batches may end in records that nobody sees: the end is looked for again after a while.
-        let pause = tokio::time::sleep(Duration::from_millis(100));
+    while !printer.is_done() {
+        printer.ends.unassign_stopped(&mut consumer);
         tokio::select! {
-            batch = consumer.next() => {
-                let next_ready = || if is_at_end(&consumer) { None } else { consumer.next_ready() };
-                let added = printer.add_ready(&batch.tried(tried)?, next_ready).await;
+            batch = consumer.next_before_end() => {
+                let Some(batch) = batch.tried(tried)? else { break };
+                let added = printer.add_ready(&batch, || consumer.next_ready()).await;
                 printer.write().await.and(added)?;
             }
-            () = &mut stop => return Ok(()),
-            () = pause, if selection.has_end() => {}
+            () = &mut stop => break,
             () = tokio::time::sleep_until(silent_until), if !silence.is_over => silence.explain(printer.printed),
         }
     }
+    Ok(())
 }
 
-/// Prints the last `count` records, and returns where each partition continues.
+/// Prints the last `count` records below `ends`, and returns where each partition continues.
 async fn print_tail(
     client: &Client,
     consumer: &mut Consumer,
-    partitions: &[Partition],
+    ends: &BTreeMap<Partition, i64>,
     count: u64,
     printer: &mut Printer<'_>,
 ) -> Result<Vec<(String, i32, StartAt)>, CliError> {
-    let ends = offsets(client, partitions, printer.arguments.selection.end()).await?;
     let style = printer.arguments.style();
     let to_line = |fetched: &FetchedBatch, _stored: &RecordView, record: &RecordView| {
         let mut line = Vec::new();
@@ -351,11 +344,11 @@ async fn print_tail(
         line
     };
 
-    for line in tail::last(client, consumer, &ends, count, &mut printer.filter, to_line).await? {
+    for line in tail::last(client, consumer, ends, count, &mut printer.filter, to_line).await? {
         printer.add_line(&line).await?;
     }
     printer.write().await?;
-    Ok(ends.into_iter().map(|((topic, index), end)| (topic, index, StartAt::Offset(end))).collect())
+    Ok(ends.iter().map(|((topic, index), end)| (topic.clone(), *index, StartAt::Offset(*end))).collect())
 }
 
 async fn as_member(

@@ -1,5 +1,4 @@
-//! Reading partitions: one Fetch at a time to each leader, without a session, the next one sent before the records of
-//! the last are handed over.
+//! Reading partitions: one Fetch at a time to each leader, without a session.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
@@ -10,6 +9,7 @@ use stream_types::{ErrorCode, Uuid};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 use tokio::task::JoinSet;
 
+use crate::aborted::Aborted;
 use crate::admin::list_offsets::OffsetSpec;
 use crate::client::{Client, Target};
 use crate::error::ClientError;
@@ -88,6 +88,8 @@ pub struct Consumer {
     fetching: Client,
     options: ConsumerOptions,
     positions: BTreeMap<(String, i32), Position>,
+    /// The first offset that is not wanted, for the partitions that have an end.
+    ends: BTreeMap<(String, i32), i64>,
     /// Grows with each assignment, so that answers to an earlier one are thrown away.
     assignment: u64,
     in_flight: HashMap<i32, u64>,
@@ -100,6 +102,7 @@ pub struct Consumer {
 struct Fetched {
     leader: i32,
     assignment: u64,
+    /// Sorted.
     asked: Vec<(String, i32)>,
     names: HashMap<Uuid, String>,
     answer: Result<FetchResponse, ClientError>,
@@ -113,6 +116,7 @@ impl Consumer {
             client,
             options,
             positions: BTreeMap::new(),
+            ends: BTreeMap::new(),
             assignment: 0,
             in_flight: HashMap::new(),
             fetches: JoinSet::new(),
@@ -161,6 +165,16 @@ impl Consumer {
         Ok(())
     }
 
+    /// Reads these partitions only below these offsets, also after the next assignment. A batch may reach beyond its end.
+    pub fn set_ends(&mut self, ends: BTreeMap<(String, i32), i64>) {
+        self.ends = ends;
+    }
+
+    /// Whether anything is left to fetch of a partition.
+    fn is_before_end(&self, partition: &(String, i32), position: &Position) -> bool {
+        self.ends.get(partition).is_none_or(|end| position.offset < *end)
+    }
+
     fn end(&self) -> OffsetSpec {
         OffsetSpec::end(self.options.read_committed)
     }
@@ -169,7 +183,7 @@ impl Consumer {
         self.positions.insert((topic.to_owned(), partition), Position { offset, high_watermark: -1 });
     }
 
-    /// The next offset of each partition, of what was handed over.
+    /// The next offset of each partition, of what was handed over. It walks all fetched batches, so do not call it for each.
     pub fn positions(&self) -> BTreeMap<(String, i32), i64> {
         let mut positions: BTreeMap<_, _> =
             self.positions.iter().map(|(partition, position)| (partition.clone(), position.offset)).collect();
@@ -188,8 +202,9 @@ impl Consumer {
 
     /// Stops reading a partition.
     pub fn unassign(&mut self, partition: &(String, i32)) {
-        self.positions.remove(partition);
-        self.ready.retain(|batch| batch.topic != partition.0 || batch.partition != partition.1);
+        if self.positions.remove(partition).is_some() {
+            self.ready.retain(|batch| batch.partition != partition.1 || batch.topic != partition.0);
+        }
     }
 
     /// The next batch, if it has been fetched already.
@@ -202,10 +217,27 @@ impl Consumer {
     /// # Errors
     /// Kafka's error for a partition, or when a leader cannot be reached for the operation's time.
     pub async fn next(&mut self) -> Result<FetchedBatch, ClientError> {
+        match self.next_before_end().await? {
+            Some(batch) => Ok(batch),
+            // Only another assignment can bring more, and that needs this future dropped.
+            None => std::future::pending().await,
+        }
+    }
+
+    /// As [`Consumer::next`], but `None` once every partition has reached [its end](Consumer::set_ends).
+    ///
+    /// # Errors
+    /// As [`Consumer::next`].
+    pub async fn next_before_end(&mut self) -> Result<Option<FetchedBatch>, ClientError> {
         loop {
             if let Some(batch) = self.ready.pop_front() {
-                return Ok(batch);
+                return Ok(Some(batch));
             }
+            // By the positions, because the last offsets may have only markers or aborted records.
+            if !self.positions.iter().any(|(partition, position)| self.is_before_end(partition, position)) {
+                return Ok(None);
+            }
+
             self.send_fetches().await?;
             let Some(done) = self.fetches.join_next().await else {
                 tokio::time::sleep(self.options.wait).await;
@@ -216,6 +248,7 @@ impl Consumer {
             if fetched.assignment != self.assignment {
                 continue;
             }
+
             self.in_flight.remove(&fetched.leader);
             match self.take_answer(fetched).await {
                 Ok(()) => self.trouble = None,
@@ -241,7 +274,10 @@ impl Consumer {
     async fn send_fetches(&mut self) -> Result<(), ClientError> {
         let mut by_leader: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
         let mut topics = HashMap::new();
-        for (topic, partition) in self.positions.keys() {
+        for (key @ (topic, partition), position) in &self.positions {
+            if !self.is_before_end(key, position) {
+                continue;
+            }
             if !topics.contains_key(topic) {
                 topics.insert(topic.clone(), self.client.known_topic(topic).await?);
             }
@@ -311,7 +347,7 @@ impl Consumer {
             };
             for data in topic.partitions {
                 let partition = (name.clone(), data.partition_index);
-                if !fetched.asked.contains(&partition) || !self.positions.contains_key(&partition) {
+                if fetched.asked.binary_search(&partition).is_err() || !self.positions.contains_key(&partition) {
                     continue;
                 }
                 if data.error_code == ErrorCode::OffsetOutOfRange.code()
@@ -340,17 +376,26 @@ impl Consumer {
         ClientError::check(what(), data.error_code, None)?;
         let Some(position) = self.positions.get_mut(partition) else { return Ok(()) };
         position.high_watermark = data.high_watermark;
-        let aborted = Aborted::of(&data);
+
+        let end = self.ends.get(partition).copied().unwrap_or(i64::MAX);
+        let mut aborted = Aborted::of(&data);
         let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
         for batch in batches(records) {
             let batch = batch.map_err(|reason| ClientError::Records { what: what(), reason })?;
             let header = batch.header();
+            let is_aborted = aborted.pass(&batch);
             if header.next_offset().0 <= position.offset {
                 continue;
             }
+            if header.base_offset.0 >= end {
+                // Compaction may have removed the offsets before the end.
+                position.offset = position.offset.max(end);
+                break;
+            }
+
             let from_offset = position.offset;
             position.offset = header.next_offset().0;
-            if header.attributes.is_control() || (self.options.read_committed && aborted.holds(&batch)) {
+            if header.attributes.is_control() || (self.options.read_committed && is_aborted) {
                 continue;
             }
             let (topic, partition) = partition.clone();
@@ -365,43 +410,4 @@ pub(crate) fn batches(records: Bytes) -> impl Iterator<Item = Result<Batch, Stri
         let batch = batch.map_err(|error| error.to_string())?;
         Batch::parse_checked(batch.bytes()).map_err(|error| format!("offset {}: {error}", batch.header().base_offset))
     })
-}
-
-/// Aborted transactions of an answer: producer, first offset, and the offset of the marker that ended each.
-pub(crate) struct Aborted(Vec<(i64, i64, i64)>);
-
-impl Aborted {
-    pub(crate) fn of(data: &PartitionData) -> Aborted {
-        let mut open: Vec<(i64, i64, i64)> = data
-            .aborted_transactions
-            .iter()
-            .flatten()
-            .map(|aborted| (aborted.producer_id, aborted.first_offset, i64::MAX))
-            .collect();
-        if open.is_empty() {
-            return Aborted(open);
-        }
-        // An abort marker ends the transaction of its producer that began last before it.
-        let records = data.records.as_ref().and_then(|records| records.to_bytes()).unwrap_or_default();
-        for batch in BatchIter::new(records).map_while(Result::ok) {
-            let header = batch.header();
-            if !header.attributes.is_control() {
-                continue;
-            }
-            let (producer, offset) = (header.producer_id.0, header.base_offset.0);
-            let ended = open.iter_mut().filter(|(id, first, end)| *id == producer && *first <= offset && *end > offset);
-            for (_, _, end) in ended {
-                *end = offset;
-            }
-        }
-        Aborted(open)
-    }
-
-    pub(crate) fn holds(&self, batch: &Batch) -> bool {
-        let header = batch.header();
-        header.attributes.is_transactional()
-            && self.0.iter().any(|(producer, first, end)| {
-                *producer == header.producer_id.0 && (*first..*end).contains(&header.base_offset.0)
-            })
-    }
 }

@@ -5,6 +5,7 @@
 //! [`Client`] is cheap to clone and shares its connections. Every operation gives up after
 //! [`ClientConfig::timeout`]; errors that pass by themselves are repeated until then.
 
+mod aborted;
 mod admin;
 mod authentication;
 mod client;

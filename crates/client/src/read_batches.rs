@@ -10,8 +10,9 @@ use stream_codec::batch::Batch;
 use stream_types::ErrorCode;
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
+use crate::aborted::Aborted;
 use crate::client::{Client, Target};
-use crate::consumer::{Aborted, BY_ID, batches};
+use crate::consumer::{BY_ID, batches};
 use crate::error::ClientError;
 
 /// Longest total pause for a quota in one Fetch.
@@ -143,17 +144,18 @@ impl Client {
 }
 
 fn parse(data: &PartitionData, offsets: &Range<i64>, read_committed: bool) -> Result<PartitionRead, String> {
-    let aborted = Aborted::of(data);
+    let mut aborted = Aborted::of(data);
     let mut read = PartitionRead { next_offset: offsets.start, ..PartitionRead::default() };
     for batch in batches(data.records.as_ref().and_then(|records| records.to_bytes()).unwrap_or_default()) {
         let batch = batch?;
         let header = batch.header();
+        let is_aborted = aborted.pass(&batch);
         read.next_offset = read.next_offset.max(header.next_offset().get());
         if header.attributes.is_control() {
             read.markers.push(header.base_offset.get());
         } else if header.base_offset.get() < offsets.end {
             let transaction = match read_committed {
-                true => aborted.holds(&batch).then_some(Uncommitted::Aborted),
+                true => is_aborted.then_some(Uncommitted::Aborted),
                 false => header.attributes.is_transactional().then_some(Uncommitted::Unstable),
             };
             read.batches.push(ReadBatch { batch, transaction });

@@ -1,7 +1,6 @@
 //! Selecting and reading dead letters.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use stream_client::{
     Client, ConfigResource, Consumer, ConsumerOptions, FetchedBatch, OffsetSpec, StartAt, wall_millis,
@@ -17,8 +16,6 @@ use crate::time::parse_moment;
 
 /// The default of `hanzo.dead.letter.topic`.
 pub const DEFAULT_TOPIC: &str = "dead_letter";
-/// After this long without a batch, the positions are checked: the rest of a partition may have no records.
-const SILENCE: Duration = Duration::from_millis(100);
 
 /// Selects dead letters.
 #[derive(Debug, Default)]
@@ -199,8 +196,7 @@ pub struct Reader<'a> {
     selection: &'a Selection,
     since: Option<i64>,
     consumer: Consumer,
-    /// Ends of partitions that are not read to the end.
-    left: BTreeMap<i32, i64>,
+    ends: BTreeMap<i32, i64>,
     bar: indicatif::ProgressBar,
     /// Records that are no dead letters.
     pub skipped_records: u64,
@@ -217,41 +213,29 @@ impl<'a> Reader<'a> {
         // Letters may expire while others are read.
         let options = ConsumerOptions { reset: Some(StartAt::Earliest), ..ConsumerOptions::default() };
         let mut consumer = Consumer::new(client.clone(), options);
-        let mut left = range.ends.clone();
-        left.retain(|partition, end| range.starts.get(partition).is_some_and(|start| start < end));
-        let start = |partition: &i32| {
-            let start = range.starts.get(partition).copied().unwrap_or(0);
-            (selection.topic().to_owned(), *partition, StartAt::Offset(start))
-        };
-        let starts: Vec<_> = left.keys().map(start).collect();
-        let tried = || format!("reading dead letters of topic '{}'", selection.topic());
-        consumer.assign(&starts).await.tried(tried)?;
-        Ok(Reader { selection, since: range.since, consumer, left, bar, skipped_records: 0 })
+
+        let topic = selection.topic();
+        let mut ends = range.ends.clone();
+        ends.retain(|partition, end| range.starts.get(partition).is_some_and(|start| start < end));
+        consumer.set_ends(ends.iter().map(|(partition, end)| ((topic.to_owned(), *partition), *end)).collect());
+
+        let starts = range.starts.iter().filter(|(partition, _)| ends.contains_key(partition));
+        let starts: Vec<_> =
+            starts.map(|(partition, start)| (topic.to_owned(), *partition, StartAt::Offset(*start))).collect();
+        consumer.assign(&starts).await.tried(|| format!("reading dead letters of topic '{topic}'"))?;
+        Ok(Reader { selection, since: range.since, consumer, ends, bar, skipped_records: 0 })
     }
 
     /// The letters of the next batch, which may be none; nothing at the end.
     pub async fn next(&mut self) -> Result<Option<Vec<Letter>>, AdminError> {
-        while !self.left.is_empty() {
-            match tokio::time::timeout(SILENCE, self.consumer.next()).await {
-                Ok(fetched) => {
-                    let fetched =
-                        fetched.tried(|| format!("reading dead letters of topic '{}'", self.selection.topic()))?;
-                    return self.take(&fetched).map(Some);
-                }
-                // The last offsets of a partition may have no record.
-                Err(_) => {
-                    let positions = self.consumer.positions();
-                    let at = |partition: i32| positions.get(&(self.selection.topic().to_owned(), partition)).copied();
-                    self.left.retain(|partition, end| at(*partition).is_some_and(|at| at < *end));
-                }
-            }
-        }
-        Ok(None)
+        let fetched = self.consumer.next_before_end().await;
+        let fetched = fetched.tried(|| format!("reading dead letters of topic '{}'", self.selection.topic()))?;
+        fetched.map(|fetched| self.take(&fetched)).transpose()
     }
 
     fn take(&mut self, fetched: &FetchedBatch) -> Result<Vec<Letter>, AdminError> {
-        // The consumer continues after the end.
-        let Some(end) = self.left.get(&fetched.partition).copied() else { return Ok(Vec::new()) };
+        let end = self.ends.get(&fetched.partition).copied().unwrap_or(0);
+
         let mut letters = Vec::new();
         for record in records(fetched)? {
             let record = record?;
@@ -266,9 +250,6 @@ impl<'a> Reader<'a> {
                 Some(_) => {}
                 None => self.skipped_records += 1,
             }
-        }
-        if fetched.batch.header().next_offset().0 >= end {
-            self.left.remove(&fetched.partition);
         }
         Ok(letters)
     }

@@ -1,7 +1,7 @@
 //! Tries schemas on records that exist: what would a topic do with its newest records, if its schema or its validation were as the
 //! file says? Only topics are looked at whose records will be validated, and of each a bounded number within a bounded time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stream_admin::record::{offsets, records};
@@ -9,7 +9,7 @@ use stream_client::{Client, ConfigResource, Consumer, ConsumerOptions, OffsetSpe
 use stream_codec::batch::RecordView;
 use stream_schema::{KeyField, Named, Schema, SchemaType, VALUE_SCHEMA_HEADER, Validator, unframe};
 use stream_types::ErrorCode;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::change::{Action, Change};
 use super::kind::{Context, Kind, Work};
@@ -21,8 +21,6 @@ const RECORDS_MAX: i64 = 1_000;
 /// How long the records of one topic are read, and those of all together.
 const TOPIC_TIME_MAX: Duration = Duration::from_secs(2);
 const TIME_MAX: Duration = Duration::from_secs(10);
-/// How long nothing may come before it is looked whether the rest of a partition has no records.
-const SILENCE: Duration = Duration::from_millis(100);
 /// Bytes of one answer.
 const ANSWER_BYTES_MAX: i32 = 8 << 20;
 
@@ -193,31 +191,25 @@ async fn validate_newest(client: &Client, topic: &str, rules: &Rules) -> Result<
     let firsts = offsets(client, &partitions, OffsetSpec::Earliest).await?;
     let ends = offsets(client, &partitions, OffsetSpec::Latest).await?;
     let share = RECORDS_MAX / (partitions.len() as i64).max(1) + 1;
-    let mut left: BTreeMap<i32, i64> = BTreeMap::new();
-    let mut starts = Vec::new();
-    for ((name, partition), end) in ends {
-        let first = firsts.get(&(name.clone(), partition)).copied().unwrap_or(0);
-        let start = end.saturating_sub(share).max(first);
-        if start < end {
-            left.insert(partition, end);
-            starts.push((name, partition, StartAt::Offset(start)));
-        }
-    }
+    let start = |(partition, end): (&(String, i32), &i64)| {
+        let first = firsts.get(partition).copied().unwrap_or(0);
+        (partition.0.clone(), partition.1, StartAt::Offset(end.saturating_sub(share).max(first)))
+    };
+    let starts: Vec<_> = ends.iter().map(start).collect();
+
     let options =
         ConsumerOptions { reset: Some(StartAt::Latest), max_bytes: ANSWER_BYTES_MAX, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
+    consumer.set_ends(ends.clone());
     consumer.assign(&starts).await.tried(tried)?;
+
     let mut outcome = Outcome::default();
     let deadline = Instant::now() + TOPIC_TIME_MAX;
-    while !left.is_empty() && Instant::now() < deadline {
-        let Ok(fetched) = timeout(SILENCE, consumer.next()).await else {
-            let positions = consumer.positions();
-            let at = |partition: i32| positions.get(&(topic.to_owned(), partition)).copied();
-            left.retain(|partition, end| at(*partition).is_some_and(|at| at < *end));
-            continue;
-        };
-        let fetched = fetched.tried(tried)?;
-        let Some(end) = left.get(&fetched.partition).copied() else { continue };
+    while Instant::now() < deadline
+        && let Ok(next) = timeout_at(deadline, consumer.next_before_end()).await
+        && let Some(fetched) = next.tried(tried)?
+    {
+        let end = ends.get(&(topic.to_owned(), fetched.partition)).copied().unwrap_or(0);
         for record in records(&fetched)? {
             let record = record?;
             let offset = fetched.batch.offset_of(&record).0;
@@ -227,9 +219,6 @@ async fn validate_newest(client: &Client, topic: &str, rules: &Rules) -> Result<
             if let Some(verdict) = rules.check(&record) {
                 outcome.add(verdict, || format!("offset {offset} of partition {}", fetched.partition));
             }
-        }
-        if fetched.batch.header().next_offset().0 >= end {
-            left.remove(&fetched.partition);
         }
     }
     Ok(outcome)

@@ -1,4 +1,4 @@
-//! Where reading ends: `--until` and `--until-offset`.
+//! Where reading ends: `--exit-at-end`, `--until` and `--until-offset`.
 
 use std::collections::BTreeMap;
 
@@ -52,6 +52,11 @@ impl Ends {
         Ok(ends)
     }
 
+    /// For [`Consumer::set_ends`].
+    pub(crate) fn offsets(&self) -> BTreeMap<Partition, i64> {
+        self.0.iter().map(|(partition, end)| (partition.clone(), end.offset)).collect()
+    }
+
     pub(crate) fn of(&mut self, partition: &Partition) -> Option<&mut End> {
         self.0.get_mut(partition)
     }
@@ -76,12 +81,10 @@ impl Ends {
         consumer.positions().into_iter().filter_map(left).sum()
     }
 
-    /// Stops fetching the partitions that have reached their ends.
-    pub(crate) fn unassign_finished(&self, consumer: &mut Consumer) {
-        for (partition, position) in consumer.positions() {
-            if self.0.get(&partition).is_none_or(|end| position >= end.offset) {
-                consumer.unassign(&partition);
-            }
+    /// Stops fetching the partitions that `--until` has ended before their last offsets.
+    pub(crate) fn unassign_stopped(&self, consumer: &mut Consumer) {
+        for (partition, _) in self.0.iter().filter(|(_, end)| end.has_stopped_early) {
+            consumer.unassign(partition);
         }
     }
 }

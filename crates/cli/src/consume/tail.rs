@@ -1,7 +1,6 @@
 //! `--tail`: the last records of several partitions together, in the order of their times.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use stream_admin::record::{offsets, records};
 use stream_client::{Client, Consumer, FetchedBatch, OffsetSpec, StartAt};
@@ -54,11 +53,10 @@ async fn read<T>(
     let tried = || "reading the last records".to_owned();
     let mut found = BTreeMap::new();
     filter.restart();
+    consumer.set_ends(ends.clone());
     consumer.assign(starts).await.tried(tried)?;
-    while consumer.positions().iter().any(|(partition, at)| ends.get(partition).is_some_and(|end| at < end)) {
-        // Behind the last batch there may be nothing that is handed over.
-        let Ok(fetched) = tokio::time::timeout(Duration::from_millis(100), consumer.next()).await else { continue };
-        let fetched = fetched.tried(tried)?;
+
+    while let Some(fetched) = consumer.next_before_end().await.tried(tried)? {
         let partition = (fetched.topic.clone(), fetched.partition);
         let end = ends.get(&partition).copied().unwrap_or(i64::MAX);
         for record in records(&fetched)? {

@@ -1,12 +1,10 @@
 //! `perf consume`.
 
-use std::time::Duration;
-
 use clap::Args;
 use serde_json::json;
-use stream_client::{Consumer, ConsumerOptions, OffsetSpec, StartAt};
+use stream_client::{Consumer, ConsumerOptions, FetchedBatch, OffsetSpec, StartAt};
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -51,14 +49,14 @@ pub(crate) async fn run(arguments: PerfConsumeArguments) -> Result<(), CliError>
         topic.partitions.iter().map(|partition| (name.clone(), partition.index, StartAt::Earliest)).collect();
     let options = ConsumerOptions { partition_max_bytes: arguments.fetch_size, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
+    consumer.set_ends(latest.iter().map(|(index, found)| ((name.clone(), *index), found.offset)).collect());
     consumer.assign(&starts).await.tried(tried)?;
     let bar = progress::records(Some(wanted));
     let start = Instant::now();
     let (mut records, mut bytes) = (0u64, 0u64);
-    while records < wanted {
-        // Gaps that compaction has left are offsets without records: the last of them never come.
-        let Ok(batch) = timeout(Duration::from_secs(2), consumer.next()).await else { break };
-        let batch = batch.tried(tried)?.batch;
+    while records < wanted
+        && let Some(FetchedBatch { batch, .. }) = consumer.next_before_end().await.tried(tried)?
+    {
         records += match arguments.open {
             true => {
                 batch.records(DECOMPRESSED_BATCH_BYTES_MAX).map_or(0, |all| all.filter(Result::is_ok).count() as u64)

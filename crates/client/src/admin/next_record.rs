@@ -3,8 +3,9 @@
 use stream_codec::batch::BatchIter;
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
+use crate::aborted::Aborted;
 use crate::client::{Client, Target};
-use crate::consumer::{Aborted, BY_ID};
+use crate::consumer::BY_ID;
 use crate::error::ClientError;
 
 const READ_COMMITTED: i8 = 1;
@@ -51,11 +52,13 @@ impl Client {
             };
             let fetch_one = |leader| self.fetch_one(leader, (topic, partition, from), &request);
             let data = self.on_leader(topic, partition, fetch_one).await?;
-            let (aborted, started) = (Aborted::of(&data), from);
+            let mut aborted = Aborted::of(&data);
+            let started = from;
             let records = data.records.and_then(|records| records.to_bytes()).unwrap_or_default();
             for batch in BatchIter::new(records).map_while(Result::ok) {
                 let header = batch.header();
-                if header.record_count > 0 && !header.attributes.is_control() && !aborted.holds(&batch) {
+                let is_aborted = aborted.pass(&batch);
+                if header.record_count > 0 && !header.attributes.is_control() && !is_aborted {
                     return Ok(Some(from.max(header.base_offset.get())));
                 }
                 from = header.next_offset().get();

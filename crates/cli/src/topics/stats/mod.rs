@@ -6,7 +6,6 @@ mod report;
 mod sample;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use clap::Args;
 use clap_complete::ArgValueCandidates;
@@ -36,8 +35,6 @@ Examples:
       --at 2026-03-01 --until 2026-03-01T23:59:59.999Z --scan-to-end
       what each organization has spent on one day";
 
-/// Markers and aborted batches move the consumer's position without waking its caller, which looks again this often.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Arguments of `topics stats`.
 #[derive(Debug, Args)]
@@ -160,6 +157,7 @@ impl Scan<'_> {
 
         let partitions: Vec<Partition> = log_ends.keys().cloned().collect();
         let starts = starts(client, &arguments.selection, &partitions).await?;
+        self.consumer.set_ends(ends.offsets());
         self.consumer.assign(&starts).await.tried(|| arguments.tried())?;
         if arguments.selection.at.is_some() {
             let positions = self.consumer.positions();
@@ -172,20 +170,16 @@ impl Scan<'_> {
 
         let total = ends.remaining(&self.consumer);
         let bar = progress::records(Some(total));
-        loop {
-            ends.unassign_finished(&mut self.consumer);
-            let remaining = ends.remaining(&self.consumer);
-            bar.set_position(total.saturating_sub(remaining));
-            if remaining == 0 || self.is_full() {
-                break;
+        while !self.is_full()
+            && let Some(first) = self.consumer.next_before_end().await.tried(|| arguments.tried())?
+        {
+            self.add_batch(&first, first_timestamp, &mut ends).await?;
+            while let Some(fetched) = self.consumer.next_ready() {
+                self.add_batch(&fetched, first_timestamp, &mut ends).await?;
             }
 
-            let Ok(fetched) = tokio::time::timeout(POLL_INTERVAL, self.consumer.next()).await else { continue };
-            let mut next = Some(fetched.tried(|| arguments.tried())?);
-            while let Some(fetched) = next {
-                self.add_batch(&fetched, first_timestamp, &mut ends).await?;
-                next = self.consumer.next_ready();
-            }
+            ends.unassign_stopped(&mut self.consumer);
+            bar.set_position(total.saturating_sub(ends.remaining(&self.consumer)));
         }
 
         bar.finish_and_clear();
