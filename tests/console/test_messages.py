@@ -142,12 +142,16 @@ def test_the_table_shows_columns_labels_and_highlighted_json(deployment, topic_n
     broker = deployment.non_owner(topic)
 
     def states() -> list:
-        return [record.get("transaction") for record in records_of(pages(deployment, broker, topic))]
+        return [record.get("transaction") for record in records_of(pages(deployment, broker, topic, uncommitted="true"))]
 
     wait_for(lambda: states() == ["unstable", "aborted", None], SECONDS, states)
     browser = browser_at(deployment, broker)
     try:
         browser.open(f"/topics/{topic}/messages")
+        assert "committed" in browser.text(".record:nth-child(1):last-child")
+        assert "Reading stopped at an open transaction in partition 0 at offset 4." in browser.text("#open-transactions")
+        browser.click("#open-transactions a")
+        browser.waitForURL("**uncommitted=true")
         assert "open transaction" in browser.text(".record:nth-child(1)") and "aborted transaction" in browser.text(".record:nth-child(2)")
         assert "transaction" not in browser.text(".record:nth-child(3)")
         assert browser.getAttribute(".record .row-actions a", "href") == f"/topics/{topic}/send?source=0:4"

@@ -197,6 +197,8 @@ def test_no_skip_is_offered_behind_an_open_transaction(deployment):
 
             assert (behind["skip_command"], pending["skip_command"]) == (None, None)
             assert "behind an open transaction" in behind["no_skip_reason"]
+            assert deployment.command(*behind["record_command"].split()[1:]) == "record-0\n"
+            assert "record-0" in page(deployment, re.findall(r'href="([^"]+)">Show the record', page(deployment, "/groups/open"))[0])
             assert "holds the group's next offset" in pending["no_skip_reason"]
             assert before["skip_command"].endswith("--topic=open-c-before:0 --to-offset 6 open")
             assert "reset-offsets" not in json.dumps(notes(deployment)["open"])

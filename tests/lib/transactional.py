@@ -72,10 +72,12 @@ class TransactionalProducer:
         sequence: int | None = None,
         attributes: int = TRANSACTIONAL,
         acks: int = -1,
+        headers: list[tuple[bytes, bytes | None]] | None = None,
     ) -> str:
         key = self.producer_id, self.epoch, partition
         sequence = self.sequences.get(key, 0) if sequence is None else sequence
-        batch = Batch(list(values), attributes=attributes, producer_id=self.producer_id, producer_epoch=self.epoch, base_sequence=sequence)
+        identity = {"producer_id": self.producer_id, "producer_epoch": self.epoch, "base_sequence": sequence}
+        batch = Batch(list(values), headers=headers or [], attributes=attributes, **identity)
         data = [{**self._topic(partition, by_id=version >= 13), "partition_data": [{"index": partition.number, "records": batch.encode()}]}]
         response = self._ask(
             partition, "Produce", version, transactional_id=self.transactional_id, acks=acks, timeout_ms=30_000, topic_data=data

@@ -318,8 +318,13 @@ def test_read_committed_hides_aborted_transactions_that_span_segments_and_tiers(
         record for record in records if record[0] >= 1150
     ]
     assert len(consume(brokers, topic, **{"isolation.level": "read_uncommitted"})[0]) == 18 * 200
-    shown = api(brokers, brokers.non_owner(topic)).get(f"/topics/{topic}/messages?order=oldest&limit=1")["records"]
+
+    console, oldest = api(brokers, brokers.non_owner(topic)), f"/topics/{topic}/messages?order=oldest&limit=1"
+    assert console.get(oldest)["records"][0]["offset"] == records[0][0]
+    shown = console.get(f"{oldest}&uncommitted=true")["records"]
     assert (shown[0]["offset"], shown[0]["transaction"]) == (0, "aborted")
+    lines = brokers.command("consume", topic, "-e", "--read-uncommitted", "--format", "json").splitlines()
+    assert [line["offset"] for line in map(json.loads, lines) if "transaction" not in line] == [offset for offset, _ in records]
 
 
 def test_more_partitions_than_fit_into_the_cache_take_turns(node):

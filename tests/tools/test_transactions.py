@@ -85,7 +85,7 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
         return [note for note in status["notes"] if note["kind"] == "open-transaction" and len(note["partitions"]) == 2]
 
     read = ["consume", topic, "--partition", "0", "--exit-at-end"]
-    assert deployment.command(*read).split() == ["committed", "aborted", "stuck"]
+    assert deployment.command(*read, "--read-uncommitted").split() == ["committed", "aborted", "stuck"]
     assert deployment.command(*read, "--read-committed").split() == ["committed"]
     assert deployment.command(*read, "--read-committed", "--tail", "1").split() == ["committed"]
     (listed,) = [
@@ -114,7 +114,7 @@ def test_the_transaction_that_blocks_a_group_is_named_with_the_command_that_abor
     (position,) = console.get("/api/v1/groups/waiting")["positions"]
     assert (position["open_transaction"]["producer_id"], position["open_transaction"]["start_offset"]) == (stuck.producer_id, 4)
     console = Rest(deployment.http_url(deployment.leader_of(topic)), deployment.http_headers(), deployment.tls)
-    records = console.get(f"/api/v1/topics/{topic}/messages?partition=0")["records"]
+    records = console.get(f"/api/v1/topics/{topic}/messages?partition=0&uncommitted=true")["records"]
     assert {record["offset"]: record.get("transaction") for record in records} == {0: None, 2: "aborted", 4: "unstable"}
     found = gauges(deployment, topic)
     assert (found["start_offset", 0], found["producer_id", 0], found["age_seconds", 0] >= 10) == (4, stuck.producer_id, True)

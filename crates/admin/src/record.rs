@@ -5,11 +5,60 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
-use stream_client::{Client, ClientError, FetchedBatch, OffsetSpec};
+use stream_client::{Client, ClientError, FetchedBatch, Isolation, OffsetSpec, Uncommitted};
 use stream_codec::batch::RecordView;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
 use crate::error::{AdminError, Tried};
+
+/// Partitions that one sentence names.
+const NAMED_MAX: usize = 5;
+
+/// Where a read to the end stops.
+#[derive(Debug, Default)]
+pub struct LogEnds {
+    /// By topic and partition.
+    pub offsets: BTreeMap<(String, i32), i64>,
+    /// Those of them that are the start of an open transaction.
+    pub blocked: BTreeMap<(String, i32), i64>,
+}
+
+impl LogEnds {
+    /// The ends of these partitions now, for a consumer with this isolation.
+    pub async fn of(
+        client: &Client,
+        partitions: &[(String, i32)],
+        isolation: Isolation,
+    ) -> Result<LogEnds, AdminError> {
+        // The high watermarks come first, so that only an open transaction can leave a last stable offset below them.
+        let high_watermarks = offsets(client, partitions, OffsetSpec::Latest).await?;
+        if isolation != Isolation::ReadCommitted {
+            return Ok(LogEnds { offsets: high_watermarks, blocked: BTreeMap::new() });
+        }
+
+        let offsets = offsets(client, partitions, OffsetSpec::LastStable).await?;
+        let mut blocked = offsets.clone();
+        blocked.retain(|partition, end| high_watermarks.get(partition).is_some_and(|high| *end < *high));
+        Ok(LogEnds { offsets, blocked })
+    }
+}
+
+/// Says at which open transactions a read has stopped, without a final period. `None` if at none.
+pub fn blocked_note(blocked: &BTreeMap<(String, i32), i64>) -> Option<String> {
+    let place =
+        |((topic, partition), offset): (&(String, i32), &i64)| format!("{topic}-{partition} at offset {offset}");
+    let mut places: Vec<String> = blocked.iter().take(NAMED_MAX).map(place).collect();
+    if blocked.len() > NAMED_MAX {
+        places.push(format!("and {} more", blocked.len() - NAMED_MAX));
+    }
+
+    (!places.is_empty()).then(|| {
+        format!(
+            "reading stopped at an open transaction in {}; its records and later ones are left out",
+            places.join(", ")
+        )
+    })
+}
 
 /// The records of a batch; an error says which batch cannot be read.
 pub fn records(fetched: &FetchedBatch) -> Result<impl Iterator<Item = Result<RecordView, AdminError>>, AdminError> {
@@ -70,6 +119,13 @@ pub fn as_json(topic: &str, partition: i32, offset: i64, timestamp: i64, record:
     };
     object.insert("headers".into(), record.headers.iter().map(header).collect());
     Value::Object(object)
+}
+
+/// Marks the object of a record that is not committed.
+pub fn mark(object: &mut Value, transaction: Option<Uncommitted>) {
+    if let Some(state) = transaction {
+        object["transaction"] = state.name().into();
+    }
 }
 
 /// Adds a field for text, or `NAME_base64` for other bytes.

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use clap_complete::ArgValueCandidates;
-use stream_admin::record::{offsets, records};
+use stream_admin::record::{LogEnds, blocked_note, records};
 use stream_client::{
     Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, StartAt, Topic,
 };
@@ -104,6 +104,8 @@ pub(crate) enum Shown {
     Key,
     /// Its headers
     Headers,
+    /// For a transactional record aborted, or unstable while its own or an earlier transaction is open; else -. --read-uncommitted adds it to other fields
+    Transaction,
 }
 
 /// Prints records, and knows where it stopped.
@@ -179,6 +181,14 @@ impl Printer<'_> {
         Ok(())
     }
 
+    /// Says on stderr which of the wanted records open transactions hold back.
+    fn report_blocked(&self, mut blocked: BTreeMap<Partition, i64>) {
+        blocked.retain(|partition, log_end| self.ends.wants_more(partition, *log_end, &self.arguments.selection));
+        if let Some(note) = blocked_note(&blocked) {
+            self.bar.suspend(|| eprintln!("hanzo-stream: note: {note}; --read-uncommitted prints them too"));
+        }
+    }
+
     /// Waits as long as the reader of standard output takes.
     async fn write(&mut self) -> Result<(), CliError> {
         self.bar.set_position(self.printed);
@@ -234,7 +244,13 @@ fn what(topics: &[Topic]) -> String {
     }
 }
 
-pub(crate) async fn run(arguments: ConsumeArguments) -> Result<(), CliError> {
+pub(crate) async fn run(mut arguments: ConsumeArguments) -> Result<(), CliError> {
+    // Fields suggest a complete description, so an aborted record must not look like the others.
+    let show = &mut arguments.show;
+    if arguments.selection.read_uncommitted && !show.is_empty() && !show.contains(&Shown::Transaction) {
+        show.push(Shown::Transaction);
+    }
+
     let client = arguments.connection.client()?;
     let mut interrupt = signal(SignalKind::interrupt()).tried(|| "listening for Ctrl-C".to_owned())?;
     let mut terminate = signal(SignalKind::terminate()).tried(|| "listening for SIGTERM".to_owned())?;
@@ -294,20 +310,24 @@ async fn alone(
     let tried = || format!("consuming {}", what(topics));
     let partitions = partitions(topics, &selection.partition)?;
     let log_ends = if selection.has_end() || selection.tail.is_some() {
-        offsets(client, &partitions, selection.end()).await?
+        LogEnds::of(client, &partitions, selection.isolation()).await?
     } else {
-        BTreeMap::new()
+        LogEnds::default()
     };
     if selection.has_end() {
-        printer.ends = Ends::new(selection, &log_ends)?;
+        printer.ends = Ends::new(selection, &log_ends.offsets)?;
     }
 
-    let options = ConsumerOptions { read_committed: selection.read_committed, ..ConsumerOptions::default() };
+    let options = ConsumerOptions { isolation: selection.isolation(), ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(client.clone(), options);
     let starts = match selection.tail {
-        Some(count) => print_tail(client, &mut consumer, &log_ends, count, printer).await?,
+        Some(count) => print_tail(client, &mut consumer, &log_ends.offsets, count, printer).await?,
         None => starts(client, selection, &partitions).await?,
     };
+    // Without an end, the tail is all that is printed until those transactions end.
+    if !selection.has_end() {
+        printer.report_blocked(log_ends.blocked.clone());
+    }
     consumer.set_ends(printer.ends.offsets());
     consumer.assign(&starts).await.tried(tried)?;
 
@@ -318,7 +338,10 @@ async fn alone(
         printer.ends.unassign_stopped(&mut consumer);
         tokio::select! {
             batch = consumer.next_before_end() => {
-                let Some(batch) = batch.tried(tried)? else { break };
+                let Some(batch) = batch.tried(tried)? else {
+                    printer.report_blocked(log_ends.blocked);
+                    break;
+                };
                 let added = printer.add_ready(&batch, || consumer.next_ready()).await;
                 printer.write().await.and(added)?;
             }
@@ -361,7 +384,7 @@ async fn as_member(
     let tried = || format!("consuming {} in group '{group}'", what(topics));
     let start = if printer.arguments.selection.from_beginning { StartAt::Earliest } else { StartAt::Latest };
     let mut options = GroupOptions::new(group, topics.iter().map(|topic| topic.name.clone()).collect(), start);
-    options.consumer.read_committed = printer.arguments.selection.read_committed;
+    options.consumer.isolation = printer.arguments.selection.isolation();
     let mut member = GroupConsumer::new(client.clone(), options);
     tokio::pin!(stop);
     let mut silence = Silence::new(topics, printer.arguments);

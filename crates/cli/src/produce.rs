@@ -40,8 +40,8 @@ Examples:
       the whole file as one record
   hanzo-stream produce llm_usage --schema < usage.jsonl
       JSON lines, encoded with the topic's Avro, Protobuf or JSON schema
-  hanzo-stream consume orders --exit-at-end --read-committed \\
-      --format json | hanzo-stream produce copy --format json --keep-partition
+  hanzo-stream consume orders --exit-at-end --format json \\
+      | hanzo-stream produce copy --format json --keep-partition
       the same partitions, keys, values, headers and timestamps in another topic
   hanzo-stream produce orders --key-separator : --header source=import \\
       --compression zstd --rate 1000";

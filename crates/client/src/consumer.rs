@@ -13,6 +13,7 @@ use crate::aborted::Aborted;
 use crate::admin::list_offsets::OffsetSpec;
 use crate::client::{Client, Target};
 use crate::error::ClientError;
+use crate::read_batches::Uncommitted;
 use crate::retry::Retry;
 
 /// The first version that names topics by id.
@@ -29,8 +30,8 @@ pub struct ConsumerOptions {
     pub max_bytes: i32,
     /// Most bytes of one partition in an answer.
     pub partition_max_bytes: i32,
-    /// Whether records of transactions that are open or aborted are left out.
-    pub read_committed: bool,
+    /// What happens to the records of open and aborted transactions.
+    pub isolation: Isolation,
     /// Where to go on when an offset is no longer there; none makes it an error.
     pub reset: Option<StartAt>,
 }
@@ -42,8 +43,29 @@ impl Default for ConsumerOptions {
             min_bytes: 1,
             max_bytes: 50 << 20,
             partition_max_bytes: 1 << 20,
-            read_committed: false,
+            isolation: Isolation::ReadCommitted,
             reset: None,
+        }
+    }
+}
+
+/// How a consumer treats transactions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Isolation {
+    /// Kafka's `read_committed`: it skips aborted records, and waits at the oldest open transaction.
+    ReadCommitted,
+    /// Kafka's `read_uncommitted`: it gets every record, and cannot tell which are committed.
+    ReadUncommitted,
+    /// It gets every record, with [`FetchedBatch::transaction`].
+    Marked,
+}
+
+impl Isolation {
+    /// The end of a partition for such a consumer.
+    pub fn end(self) -> OffsetSpec {
+        match self {
+            Isolation::ReadCommitted => OffsetSpec::LastStable,
+            Isolation::ReadUncommitted | Isolation::Marked => OffsetSpec::Latest,
         }
     }
 }
@@ -72,12 +94,15 @@ pub struct FetchedBatch {
     pub from_offset: i64,
     /// The batch, its checksum verified.
     pub batch: Batch,
+    /// With [`Isolation::Marked`]: why a `read_committed` consumer does not get it.
+    pub transaction: Option<Uncommitted>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Position {
     offset: i64,
     high_watermark: i64,
+    last_stable_offset: i64,
 }
 
 /// Reads partitions from given positions.
@@ -105,6 +130,7 @@ struct Fetched {
     /// Sorted.
     asked: Vec<(String, i32)>,
     names: HashMap<Uuid, String>,
+    is_read_committed: bool,
     answer: Result<FetchResponse, ClientError>,
 }
 
@@ -143,7 +169,7 @@ impl Consumer {
                     continue;
                 }
                 StartAt::Earliest => OffsetSpec::Earliest,
-                StartAt::Latest => self.end(),
+                StartAt::Latest => self.options.isolation.end(),
                 StartAt::Time(time) => OffsetSpec::At(*time),
             };
             lookups.entry(topic).or_default().push((*partition, spec));
@@ -153,7 +179,7 @@ impl Consumer {
             let beyond: Vec<_> = wanted
                 .iter()
                 .filter(|(partition, _)| found.get(partition).is_some_and(|found| found.offset < 0))
-                .map(|(partition, _)| (*partition, self.end()))
+                .map(|(partition, _)| (*partition, self.options.isolation.end()))
                 .collect();
             if !beyond.is_empty() {
                 found.extend(self.client.list_offsets(topic, &beyond).await?);
@@ -175,12 +201,9 @@ impl Consumer {
         self.ends.get(partition).is_none_or(|end| position.offset < *end)
     }
 
-    fn end(&self) -> OffsetSpec {
-        OffsetSpec::end(self.options.read_committed)
-    }
-
     fn set_position(&mut self, topic: &str, partition: i32, offset: i64) {
-        self.positions.insert((topic.to_owned(), partition), Position { offset, high_watermark: -1 });
+        let position = Position { offset, high_watermark: -1, last_stable_offset: -1 };
+        self.positions.insert((topic.to_owned(), partition), position);
     }
 
     /// The next offset of each partition, of what was handed over. It walks all fetched batches, so do not call it for each.
@@ -290,22 +313,37 @@ impl Consumer {
             }
         }
         for (leader, asked) in by_leader {
-            let (request, names) = self.request(&asked, &topics);
+            let is_read_committed = self.fetches_committed(&asked);
+            let (request, names) = self.request(&asked, &topics, is_read_committed);
             self.in_flight.insert(leader, self.assignment);
             let (client, assignment) = (self.fetching.clone(), self.assignment);
             self.fetches.spawn(async move {
                 let max = if names.contains_key(&Uuid::ZERO) { BY_ID - 1 } else { i16::MAX };
                 let answer = client.call_versioned(Target::Leader(leader), max, |_| request.clone()).await;
-                Fetched { leader, assignment, asked, names, answer }
+                Fetched { leader, assignment, asked, names, is_read_committed, answer }
             });
         }
         Ok(())
+    }
+
+    /// Only a `read_committed` Fetch lists aborted transactions, and only the other kind passes the last stable offset. To
+    /// mark batches, the consumer therefore needs both in turn.
+    fn fetches_committed(&self, asked: &[(String, i32)]) -> bool {
+        match self.options.isolation {
+            Isolation::ReadCommitted => true,
+            Isolation::ReadUncommitted => false,
+            Isolation::Marked => {
+                let mut positions = asked.iter().filter_map(|partition| self.positions.get(partition));
+                positions.any(|position| position.offset < position.last_stable_offset)
+            }
+        }
     }
 
     fn request(
         &self,
         asked: &[(String, i32)],
         topics: &HashMap<String, crate::metadata::Topic>,
+        is_read_committed: bool,
     ) -> (FetchRequest, HashMap<Uuid, String>) {
         let mut names = HashMap::new();
         let mut wanted: Vec<FetchTopic> = Vec::new();
@@ -328,7 +366,7 @@ impl Consumer {
             max_wait_ms: i32::try_from(self.options.wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: self.options.min_bytes,
             max_bytes: self.options.max_bytes,
-            isolation_level: self.options.read_committed.into(),
+            isolation_level: is_read_committed.into(),
             topics: wanted,
             ..FetchRequest::default()
         };
@@ -354,13 +392,13 @@ impl Consumer {
                     && let Some(reset) = self.options.reset
                 {
                     gone.push((partition, reset));
-                } else if let Err(error) = self.take_partition(&partition, data) {
+                } else if let Err(error) = self.take_partition(&partition, data, fetched.is_read_committed) {
                     first_error.get_or_insert((partition, error));
                 }
             }
         }
         for ((topic, partition), reset) in gone {
-            let spec = if reset == StartAt::Latest { self.end() } else { OffsetSpec::Earliest };
+            let spec = if reset == StartAt::Latest { self.options.isolation.end() } else { OffsetSpec::Earliest };
             for (partition, found) in self.client.list_offsets(&topic, &[(partition, spec)]).await? {
                 self.set_position(&topic, partition, found.offset);
             }
@@ -371,11 +409,17 @@ impl Consumer {
         Err(self.client.explain_failed_fetch(&partition.0, partition.1, offset, error).await)
     }
 
-    fn take_partition(&mut self, partition: &(String, i32), data: PartitionData) -> Result<(), ClientError> {
+    fn take_partition(
+        &mut self,
+        partition: &(String, i32),
+        data: PartitionData,
+        is_read_committed: bool,
+    ) -> Result<(), ClientError> {
         let what = || format!("partition {}-{}", partition.0, partition.1);
         ClientError::check(what(), data.error_code, None)?;
         let Some(position) = self.positions.get_mut(partition) else { return Ok(()) };
         position.high_watermark = data.high_watermark;
+        position.last_stable_offset = data.last_stable_offset;
 
         let end = self.ends.get(partition).copied().unwrap_or(i64::MAX);
         let mut aborted = Aborted::of(&data);
@@ -393,13 +437,23 @@ impl Consumer {
                 break;
             }
 
+            let mut transaction = is_aborted.then_some(Uncommitted::Aborted);
+            if self.options.isolation == Isolation::Marked && !is_read_committed && header.attributes.is_transactional()
+            {
+                // Its transaction has ended, and this response does not say how. The next Fetch will.
+                if header.base_offset.0 < position.last_stable_offset {
+                    break;
+                }
+                transaction = Some(Uncommitted::Unstable);
+            }
+
             let from_offset = position.offset;
             position.offset = header.next_offset().0;
-            if header.attributes.is_control() || (self.options.read_committed && is_aborted) {
+            if header.attributes.is_control() || (self.options.isolation == Isolation::ReadCommitted && is_aborted) {
                 continue;
             }
             let (topic, partition) = partition.clone();
-            self.ready.push_back(FetchedBatch { topic, partition, from_offset, batch });
+            self.ready.push_back(FetchedBatch { topic, partition, from_offset, batch, transaction });
         }
         Ok(())
     }

@@ -71,7 +71,7 @@ pub use client::{Client, Target};
 pub use clock::wall_millis;
 pub use config::{ClientConfig, parse_bootstrap};
 pub use connection::{Connection, NodeIdentity};
-pub use consumer::{Consumer, ConsumerOptions, FetchedBatch, StartAt};
+pub use consumer::{Consumer, ConsumerOptions, FetchedBatch, Isolation, StartAt};
 pub use error::ClientError;
 pub use group::{GroupConsumer, GroupEvent, GroupLock, GroupOptions};
 pub use metadata::{Broker, Partition, Topic};

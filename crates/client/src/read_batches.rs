@@ -27,6 +27,16 @@ pub enum Uncommitted {
     Unstable,
 }
 
+impl Uncommitted {
+    /// The value of the field `transaction` in every format.
+    pub fn name(self) -> &'static str {
+        match self {
+            Uncommitted::Aborted => "aborted",
+            Uncommitted::Unstable => "unstable",
+        }
+    }
+}
+
 /// A batch of records.
 #[derive(Clone, Debug)]
 pub struct ReadBatch {

@@ -271,7 +271,8 @@ mod tests {
         let mut builder = BatchBuilder::new();
         builder.push(5000, Some(b"usage"), Some(b"{}"), headers);
         let batch = Batch::parse(&builder.build().expect("builds")).expect("parses");
-        let fetched = FetchedBatch { topic: "dead_letter".into(), partition: 0, from_offset: 0, batch };
+        let fetched =
+            FetchedBatch { topic: "dead_letter".into(), partition: 0, from_offset: 0, batch, transaction: None };
         let record = fetched.batch.records(1000).expect("opens").next().expect("one").expect("valid");
         Letter::read(&fetched, record)
     }

@@ -19,4 +19,4 @@ pub use plan::{Destination, Plan};
 pub use progress::REPLAY_GROUP;
 pub use read::{DEFAULT_TOPIC, Range, Reader, Selection, Terminal};
 pub use replay::{Outcome, Replay, ReplayOptions};
-pub use unattended::{LettersToReplay, Replayed, count_letters, replay_letters};
+pub use unattended::{Counted, LettersToReplay, Replayed, count_letters, replay_letters};

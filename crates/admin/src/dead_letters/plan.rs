@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use stream_client::{Client, ConfigResource, OffsetSpec};
+use stream_client::{Client, ConfigResource, Isolation, OffsetSpec};
 use stream_types::ErrorCode;
 
 use super::count::{Counts, letters};
@@ -269,7 +269,11 @@ impl Watch {
         for (letters, starts) in self.ends {
             let selection = Selection::of(&letters, &self.sources);
             let range = Range::between(starts, end(client, &letters).await?);
-            let mut reader = Reader::new(client, &selection, &range, indicatif::ProgressBar::hidden()).await?;
+
+            // The broker writes its letters outside transactions, and a consumer's open one must not hide them.
+            let bar = indicatif::ProgressBar::hidden();
+            let mut reader =
+                Reader::with_isolation(client, &selection, &range, bar, Isolation::ReadUncommitted).await?;
             while let Some(letters) = reader.next().await? {
                 letters
                     .iter()

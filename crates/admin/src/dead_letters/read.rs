@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use stream_client::{
-    Client, ConfigResource, Consumer, ConsumerOptions, FetchedBatch, OffsetSpec, StartAt, wall_millis,
+    Client, ConfigResource, Consumer, ConsumerOptions, FetchedBatch, Isolation, OffsetSpec, StartAt, wall_millis,
 };
 use stream_types::ErrorCode;
 
 use super::letter::Letter;
 use crate::error::{AdminError, Tried};
-use crate::record::{offsets, records};
+use crate::record::{LogEnds, blocked_note, offsets, records};
 use crate::share_config::dead_letter_topics;
 use crate::text::escaped;
 use crate::time::parse_moment;
@@ -54,6 +54,8 @@ pub struct Range {
     pub since: Option<i64>,
     pub starts: BTreeMap<i32, i64>,
     pub ends: BTreeMap<i32, i64>,
+    /// Says which of these ends are those of open transactions.
+    pub blocked_note: Option<String>,
 }
 
 impl Range {
@@ -62,7 +64,7 @@ impl Range {
         ends.keys().for_each(|partition| {
             starts.entry(*partition).or_default();
         });
-        Range { since: None, starts, ends }
+        Range { starts, ends, ..Range::default() }
     }
 
     /// How many offsets there are; some may have no record.
@@ -161,22 +163,32 @@ impl Selection {
         let by_partition = |found: BTreeMap<(String, i32), i64>| -> BTreeMap<i32, i64> {
             found.into_iter().map(|((_, partition), offset)| (partition, offset)).collect()
         };
-        let mut ends = by_partition(offsets(client, &partitions, OffsetSpec::Latest).await?);
+
+        // A replay's progress must not pass a letter whose transaction may still commit.
+        let log_ends = LogEnds::of(client, &partitions, Isolation::ReadCommitted).await?;
+        let blocked_note = blocked_note(&log_ends.blocked);
+        if let (Some(terminal), Some(note)) = (self.terminal, &blocked_note) {
+            (terminal.notify)(&format!("note: {note}"));
+        }
+
+        let mut ends = by_partition(log_ends.offsets);
         let first = since.map_or(OffsetSpec::Earliest, OffsetSpec::At);
         let mut starts = by_partition(offsets(client, &partitions, first).await?);
         for (partition, start) in &mut starts {
-            // No dead letter is that new.
-            if *start < 0 {
-                *start = ends.get(partition).copied().unwrap_or(0);
+            // No dead letter is that new, or none before an open transaction.
+            let end = ends.get(partition).copied().unwrap_or(0);
+            if !(0..end).contains(start) {
+                *start = end;
             }
         }
+
         if let Some(previewed) = &self.ends {
             for (partition, end) in &mut ends {
                 let offset = |of: &BTreeMap<i32, i64>| of.get(partition).copied().unwrap_or(0);
                 *end = offset(previewed).max(offset(&starts)).min(*end);
             }
         }
-        Ok(Some(Range { since, starts, ends }))
+        Ok(Some(Range { since, starts, ends, blocked_note }))
     }
 
     fn since(&self) -> Result<Option<i64>, AdminError> {
@@ -203,15 +215,25 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// `bar` counts every record that is read.
+    /// Reads the committed letters of a range that ends at a last stable offset. `bar` counts every record that is read.
     pub async fn new(
         client: &Client,
         selection: &'a Selection,
         range: &Range,
         bar: indicatif::ProgressBar,
     ) -> Result<Reader<'a>, AdminError> {
+        Reader::with_isolation(client, selection, range, bar, Isolation::ReadCommitted).await
+    }
+
+    pub(super) async fn with_isolation(
+        client: &Client,
+        selection: &'a Selection,
+        range: &Range,
+        bar: indicatif::ProgressBar,
+        isolation: Isolation,
+    ) -> Result<Reader<'a>, AdminError> {
         // Letters may expire while others are read.
-        let options = ConsumerOptions { reset: Some(StartAt::Earliest), ..ConsumerOptions::default() };
+        let options = ConsumerOptions { reset: Some(StartAt::Earliest), isolation, ..ConsumerOptions::default() };
         let mut consumer = Consumer::new(client.clone(), options);
 
         let topic = selection.topic();
@@ -282,8 +304,7 @@ mod tests {
 
     #[test]
     fn a_range_knows_its_length() {
-        let range =
-            Range { since: None, starts: [(0, 5), (1, 9), (2, 9)].into(), ends: [(0, 10), (1, 9), (2, 3)].into() };
+        let range = Range::between([(0, 5), (1, 9), (2, 9)].into(), [(0, 10), (1, 9), (2, 3)].into());
         assert_eq!(range.len(), 5);
     }
 }

@@ -10,7 +10,20 @@ use super::read::{Reader, Selection};
 use super::replay::{Replay, ReplayOptions};
 use crate::error::AdminError;
 
-/// Counts the newest letters of a topic, at most so many of each partition; how many offsets there were, and how many were looked at.
+/// The newest letters of a topic.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Counted {
+    /// How many offsets the topic has.
+    pub offsets: u64,
+    /// How many of them were read.
+    pub looked_at: u64,
+    /// Their letters.
+    pub reasons: Vec<LetterCount>,
+    /// Says at which open transactions the count has stopped.
+    pub blocked_note: Option<String>,
+}
+
+/// Counts the newest letters of a topic, at most so many of each partition.
 ///
 /// # Errors
 /// Why they cannot be read.
@@ -19,17 +32,24 @@ pub async fn count_letters(
     letters: &str,
     newest: i64,
     skipped_partitions: Vec<i32>,
-) -> Result<(u64, u64, Vec<LetterCount>), AdminError> {
+) -> Result<Counted, AdminError> {
     let mut selection = Selection::of(letters, &[]);
     selection.skipped = skipped_partitions;
-    let Some(range) = selection.range(client).await? else { return Ok((0, 0, Vec::new())) };
+    let Some(range) = selection.range(client).await? else { return Ok(Counted::default()) };
+
     let last = range.last(newest);
     let mut counts = Counts::default();
     let mut reader = Reader::new(client, &selection, &last, indicatif::ProgressBar::hidden()).await?;
     while let Some(letters) = reader.next().await? {
         letters.iter().for_each(|letter| counts.add(letter));
     }
-    Ok((range.len(), last.len(), counts.listed()))
+
+    Ok(Counted {
+        offsets: range.len(),
+        looked_at: last.len(),
+        reasons: counts.listed(),
+        blocked_note: range.blocked_note,
+    })
 }
 
 /// Which dead letters to replay.
@@ -87,6 +107,7 @@ pub async fn replay_letters(
         notes: notes.lines().map(str::to_owned).collect(),
         ..Replayed::default()
     };
+    replayed.notes.extend(replay.range.blocked_note.iter().map(|note| format!("Note: {note}")));
     if !replayed.due.is_empty() {
         replayed.notes.push(format!("Target topics: {}", replay.plan.targets()));
     }

@@ -93,9 +93,12 @@ impl StuckPartition {
         Some(command(&self.skip_arguments()?, group))
     }
 
-    /// The command that prints the record.
+    /// The command that prints the record, also if an open transaction holds it back.
     pub fn record_command(&self) -> String {
-        command(&format!("consume --partition {} --offset {} -n 1", self.partition, self.offset), &self.topic)
+        command(
+            &format!("consume --partition {} --offset {} -n 1 --read-uncommitted", self.partition, self.offset),
+            &self.topic,
+        )
     }
 
     /// What to run, for a terminal.
@@ -130,7 +133,10 @@ mod tests {
         stuck.set_member([member("m\n")].into_iter());
 
         assert!(!stuck.text().contains('\n'), "{}", stuck.text());
-        assert_eq!(stuck.record_command(), "hanzo-stream consume --partition 0 --offset 4 -n 1 -- -t");
+        assert_eq!(
+            stuck.record_command(),
+            "hanzo-stream consume --partition 0 --offset 4 -n 1 --read-uncommitted -- -t"
+        );
         assert_eq!(
             stuck.skip_command("-a b").as_deref(),
             Some("hanzo-stream groups reset-offsets --topic=-t:0 --to-offset 5 -- '-a b'")

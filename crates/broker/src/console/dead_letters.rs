@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_admin::dead_letters::{LetterCount, LettersToReplay, REPLAY_GROUP, Replayed, replay_letters};
+use stream_admin::dead_letters::{Counted, LetterCount, LettersToReplay, REPLAY_GROUP, Replayed, replay_letters};
 use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Missing, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY};
@@ -67,11 +67,15 @@ impl DeadLetters for Pages {
     }
 
     fn letters(&self, topic: &str) -> Result<Option<Letters>, String> {
-        let Some((skipped, missing)) = topics::unavailable(self, topic, "Dead letters are missing from") else {
+        let Some((skipped, mut missing)) = topics::unavailable(self, topic, "Dead letters are missing from") else {
             return Ok(None);
         };
-        let (records, looked_at, reasons) =
+        let Counted { offsets: records, looked_at, reasons, blocked_note } =
             block_on(WAIT_MAX, stream_admin::dead_letters::count_letters(&self.client(), topic, COUNTED_MAX, skipped))?;
+        missing.extend(
+            blocked_note.map(|note| Missing { broker: None, what: format!("Dead letters may be missing: {note}.") }),
+        );
+
         let reasons = reasons.into_iter().map(|counted| {
             let LetterCount { topic, reason, letters, first, last } = counted;
             Reason { topic, reason, letters, first, last }

@@ -71,8 +71,7 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
             partitions.push(index);
         }
     }
-    let mut lanes =
-        bounds::lanes(&mut source, &partitions, query, filter.times, image.is_tiered(name), &mut result.after);
+    let mut lanes = bounds::lanes(&mut source, &partitions, query, filter.times, image.is_tiered(name), &mut result);
     let mut selector = Selector { topic: name, query, filter, decoder };
     let offsets: i64 = lanes.iter().map(Lane::left).sum();
     let selected = scan::run(&mut lanes, &mut source, &mut selector);
@@ -93,7 +92,7 @@ pub(super) fn find(pages: &Pages, name: &str, query: &MessageQuery) -> Option<Me
 
 fn add_records(result: &mut Messages, selected: Vec<Selected>, query: &MessageQuery, before: &Cursor) {
     if let (Some(format), None) = (query.file, &query.cursor) {
-        result.file.extend(lines::beginning(format, &query.columns).bytes());
+        result.file.extend(lines::beginning(format, query).bytes());
     }
     result.found = before.found.saturating_add(selected.len() as u64);
     for record in selected {

@@ -189,7 +189,7 @@ async fn validate_newest(client: &Client, topic: &str, rules: &Rules) -> Result<
     let found = client.topic(topic).await.tried(tried)?;
     let partitions: Vec<_> = found.partitions.iter().map(|found| (topic.to_owned(), found.index)).collect();
     let firsts = offsets(client, &partitions, OffsetSpec::Earliest).await?;
-    let ends = offsets(client, &partitions, OffsetSpec::Latest).await?;
+    let ends = offsets(client, &partitions, OffsetSpec::LastStable).await?;
     let share = RECORDS_MAX / (partitions.len() as i64).max(1) + 1;
     let start = |(partition, end): (&(String, i32), &i64)| {
         let first = firsts.get(partition).copied().unwrap_or(0);

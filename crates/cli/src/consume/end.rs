@@ -73,6 +73,12 @@ impl Ends {
         self.0.iter().filter(|(_, end)| end.has_stopped_early).map(|((_, index), _)| *index).collect()
     }
 
+    /// Whether the partition is wanted beyond `log_end`, which is where it was read to.
+    pub(crate) fn wants_more(&self, partition: &Partition, log_end: i64, selection: &Selection) -> bool {
+        let is_read_to_end = self.0.get(partition).is_none_or(|end| end.offset == log_end);
+        is_read_to_end && selection.until_offset.is_none_or(|last| last >= log_end)
+    }
+
     /// How many offsets lie between the consumer's positions and the ends.
     pub(crate) fn remaining(&self, consumer: &Consumer) -> u64 {
         let left = |(partition, position): (Partition, i64)| {

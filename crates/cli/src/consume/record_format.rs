@@ -1,7 +1,7 @@
 //! A record as a line of text or of JSON.
 
-use stream_admin::record::as_json;
-use stream_client::FetchedBatch;
+use stream_admin::record::{as_json, mark};
+use stream_client::{FetchedBatch, Uncommitted};
 use stream_codec::batch::RecordView;
 use stream_schema::indented;
 
@@ -38,7 +38,8 @@ pub(super) fn write_record(out: &mut Vec<u8>, fetched: &FetchedBatch, record: &R
         RecordFormat::Json => {
             let offset = fetched.batch.offset_of(record).0;
             let timestamp = fetched.batch.timestamp_of(record);
-            let object = as_json(&fetched.topic, fetched.partition, offset, timestamp, record);
+            let mut object = as_json(&fetched.topic, fetched.partition, offset, timestamp, record);
+            mark(&mut object, fetched.transaction);
             let text = if style.pretty { format!("{object:#}") } else { object.to_string() };
             out.extend_from_slice(text.as_bytes());
         }
@@ -55,6 +56,7 @@ fn show(out: &mut Vec<u8>, fetched: &FetchedBatch, record: &RecordView, fields: 
             Shown::Partition => out.extend_from_slice(format!("partition {}", fetched.partition).as_bytes()),
             Shown::Offset => out.extend_from_slice(format!("offset {}", fetched.batch.offset_of(record).0).as_bytes()),
             Shown::Key => out.extend_from_slice(record.key.as_deref().unwrap_or(b"-")),
+            Shown::Transaction => out.extend_from_slice(fetched.transaction.map_or("-", Uncommitted::name).as_bytes()),
             Shown::Headers if record.headers.is_empty() => out.push(b'-'),
             Shown::Headers => {
                 for (place, header) in record.headers.iter().enumerate() {
@@ -90,7 +92,7 @@ mod tests {
         builder.push(1000, Some(b"k"), Some(&[0xff, 0]), &[header]);
         builder.push(1001, None, Some(b"text"), &[]);
         let batch = Batch::parse(&builder.build().expect("builds")).expect("parses");
-        let fetched = FetchedBatch { topic: "t".into(), partition: 3, from_offset: 0, batch };
+        let fetched = FetchedBatch { topic: "t".into(), partition: 3, from_offset: 0, batch, transaction: None };
         let mut out = Vec::new();
         for record in fetched.batch.records(1000).expect("opens") {
             write_record(&mut out, &fetched, &record.expect("valid"), style);

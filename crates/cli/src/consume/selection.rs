@@ -1,7 +1,7 @@
 //! The ranges, filters and decoding that `consume` and `topics stats` share.
 
 use clap::Args;
-use stream_client::{OffsetSpec, wall_millis};
+use stream_client::{Isolation, wall_millis};
 use stream_schema::Where;
 
 use super::start::{Start, parse_start};
@@ -53,9 +53,12 @@ pub(crate) struct Selection {
     /// Decode Avro decimals to exact numbers instead of base64; implies --decode
     #[arg(long)]
     pub(crate) decimals: bool,
-    /// Skip records of transactions that are open or were aborted
+    /// Skip aborted records, and wait at the oldest open transaction; this is the default
     #[arg(long)]
-    pub(crate) read_committed: bool,
+    read_committed: bool,
+    /// Also read the records of aborted and open transactions; --format json and --show mark them
+    #[arg(long, conflicts_with = "read_committed")]
+    pub(crate) read_uncommitted: bool,
     /// The schema registry that decodes records [default: schema.registry.url of --command-config or --profile, then
     /// $HANZO_STREAM_REGISTRY, then the cluster's own, or http://localhost:8081 if it has none]
     #[arg(long, value_name = "URL", value_hint = clap::ValueHint::Url, help_heading = "Connection")]
@@ -71,8 +74,8 @@ impl Selection {
         self.until.is_some() || self.until_offset.is_some()
     }
 
-    pub(crate) fn end(&self) -> OffsetSpec {
-        OffsetSpec::end(self.read_committed)
+    pub(crate) fn isolation(&self) -> Isolation {
+        if self.read_uncommitted { Isolation::Marked } else { Isolation::ReadCommitted }
     }
 
     /// The time of `--at`.

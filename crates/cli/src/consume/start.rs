@@ -55,7 +55,7 @@ pub(crate) async fn starts(
         },
         Some(Start::BeforeEnd(count)) => {
             let earliest = offsets(client, partitions, OffsetSpec::Earliest).await?;
-            before(&offsets(client, partitions, selection.end()).await?, count, &earliest)
+            before(&offsets(client, partitions, selection.isolation().end()).await?, count, &earliest)
         }
     })
 }

@@ -41,7 +41,7 @@ pub(crate) async fn run(arguments: PerfConsumeArguments) -> Result<(), CliError>
     let tried = || format!("consuming topic '{name}'");
     let topic = client.topic(name).await.tried(tried)?;
     let earliest = client.list_all_offsets(name, OffsetSpec::Earliest).await.tried(tried)?;
-    let latest = client.list_all_offsets(name, OffsetSpec::Latest).await.tried(tried)?;
+    let latest = client.list_all_offsets(name, OffsetSpec::LastStable).await.tried(tried)?;
     let ends: i64 = latest.values().map(|found| found.offset).sum();
     let available = (ends - earliest.values().map(|found| found.offset).sum::<i64>()).unsigned_abs();
     let wanted = arguments.records.unwrap_or(available).min(available);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use parking_lot::Mutex;
 use serde_json::json;
-use stream_client::{Client, Consumer, ConsumerOptions, Delivery, Producer, ProducerRecord, StartAt};
+use stream_client::{Client, Consumer, ConsumerOptions, Delivery, Isolation, Producer, ProducerRecord, StartAt};
 use tokio::time::Instant;
 
 use super::create_topic;
@@ -78,7 +78,9 @@ async fn measure(client: &Client, arguments: &PerfLatencyArguments) -> Result<Ar
     let name = &arguments.topic;
     let tried = || format!("measuring latency on topic '{name}'");
     client.topic(name).await.tried(tried)?;
-    let mut consumer = Consumer::new(client.clone(), ConsumerOptions::default());
+    // It looks only for its own records, which another producer's open transaction must not hold up.
+    let options = ConsumerOptions { isolation: Isolation::ReadUncommitted, ..ConsumerOptions::default() };
+    let mut consumer = Consumer::new(client.clone(), options);
     consumer.assign(&[(name.clone(), 0, StartAt::Latest)]).await.tried(tried)?;
     let measured = Arc::new(Mutex::new(Measured::default()));
     let counting = Arc::clone(&measured);

@@ -41,6 +41,12 @@ fn fields(line: &[u8]) -> Result<Fields, String> {
 
 fn record(mut object: Fields) -> Result<ProducerRecord, String> {
     PLACE.iter().for_each(|name| drop(object.remove(*name)));
+    if let Some(state) = object.get("transaction") {
+        return Err(format!(
+            "its \"transaction\" is {}, and a copy would be committed; read without --read-uncommitted, or remove that field",
+            crate::output::printable(state.get(), 20)
+        ));
+    }
     if !object.contains_key("value") && !object.contains_key("value_base64") {
         return Err("it has no \"value\"; a tombstone has \"value\": null".to_owned());
     }

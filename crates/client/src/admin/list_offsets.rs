@@ -34,11 +34,6 @@ pub enum OffsetSpec {
 }
 
 impl OffsetSpec {
-    /// Where a partition ends for a consumer with this isolation level.
-    pub fn end(read_committed: bool) -> OffsetSpec {
-        if read_committed { OffsetSpec::LastStable } else { OffsetSpec::Latest }
-    }
-
     fn timestamp(self) -> i64 {
         match self {
             OffsetSpec::Latest | OffsetSpec::LastStable => -1,

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stream_types::ErrorCode;
 use stream_wire::streams_group_describe::{
-    DescribedGroup as WireGroup, Member, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, Subtopology, TaskIds,
+    DescribedGroup as WireGroup, Member, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, Subtopology,
+    TaskIds,
 };
 
 use super::find_coordinator::{CoordinatorKey, group_name};

@@ -16,7 +16,7 @@ use super::assignor::{Member, Partitions, range};
 use super::{GroupConsumer, rejoins};
 use crate::admin::find_coordinator::group_name;
 use crate::admin::offset_fetch::CommittedOffset;
-use crate::consumer::StartAt;
+use crate::consumer::{Isolation, StartAt};
 use crate::error::ClientError;
 
 const PROTOCOL_TYPE: &str = "consumer";
@@ -162,9 +162,11 @@ impl GroupConsumer {
             .into_iter()
             .flat_map(|topic| topic.partitions.into_iter().map(move |index| (topic.topic.to_string(), index)))
             .collect();
-        let committed = match self.options.consumer.read_committed {
-            true => self.wait_for_stable_offsets(&partitions).await?,
-            false => self.client.committed_offsets(&self.options.group).await?,
+        let committed = match self.options.consumer.isolation {
+            Isolation::ReadCommitted => self.wait_for_stable_offsets(&partitions).await?,
+            Isolation::ReadUncommitted | Isolation::Marked => {
+                self.client.committed_offsets(&self.options.group).await?
+            }
         };
         let start = |(topic, partition): &(String, i32)| {
             let offset = committed.get(&(topic.clone(), *partition)).map(|committed| committed.offset);

@@ -228,7 +228,7 @@ fn lost(lost: u64) -> Html {
 /// Links to the next record to consume.
 fn committed(OffsetRow { position: row, may_read, .. }: &OffsetRow) -> Html {
     let Some(committed) = row.committed else { return html! { span.note { "none" } } };
-    let query = format!("?partition={}&from={committed}&limit=1", row.partition);
+    let query = format!("?partition={}&from={committed}&limit=1&uncommitted=true", row.partition);
     html! {
         @if *may_read && row.lag.is_some_and(|lag| lag > 0) { a href=(path(&["topics", &row.topic, "messages"]) + &query) title="The next record to consume" { (committed) } }
         @else { (committed) }

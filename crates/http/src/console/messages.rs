@@ -8,6 +8,7 @@ mod highlight;
 mod progress;
 mod query;
 mod table;
+mod transactions;
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -49,6 +50,7 @@ pub(super) const PARAMETERS: &[(&str, &str, &str)] = &[
         "string",
         "JSON paths, separated by commas, whose values are returned as `fields` of each record, or end each row of a CSV file.",
     ),
+    ("uncommitted", "boolean", "Include the records of aborted and open transactions, marked with `transaction`."),
     ("limit", "integer", "The most records: 50 by default, up to 500. A download has no limit by default."),
     ("cursor", "string", "The `cursor` of the previous response. A response may have a cursor but no records."),
     ("after", "string", "Only records appended since the response that had this `after`."),
@@ -100,7 +102,14 @@ pub(crate) fn answer(asked: &Asked, topic: &str) -> Response {
 pub(super) fn newest(asked: &Asked, topic: &str) -> Html {
     let (query, _) = query::parse(&Address::parse("/", "limit=5"));
     let found = asked.may(Action::ReadRecords(topic)).then(|| asked.visit.console.messages(topic, &query)).flatten();
-    html! { @if let Some(found) = found.filter(|found| !found.records.is_empty()) { h2 { "Newest records" } (table::short(&found)) } }
+    let link = format!("{}?uncommitted=true", path(&["topics", topic, "messages"]));
+    html! {
+        @if let Some(found) = found.filter(|found| !found.records.is_empty() || !found.open_transactions.is_empty()) {
+            h2 { "Newest records" }
+            (transactions::note(&found, &link))
+            @if !found.records.is_empty() { (table::short(&found)) }
+        }
+    }
 }
 
 fn page(
@@ -113,7 +122,9 @@ fn page(
     let topic = &found.topic;
     let title = format!("{topic} messages");
     let may_produce = actions.may(Action::Produce(topic));
+    let with_uncommitted = address.with(&[("uncommitted", "true"), ("cursor", ""), ("after", ""), ("part", "")]);
     let results = html! {
+        div #open-transactions { (transactions::note(found, &with_uncommitted)) }
         div.notes {
             (banner(&found.missing))
             @for note in &found.notes { p.warning role="status" { (inert(note)) } }
@@ -126,7 +137,10 @@ fn page(
         return Page { title, live: results, still: Html::default() };
     }
     let is_one = query.is_one();
-    let is_complete = found.faults.is_empty() && found.missing.is_empty() && found.cursor.is_none();
+    let is_complete = found.faults.is_empty()
+        && found.missing.is_empty()
+        && found.open_transactions.is_empty()
+        && found.cursor.is_none();
     let still = html! {
         p.trail {
             a href="/topics" { "Topics" } " / " a href=(path(&["topics", topic])) { (topic) }
@@ -141,9 +155,15 @@ fn page(
         }
         @if !is_one { (table::suggested_columns(address, query, found)) }
         @if let (true, Some(from), Some(record)) = (is_one, query.from, found.records.first()) {
-            @if record.offset != from { p.warning role="status" { "There is no record at offset " (from) ". Showing offset " (record.offset) "." } }
+            @if record.offset != from {
+                p.warning role="status" {
+                    @if query.reads_uncommitted { "There is no record at offset " } @else { "There is no committed record at offset " }
+                    (from) ". Showing offset " (record.offset) "."
+                    @if !query.reads_uncommitted { " " (transactions::link(&with_uncommitted)) }
+                }
+            }
         }
-        @if found.records.is_empty() && query.search.is_empty() && is_complete { (empty(clients, query, topic)) }
+        @if found.records.is_empty() && query.search.is_empty() && is_complete { (empty(clients, query, found, &with_uncommitted)) }
         div #found { (results) }
         div #searching { span role="status" {} button #stop type="button" hidden { "Stop" } }
     };
@@ -190,11 +210,13 @@ fn follow(query: &MessageQuery) -> Html {
     }
 }
 
-fn empty(clients: &model::Address, query: &MessageQuery, topic: &str) -> Html {
+fn empty(clients: &model::Address, query: &MessageQuery, found: &Messages, with_uncommitted: &str) -> Html {
+    let topic = &found.topic;
     let side = if query.order == Order::NewestFirst { "before" } else { "after" };
     html! {
         section.empty {
             @if query.cursor.is_some() { p { "There are no more records." } }
+            @else if found.looked > 0 && !query.reads_uncommitted { p { "There are no committed records. " (transactions::link(with_uncommitted)) } }
             @else if query.from.is_some() { p { "There are no records at or " (side) " this offset." } }
             @else { p { "There are no records yet. Produce one:" } (shown(&format!("echo hello | {}", command(clients, "produce", Some(topic))))) }
         }

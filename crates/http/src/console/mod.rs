@@ -96,7 +96,9 @@ pub use new_record::{Content, NewRecord, StoredPayload, StoredRecord};
 pub use parts::missing::{Missing, Partial};
 pub use prefix::parse_path_prefix;
 pub use reassignments::{BrokerLoad, BrokerLoadChange, DrainedBroker, Reassignments, ReplicaMove};
-pub use record::{Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View};
+pub use record::{
+    BlockedPartition, Fault, FileFormat, Message, MessageQuery, Messages, Order, Payload, Rendering, SearchFilter, View,
+};
 pub use schemas::{Schema, Subject};
 pub use sign_on::{Authorization, CALLBACK_PATH, Callback, SignOnError};
 pub(crate) use site::router;

@@ -64,6 +64,8 @@ pub struct StoredRecord {
     pub value: Option<StoredPayload>,
     /// In their order.
     pub headers: Vec<Header>,
+    /// Whether its transaction was aborted, or is held by an open one.
+    pub is_uncommitted: bool,
 }
 
 /// A stored key or value.
@@ -223,6 +225,7 @@ mod tests {
                 key: stored(key, None),
                 value: stored(value, None),
                 headers: headers.clone(),
+                is_uncommitted: false,
             };
             let (key, value) = (Some(Content::Bytes(key.to_vec())), Some(Content::Bytes(value.to_vec())));
             let expected = NewRecord { partition: Some(2), key, value, message: None, headers: headers.clone() };

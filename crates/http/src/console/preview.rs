@@ -62,6 +62,9 @@ fn handle(asked: &Asked, parts: &[&str], fields: &Fields) -> Result<Response, Re
         if drops_value && matches!(change, Change::Produce { .. }) {
             effect.warnings.push("The given value is ignored, because the record is a tombstone.".to_owned());
         }
+        if source.is_uncommitted {
+            effect.warnings.push("The original record is not committed, but every consumer gets this copy.".to_owned());
+        }
         Ok::<_, Refused>(effect)
     };
     let step = match fields.text("plan") {

@@ -25,6 +25,8 @@ pub struct MessageQuery {
     pub limit: usize,
     /// What they have to match.
     pub search: SearchFilter,
+    /// Whether the records of aborted and open transactions are included, and marked.
+    pub reads_uncommitted: bool,
     /// JSON paths whose values become [`Message::fields`].
     pub columns: Vec<String>,
     /// Where the previous piece ended.
@@ -120,6 +122,8 @@ pub struct Messages {
     pub missing: Vec<Missing>,
     /// Those partitions.
     pub missing_partitions: Vec<i32>,
+    /// The open transactions that end partitions: their records and later ones are left out. Empty with `uncommitted`.
+    pub open_transactions: Vec<BlockedPartition>,
     /// Values that `where` could not be applied to, including those before the cursor.
     pub skipped: u64,
     /// Why values were skipped.
@@ -155,6 +159,15 @@ impl Messages {
     }
 }
 
+/// A partition whose committed records end at an open transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Serialize)]
+pub struct BlockedPartition {
+    /// The partition.
+    pub partition: i32,
+    /// The first offset of its oldest open transaction.
+    pub offset: i64,
+}
+
 /// An invalid parameter.
 #[derive(Clone, PartialEq, Eq, Debug, Default, JsonSchema, Serialize)]
 pub struct Fault {
@@ -184,8 +197,8 @@ pub struct Message {
     /// The value's field for each path of `columns`: a string as it is, anything else as JSON, at most 200 characters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<Option<String>>,
-    /// Why `read_committed` consumers do not get this record of a transaction: `aborted`, or `unstable` while its own or an earlier
-    /// transaction is open.
+    /// Only with `uncommitted`. Why `read_committed` consumers do not get this record of a transaction: `aborted`, or `unstable`
+    /// while its own or an earlier transaction is open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<&'static str>,
 }

@@ -22,7 +22,7 @@ pub(super) fn section(clients: &Address, group: &Group, actions: Actions<'_>) ->
 
 /// Empty for a user who may not read the topic.
 pub(super) fn record_link(stuck: &StuckPartition, actions: Actions<'_>) -> Html {
-    let query = format!("?partition={}&from={}&limit=1&order=oldest", stuck.partition, stuck.offset);
+    let query = format!("?partition={}&from={}&limit=1&order=oldest&uncommitted=true", stuck.partition, stuck.offset);
     let link = path(&["topics", &stuck.topic, "messages"]) + &query;
     html! { @if actions.may(Action::ReadRecords(&stuck.topic)) { " " a href=(link) { "Show the record" } } }
 }

@@ -95,7 +95,13 @@ impl<'a> LogReader<'a> {
         };
 
         let (topic, partition) = self.partition.clone();
-        let fetched = FetchedBatch { topic, partition, from_offset: batch_offset, batch: read.batch };
+        let fetched = FetchedBatch {
+            topic,
+            partition,
+            from_offset: batch_offset,
+            batch: read.batch,
+            transaction: read.transaction,
+        };
         for record in records(&fetched)? {
             let record = record?;
             let offset = fetched.batch.offset_of(&record);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_client::{
-    Client, ClientError, Delivery, OffsetSpec, Producer, ProducerOptions, ProducerRecord, Topic, partition_for_key,
+    Client, ClientError, Delivery, OffsetSpec, Producer, ProducerOptions, ProducerRecord, ReadBatch, Topic,
+    Uncommitted, partition_for_key,
 };
 use stream_codec::batch::{RecordHeader, RecordView};
 use stream_http::console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
@@ -124,7 +125,9 @@ fn is_unframed(pages: &Pages, topic: &Topic) -> bool {
         let Some(((_, partition), end)) = ends.into_iter().max_by_key(|(_, end)| *end) else { return Ok(None) };
         // The last offset may be a transaction marker.
         for offset in (end.saturating_sub(2).max(0)..end).rev() {
-            if let Some(value) = record_at(&client, &topic.name, partition, offset).await?.and_then(|it| it.value) {
+            if let Some(value) =
+                record_at(&client, &topic.name, partition, offset).await?.and_then(|(record, _)| record.value)
+            {
                 return Ok(Some(value));
             }
         }
@@ -200,7 +203,8 @@ pub(in crate::console) fn stored_record(
     let ends = run(client.list_offsets(name, &[(partition, OffsetSpec::Latest)]))?;
     let is_written = ends.get(&partition).is_some_and(|end| (0..end.offset).contains(&offset));
     let record = if is_written { run(record_at(&client, name, partition, offset))? } else { None };
-    let record = record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
+    let (record, transaction) =
+        record.ok_or_else(|| format!("Partition {name}-{partition} has no record at offset {offset}."))?;
     try_run(pages.broker.schemas.catch_up(false))?;
     let mut decoder = Decoder::new(&pages.broker.schemas, &pages.broker.image(), name);
     let mut payload = |part: Part, bytes: &Bytes, is_indented: bool| {
@@ -217,6 +221,7 @@ pub(in crate::console) fn stored_record(
         key: record.key.as_ref().map(|key| payload(Part::Key, key, false)),
         value: record.value.as_ref().map(|value| payload(Part::Value, value, true)),
         headers: record.headers.iter().map(header).collect(),
+        is_uncommitted: transaction.is_some(),
     })
 }
 
@@ -226,14 +231,14 @@ async fn record_at(
     topic: &str,
     partition: i32,
     offset: i64,
-) -> Result<Option<RecordView>, ClientError> {
+) -> Result<Option<(RecordView, Option<Uncommitted>)>, ClientError> {
     let read = client.read_batches(topic, partition, offset..offset + 1, 1).await?;
-    let Some(batch) = read.batches.first().map(|read| &read.batch) else { return Ok(None) };
+    let Some(ReadBatch { batch, transaction }) = read.batches.first() else { return Ok(None) };
     let corrupt = |reason: String| ClientError::Records { what: format!("partition {topic}-{partition}"), reason };
     for record in batch.records(limits::DECOMPRESSED_BATCH_BYTES_MAX).map_err(|error| corrupt(error.to_string()))? {
         let record = record.map_err(|error| corrupt(error.to_string()))?;
         if batch.offset_of(&record).get() == offset {
-            return Ok(Some(record));
+            return Ok(Some((record, *transaction)));
         }
     }
     Ok(None)

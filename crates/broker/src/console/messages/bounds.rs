@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_client::OffsetSpec;
-use stream_http::console::{Cursor, CursorPosition, MessageQuery, Order};
+use stream_http::console::{BlockedPartition, CursorPosition, MessageQuery, Messages, Order};
 
 use super::filter::Times;
 use super::lane::Lane;
@@ -23,19 +23,20 @@ const UNPROBED_OFFSETS_MAX: i64 = 1000;
 /// After this time a page takes no more samples. A download takes all, because it cannot say what it may have missed.
 const SAMPLING_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// A lane for each partition that has something to scan. `after` gets the high watermarks.
+/// A lane for each partition that has something to scan. `result` gets the ends of the partitions.
 pub(super) fn lanes(
     source: &mut Source<'_>,
     partitions: &[i32],
     query: &MessageQuery,
     times: Times,
     is_tiered: bool,
-    after: &mut Cursor,
+    result: &mut Messages,
 ) -> Vec<Lane> {
     let mut lanes = Vec::new();
-    for (partition, end) in source.offsets(partitions, OffsetSpec::Latest) {
-        after.positions.insert(partition, CursorPosition { offset: end.offset, ..CursorPosition::default() });
-        lanes.extend(lane(partition, end.offset, query));
+    for (partition, end) in log_ends(source, partitions, query, &mut result.open_transactions) {
+        // Follow continues here, so it gets the records of an open transaction once that commits.
+        result.after.positions.insert(partition, CursorPosition { offset: end, ..CursorPosition::default() });
+        lanes.extend(lane(partition, end, query));
     }
     look_up(source, &mut lanes, OffsetSpec::Earliest, |lane, offset, _| lane.start = lane.start.max(offset));
     if is_tiered {
@@ -63,10 +64,37 @@ pub(super) fn lanes(
     lanes
 }
 
+/// The high watermarks, or for committed records the last stable offsets. `blocked` gets those that cut the query short.
+fn log_ends(
+    source: &mut Source<'_>,
+    partitions: &[i32],
+    query: &MessageQuery,
+    blocked: &mut Vec<BlockedPartition>,
+) -> BTreeMap<i32, i64> {
+    // The high watermarks come first, so that only an open transaction can leave a last stable offset below them.
+    let high_watermarks = source.offsets(partitions, OffsetSpec::Latest);
+    if query.reads_uncommitted {
+        return high_watermarks.into_iter().map(|(partition, end)| (partition, end.offset)).collect();
+    }
+
+    let available: Vec<i32> = high_watermarks.keys().copied().collect();
+    let mut ends = BTreeMap::new();
+    for (partition, stable) in source.offsets(&available, OffsetSpec::LastStable) {
+        let offset = stable.offset;
+        let is_blocked = high_watermarks.get(&partition).is_some_and(|end| offset < end.offset);
+        let wants_only_older = query.order == Order::NewestFirst && query.from.is_some_and(|from| from < offset);
+        if is_blocked && !wants_only_older {
+            blocked.push(BlockedPartition { partition, offset });
+        }
+        ends.insert(partition, offset);
+    }
+    ends
+}
+
 /// The part of a partition that the query's offsets and cursors leave; none if it is done.
-fn lane(partition: i32, high_watermark: i64, query: &MessageQuery) -> Option<Lane> {
+fn lane(partition: i32, log_end: i64, query: &MessageQuery) -> Option<Lane> {
     let followed = query.after.as_ref().and_then(|after| after.positions.get(&partition));
-    let mut lane = Lane::new(partition, query.order, followed.map_or(0, |position| position.offset)..high_watermark);
+    let mut lane = Lane::new(partition, query.order, followed.map_or(0, |position| position.offset)..log_end);
     let position = match &query.cursor {
         Some(cursor) => Some(cursor.positions.get(&partition)?),
         None => None,

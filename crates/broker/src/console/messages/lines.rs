@@ -4,8 +4,9 @@ use bytes::Bytes;
 use serde_json::Value;
 use stream_admin::record;
 use stream_admin::time::format_moment;
+use stream_client::Uncommitted;
 use stream_codec::batch::RecordView;
-use stream_http::console::FileFormat;
+use stream_http::console::{FileFormat, MessageQuery};
 
 use super::select::Location;
 
@@ -13,51 +14,66 @@ use super::select::Location;
 /// its own.
 const HEADINGS: &str = "\u{feff}topic,partition,offset,timestamp,key,key_base64,value,value_base64,headers";
 const COLUMNS: [&str; 5] = ["key", "key_base64", "value", "value_base64", "headers"];
+/// Follows those if uncommitted records are included.
+const TRANSACTION_COLUMN: &str = "transaction";
 
-/// What stands before the first record. The `chosen` columns follow the usual ones.
-pub(super) fn beginning(format: FileFormat, chosen: &[String]) -> String {
-    match format {
-        FileFormat::JsonLines => String::new(),
-        FileFormat::Csv => chosen.iter().fold(HEADINGS.to_owned(), |row, path| row + "," + &cell(path)) + "\r\n",
+/// What stands before the first record. The query's own columns come last.
+pub(super) fn beginning(format: FileFormat, query: &MessageQuery) -> String {
+    if format == FileFormat::JsonLines {
+        return String::new();
     }
+
+    let mut row = HEADINGS.to_owned();
+    if query.reads_uncommitted {
+        row = row + "," + TRANSACTION_COLUMN;
+    }
+    query.columns.iter().fold(row, |row, path| row + "," + &cell(path)) + "\r\n"
 }
 
-/// One record. `json` is what its value comes to by its schema, and `fields` has the chosen columns.
-pub(super) fn line(
-    format: FileFormat,
-    topic: &str,
-    location: Location,
-    record: &RecordView,
-    json: Option<String>,
-    fields: &[Option<String>],
-) -> Vec<u8> {
-    let Location { partition, offset, timestamp } = location;
-    let object = match json {
-        Some(json) => {
-            let value = Some(Bytes::from(json));
-            record::as_json(topic, partition, offset, timestamp, &RecordView { value, ..record.clone() })
-        }
-        None => record::as_json(topic, partition, offset, timestamp, record),
-    };
-    match format {
-        FileFormat::JsonLines => format!("{object}\n").into(),
-        FileFormat::Csv => {
-            let mut row = format!("{},{partition},{offset},{}", cell(topic), format_moment(timestamp));
-            for column in COLUMNS {
-                row.push(',');
-                row += &match object.get(column) {
-                    None | Some(Value::Null) => String::new(),
-                    Some(Value::String(text)) => cell(text),
-                    Some(other) => cell(&other.to_string()),
-                };
+/// One record.
+pub(super) struct Line<'a> {
+    pub(super) topic: &'a str,
+    pub(super) location: Location,
+    pub(super) record: &'a RecordView,
+    /// Its value, decoded with its schema.
+    pub(super) json: Option<String>,
+    pub(super) transaction: Option<Uncommitted>,
+    /// The query's own columns.
+    pub(super) fields: &'a [Option<String>],
+}
+
+impl Line<'_> {
+    pub(super) fn encode(self, format: FileFormat, has_transaction_column: bool) -> Vec<u8> {
+        let Line { topic, location: Location { partition, offset, timestamp }, record, json, transaction, fields } =
+            self;
+        let mut object = match json {
+            Some(json) => {
+                let value = Some(Bytes::from(json));
+                record::as_json(topic, partition, offset, timestamp, &RecordView { value, ..record.clone() })
             }
-            for field in fields.iter().map(|field| field.as_deref().unwrap_or_default()) {
-                // A negative number is no formula.
-                let is_plain = field.is_empty() || field.parse::<serde_json::Number>().is_ok();
-                row = row + "," + &if is_plain { field.to_owned() } else { cell(field) };
-            }
-            (row + "\r\n").into()
+            None => record::as_json(topic, partition, offset, timestamp, record),
+        };
+        record::mark(&mut object, transaction);
+        if format == FileFormat::JsonLines {
+            return format!("{object}\n").into();
         }
+
+        let mut row = format!("{},{partition},{offset},{}", cell(topic), format_moment(timestamp));
+        for column in COLUMNS.into_iter().chain(has_transaction_column.then_some(TRANSACTION_COLUMN)) {
+            row.push(',');
+            row += &match object.get(column) {
+                None | Some(Value::Null) => String::new(),
+                Some(Value::String(text)) => cell(text),
+                Some(other) => cell(&other.to_string()),
+            };
+        }
+
+        for field in fields.iter().map(|field| field.as_deref().unwrap_or_default()) {
+            // A negative number is no formula.
+            let is_plain = field.is_empty() || field.parse::<serde_json::Number>().is_ok();
+            row = row + "," + &if is_plain { field.to_owned() } else { cell(field) };
+        }
+        (row + "\r\n").into()
     }
 }
 
@@ -89,9 +105,10 @@ mod tests {
             headers: Vec::new(),
         };
         let location = Location { partition: 3, offset: 7, timestamp: 1000 };
-        let row = line(FileFormat::Csv, "t", location, &record, None, &[]);
+        let line = |json| Line { topic: "t", location, record: &record, json, transaction: None, fields: &[] };
+        let row = line(None).encode(FileFormat::Csv, false);
         assert_eq!(String::from_utf8_lossy(&row), "\"t\",3,7,1970-01-01T00:00:01.000Z,,,,\"/wA=\",\"[]\"\r\n");
-        let row = line(FileFormat::JsonLines, "t", location, &record, Some("{}".to_owned()), &[]);
+        let row = line(Some("{}".to_owned())).encode(FileFormat::JsonLines, false);
         assert!(String::from_utf8_lossy(&row).ends_with("\"topic\":\"t\",\"value\":\"{}\"}\n"));
     }
 }

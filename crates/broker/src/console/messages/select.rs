@@ -1,11 +1,12 @@
 //! Turns a matching record into a message for a page, or a line of a download.
 
 use bytes::Bytes;
+use stream_client::Uncommitted;
 use stream_codec::batch::RecordView;
 use stream_http::console::{Message, MessageQuery, Payload, Rendering, View};
 
 use super::filter::Filter;
-use super::lines::line;
+use super::lines::Line;
 use crate::console::decoder::{Decoded, Decoder};
 
 /// Headers shown of each record in a list, and the bytes of each. A single record gets `SINGLE_FACTOR` times as much.
@@ -42,7 +43,7 @@ impl Selector<'_> {
         &mut self,
         location: Location,
         record: &RecordView,
-        transaction: Option<&'static str>,
+        transaction: Option<Uncommitted>,
     ) -> Option<(Selected, usize)> {
         if !self.filter.matches(location, record, &mut self.decoder) {
             return None;
@@ -51,12 +52,13 @@ impl Selector<'_> {
             let decoded =
                 if self.query.rendering.view == View::Decoded { self.decoder.value(record) } else { Ok(None) };
             let json = decoded.ok().flatten().map(|decoded| decoded.into_text(self.query.rendering.shows_decimals));
-            let line =
-                line(format, self.topic, location, record, json, &self.filter.cells(record, &mut self.decoder, false));
+            let fields = self.filter.cells(record, &mut self.decoder, false);
+            let line = Line { topic: self.topic, location, record, json, transaction, fields: &fields };
+            let line = line.encode(format, self.query.reads_uncommitted);
             let bytes = line.len();
             return Some((Selected::Line(line), bytes));
         }
-        let message = Message { transaction, ..self.message(location, record) };
+        let message = Message { transaction: transaction.map(Uncommitted::name), ..self.message(location, record) };
         let headers = message.headers.iter().map(|(name, value)| name.len() + weight(value.as_ref()));
         let texts = headers.chain(message.fields.iter().flatten().map(String::len)).sum::<usize>();
         let bytes = weight(message.key.as_ref()) + weight(message.value.as_ref()) + texts;

@@ -110,7 +110,14 @@ impl Window {
             for batch in &read.batches {
                 let header = batch.batch.header();
                 self.read_bytes += header.size();
-                if !selector.filter.may_match(&batch.batch) {
+
+                let hidden = batch.transaction.filter(|_| !selector.query.reads_uncommitted);
+                if hidden == Some(Uncommitted::Unstable) {
+                    // The lane ends at a last stable offset, so this batch was decided. To skip it might lose a committed one.
+                    return Err("a new leader has not caught up with the transactions yet".to_owned());
+                }
+
+                if hidden.is_some() || !selector.filter.may_match(&batch.batch) {
                     self.note_time(header.max_timestamp, header.base_timestamp);
                 } else {
                     match self.examine(batch, source, selector) {
@@ -144,10 +151,6 @@ impl Window {
         selector: &mut Selector<'_>,
     ) -> Result<bool, BatchError> {
         let batch = &read.batch;
-        let transaction = read.transaction.map(|state| match state {
-            Uncommitted::Aborted => "aborted",
-            Uncommitted::Unstable => "unstable",
-        });
         let (is_slow, mut is_stopped) = (selector.filter.is_slow(), false);
         batch.opened(limits::DECOMPRESSED_BATCH_BYTES_MAX)?.each(|record| {
             let offset = batch.offset_of(&record).get();
@@ -156,7 +159,7 @@ impl Window {
             }
             let location = Location { partition: self.partition, offset, timestamp: batch.timestamp_of(&record) };
             self.note_time(location.timestamp, location.timestamp);
-            if let Some((selected, bytes)) = selector.select(location, &record, transaction) {
+            if let Some((selected, bytes)) = selector.select(location, &record, read.transaction) {
                 self.hold(Held { location, bytes, selected });
             }
             self.cover(offset.saturating_add(1));

@@ -10,8 +10,8 @@ mod reading;
 use std::path::PathBuf;
 
 use clap::Args;
-use stream_client::StartAt;
 use stream_client::clock::wall_millis;
+use stream_client::{Isolation, StartAt};
 use stream_types::parse_iso_duration;
 
 use self::formatter::Formatter;
@@ -92,7 +92,7 @@ impl KafkaTool for ConsoleConsumer {
         let group = self.group(&properties)?;
         let reset = self.reset(&properties)?;
         let start = self.start()?.unwrap_or(reset);
-        let read_committed = self.read_committed(&properties)?;
+        let isolation = self.isolation(&properties)?;
         let formatter = self.formatter()?;
         let client = properties.client(&servers, "console-consumer", None)?;
         let mut reading = Reading {
@@ -102,7 +102,7 @@ impl KafkaTool for ConsoleConsumer {
             group,
             commits: !properties.is_false("enable.auto.commit"),
             may_reset: properties.get("auto.offset.reset") != Some("none"),
-            read_committed,
+            isolation,
             max_messages: self.max_messages.filter(|max| *max >= 0).map(|max| max as u64),
             timeout: self.timeout_ms.filter(|millis| *millis >= 0).map(|millis| millis as u64),
             skips_errors: self.skip_message_on_error,
@@ -195,10 +195,10 @@ impl ConsoleConsumer {
         }
     }
 
-    fn read_committed(&self, properties: &Properties) -> Result<bool, ToolError> {
+    fn isolation(&self, properties: &Properties) -> Result<Isolation, ToolError> {
         match self.isolation_level.as_deref().or(properties.get("isolation.level")) {
-            None | Some("read_uncommitted") => Ok(false),
-            Some("read_committed") => Ok(true),
+            None | Some("read_uncommitted") => Ok(Isolation::ReadUncommitted),
+            Some("read_committed") => Ok(Isolation::ReadCommitted),
             Some(other) => Err(ToolError::failed(format!(
                 "org.apache.kafka.common.config.ConfigException: Invalid value {other} for configuration \
                  isolation.level: String must be one of: read_committed, read_uncommitted"

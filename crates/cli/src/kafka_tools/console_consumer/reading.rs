@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use regex::Regex;
 use stream_client::{
-    Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, StartAt, Topic,
+    Client, Consumer, ConsumerOptions, FetchedBatch, GroupConsumer, GroupEvent, GroupOptions, Isolation, StartAt, Topic,
 };
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -77,7 +77,7 @@ pub(super) struct Reading {
     pub(super) commits: bool,
     /// False with `auto.offset.reset=none`: a missing or invalid offset is then an error.
     pub(super) may_reset: bool,
-    pub(super) read_committed: bool,
+    pub(super) isolation: Isolation,
     pub(super) max_messages: Option<u64>,
     /// How long to wait for a record (milliseconds).
     pub(super) timeout: Option<u64>,
@@ -123,7 +123,7 @@ impl Reading {
     async fn alone(&mut self, stop: &mut Stop) -> Result<(), ToolError> {
         let reset = if matches!(self.start, StartAt::Offset(_)) { StartAt::Latest } else { self.start };
         let options = ConsumerOptions {
-            read_committed: self.read_committed,
+            isolation: self.isolation,
             reset: self.may_reset.then_some(reset),
             ..ConsumerOptions::default()
         };
@@ -185,7 +185,7 @@ impl Reading {
         let mut options = GroupOptions::new(group, topics, self.start);
         options.session_timeout = Duration::from_secs(45);
         options.rebalance_timeout = Duration::from_secs(300);
-        options.consumer.read_committed = self.read_committed;
+        options.consumer.isolation = self.isolation;
         options.consumer.reset = self.may_reset.then_some(self.start);
         if !self.commits {
             options.commit_interval = None;

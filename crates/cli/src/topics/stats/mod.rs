@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use clap_complete::ArgValueCandidates;
-use stream_admin::record::{offsets, records};
+use stream_admin::record::{LogEnds, offsets, records};
 use stream_client::{Client, Consumer, ConsumerOptions, FetchedBatch, OffsetSpec};
 use stream_codec::batch::RecordView;
 use stream_schema::FieldPath;
@@ -35,7 +35,6 @@ Examples:
       --at 2026-03-01 --until 2026-03-01T23:59:59.999Z --scan-to-end
       what each organization has spent on one day";
 
-
 /// Arguments of `topics stats`.
 #[derive(Debug, Args)]
 // -o is the output format, as in the other commands of `topics`. The hidden flags of `consume` are always in effect.
@@ -44,7 +43,8 @@ Examples:
     mut_arg("offset", |offset| offset.short(None)),
     mut_arg("from_beginning", |flag| flag.hide(true)),
     mut_arg("exit_at_end", |flag| flag.hide(true)),
-    mut_arg("read_committed", |flag| flag.hide(true))
+    mut_arg("read_committed", |flag| flag.hide(true)),
+    mut_arg("read_uncommitted", |flag| flag.hide(true))
 )]
 pub struct StatsArguments {
     /// The topic's name
@@ -93,7 +93,9 @@ impl Stats {
 }
 
 pub(crate) async fn run(mut arguments: StatsArguments) -> Result<(), CliError> {
-    arguments.selection.read_committed = true;
+    if arguments.selection.read_uncommitted {
+        return Err(CliError::usage("topics stats counts only committed records: leave out --read-uncommitted"));
+    }
     arguments.selection.exit_at_end = true;
     let StatsArguments { name, selection, connection, .. } = &arguments;
 
@@ -101,28 +103,25 @@ pub(crate) async fn run(mut arguments: StatsArguments) -> Result<(), CliError> {
     let topic = client.topic(name).await.tried(|| arguments.tried())?;
     let partitions = partitions(&[topic], &selection.partition)?;
 
-    // The high watermarks come first, so that only an open transaction can leave a last stable offset below them.
-    let high_watermarks = offsets(&client, &partitions, OffsetSpec::Latest).await?;
-    let log_ends = offsets(&client, &partitions, OffsetSpec::LastStable).await?;
-    let is_blocked = |partition: &&Partition| log_ends.get(*partition) < high_watermarks.get(*partition);
+    let log_ends = LogEnds::of(&client, &partitions, selection.isolation()).await?;
 
     let reads_fields = arguments.sum.is_some() || matches!(arguments.by, GroupBy::Field(_));
     let mut scan = Scan {
         arguments: &arguments,
-        consumer: Consumer::new(client.clone(), ConsumerOptions { read_committed: true, ..ConsumerOptions::default() }),
+        consumer: Consumer::new(client.clone(), ConsumerOptions::default()),
         filter: Filter::new(&client, connection, selection).for_fields(reads_fields),
         stats: Stats {
             total: Totals::default(),
             partitions: partitions.iter().map(|(_, index)| (*index, Totals::default())).collect(),
             groups: Groups::new(GROUPS_MAX),
             stopped_early: Vec::new(),
-            blocked: partitions.iter().filter(is_blocked).map(|(_, index)| *index).collect(),
+            blocked: log_ends.blocked.keys().map(|(_, index)| *index).collect(),
             expired: Vec::new(),
         },
     };
     match selection.tail {
-        Some(count) => scan.read_tail(&client, &log_ends, count).await?,
-        None => scan.read_range(&client, &log_ends).await?,
+        Some(count) => scan.read_tail(&client, &log_ends.offsets, count).await?,
+        None => scan.read_range(&client, &log_ends.offsets).await?,
     }
     scan.filter.report(scan.stats.total.records, "counted without their fields");
     report::print(&arguments, &scan.stats)

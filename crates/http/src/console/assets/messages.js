@@ -73,6 +73,7 @@
       if (!search) [...list.children].slice(RECORDS_MAX).forEach((record) => record.remove());
       after = piece.querySelector("#progress").dataset.after;
       if (piece.querySelector(".notes").childElementCount) found.querySelector(".notes").replaceWith(piece.querySelector(".notes"));
+      document.getElementById("open-transactions").replaceWith(piece.querySelector("#open-transactions"));
       arrived += more.length;
       if (more.length) document.querySelector("main > .empty")?.remove();
       const isTooMuch = piece.querySelector("#go-on");

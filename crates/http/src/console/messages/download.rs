@@ -37,6 +37,8 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const FLUSH_WAIT: Duration = Duration::from_millis(500);
 /// Lists the partitions that a partial download lacks.
 const MISSING_HEADER: &str = "hanzo-missing-partitions";
+/// Lists the partitions that end at an open transaction.
+const OPEN_TRANSACTIONS_HEADER: &str = "hanzo-open-transactions";
 
 /// The download that begins with the piece `first`.
 pub(super) fn respond(asked: &Asked, query: MessageQuery, format: FileFormat, first: Messages) -> Response {
@@ -56,10 +58,15 @@ pub(super) fn respond(asked: &Asked, query: MessageQuery, format: FileFormat, fi
     let (sender, body) = Channel::new(1);
     let headers = [(header::CONTENT_TYPE, kind.to_owned()), (header::CONTENT_DISPOSITION, disposition)];
     let mut response = (headers, Body::new(body)).into_response();
-    let missing: Vec<String> = first.missing_partitions.iter().map(i32::to_string).collect();
-    if let Some(list) = HeaderValue::try_from(missing.join(",")).ok().filter(|list| !list.is_empty()) {
-        response.headers_mut().insert(MISSING_HEADER, list);
+
+    let blocked = first.open_transactions.iter().map(|end| end.partition).collect();
+    for (name, partitions) in [(MISSING_HEADER, &first.missing_partitions), (OPEN_TRANSACTIONS_HEADER, &blocked)] {
+        let numbers: Vec<String> = partitions.iter().map(i32::to_string).collect();
+        if let Some(list) = HeaderValue::try_from(numbers.join(",")).ok().filter(|list| !list.is_empty()) {
+            response.headers_mut().insert(name, list);
+        }
     }
+
     let download = Download {
         console: Arc::clone(&asked.visit.console),
         scans: Arc::clone(&asked.site.scans),

@@ -13,7 +13,11 @@ const LIMITS: &[usize] = &[10, 50, 200, 500];
 
 pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) -> Html {
     let search = &query.search;
-    let is_asked = !search.is_empty() || query.partition.is_some() || query.from.is_some() || query.cursor.is_some();
+    let is_asked = !search.is_empty()
+        || query.partition.is_some()
+        || query.from.is_some()
+        || query.cursor.is_some()
+        || query.reads_uncommitted;
     let wheres = if search.wheres.is_empty() { &[String::new()][..] } else { &search.wheres };
     let chosen = address.number("limit").filter(|limit| LIMITS.contains(limit)).unwrap_or(LIMIT);
     let clean =
@@ -33,6 +37,9 @@ pub(super) fn form(address: &Address, query: &MessageQuery, found: &Messages) ->
                 (text(found, "from", "From offset", address.text("from").unwrap_or_default(), "any"))
                 (field(found, "order", "Order", &html! {
                     select name="order" { option value="" { "Newest first" } option value="oldest" selected[query.order == Order::OldestFirst] { "Oldest first" } }
+                }))
+                (field(found, "uncommitted", "Transactions", &html! {
+                    select name="uncommitted" { option value="" { "Committed" } option value="true" selected[query.reads_uncommitted] { "Also aborted, open" } }
                 }))
                 (field(found, "limit", "Rows", &html! {
                     select name="limit" { @for limit in LIMITS { option value=(limit) selected[*limit == chosen] { (limit) } } }

@@ -27,6 +27,7 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
     let file = parsed(address, "file", "the formats are jsonl and csv", &mut faults);
     let order = parsed(address, "order", "the orders are newest and oldest", &mut faults).unwrap_or_default();
     let allows_partial = parsed(address, "partial", "write true or false", &mut faults).unwrap_or(false);
+    let reads_uncommitted = parsed(address, "uncommitted", "write true or false", &mut faults).unwrap_or(false);
     let wheres = address.others(&[]).filter(|(name, value)| *name == "where" && !value.trim().is_empty());
     let wheres: Vec<String> = wheres.map(|(_, value)| value.to_owned()).collect();
     let columns: Vec<String> = FieldPath::split_list(&text("columns")).into_iter().map(str::to_owned).collect();
@@ -67,8 +68,20 @@ pub(super) fn parse(address: &Address) -> (MessageQuery, Vec<Fault>) {
         Some(_) => address.number("limit").unwrap_or(PIECE_RECORDS_MAX).clamp(1, PIECE_RECORDS_MAX),
         None => limit,
     };
-    let query =
-        MessageQuery { partition, order, from, limit, search, columns, cursor, after, rendering, file, allows_partial };
+    let query = MessageQuery {
+        partition,
+        order,
+        from,
+        limit,
+        search,
+        reads_uncommitted,
+        columns,
+        cursor,
+        after,
+        rendering,
+        file,
+        allows_partial,
+    };
     (query, faults)
 }
 

@@ -112,7 +112,11 @@ fn row(address: &Address, topic: &str, query: &MessageQuery, record: &Message, m
     let Message { partition, offset, key, value, .. } = record;
     let view = address.text("as").filter(|view| super::VIEWS.iter().any(|(known, _)| known == view));
     let view = view.map(|view| format!("&as={view}")).unwrap_or_default();
-    let link = format!("{}?partition={partition}&from={offset}&limit=1{view}", path(&["topics", topic, "messages"]));
+    let uncommitted = if query.reads_uncommitted { "&uncommitted=true" } else { "" };
+    let link = format!(
+        "{}?partition={partition}&from={offset}&limit=1{view}{uncommitted}",
+        path(&["topics", topic, "messages"])
+    );
     let resend = format!("{}?source={partition}:{offset}", path(&["topics", topic, "send"]));
     let is_expanded = query.is_one() || address.text("as") == Some("json");
     html! {
@@ -144,7 +148,7 @@ fn labels(record: &Message) -> Html {
     html! {
         @match record.transaction {
             Some("aborted") => span.label.aborted { "aborted transaction" },
-            Some(_) => span.label.unstable { "open transaction" },
+            Some(_) => span.label.unstable { "held by an open transaction" },
             None => {},
         }
         @if let Some(format) = value.and_then(|value| value.written_in).filter(|format| *format != "JSON") { span.label { (format) } }

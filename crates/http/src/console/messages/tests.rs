@@ -34,7 +34,7 @@ fn uncommitted_records_are_labelled() {
     for (state, label) in [("aborted", "aborted transaction"), ("unstable", "open transaction")] {
         assert!(shown_with("", b"x", |found| found.records[0].transaction = Some(state)).contains(label));
     }
-    assert!(!shown("", b"x").contains("transaction"));
+    assert!(!shown("", b"x").contains(" transaction"));
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn long_values_are_whole_where_they_are_alone() {
     assert!(list.len() < 12_000 && list.contains("Show all") && list.contains("the beginning of 131"), "{list}");
     let page = shown("partition=0&from=7&limit=1", value.as_bytes());
     assert!(page.contains(&value) && !page.contains("Download"));
-    assert!(shown("partition=0&from=9&limit=1", b"x").contains("no record at offset 9."));
+    assert!(shown("partition=0&from=9&limit=1", b"x").contains("no committed record at offset 9."));
 }
 
 #[test]
