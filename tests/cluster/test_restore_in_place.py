@@ -2,13 +2,17 @@
 
 import os
 import shutil
+import time
 from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from lib.batch import Batch
+from lib.clock import Clock
+from lib.produce import produce
 from lib.quorum import digests, new_producer_id, offline, put_back, snapshot
-from lib.router import Router
+from lib.router import Partition, Router
 from lib.transactional import TransactionalProducer, batches_of, is_commit
 from lib.wire import Connection
 from lib.workload import CLIENT, Workload
@@ -16,6 +20,7 @@ from lib.workload import CLIENT, Workload
 pytestmark = pytest.mark.timeout(300)
 RESTORE = ("restore", "--in-place")
 NOBODY = 65534
+OUT_OF_ORDER_SEQUENCE_NUMBER = 45
 
 
 @pytest.fixture
@@ -70,7 +75,72 @@ def test_running_producers_continue_and_no_id_is_issued_twice(cluster, tmp_path)
         stored = cluster.command("consume", "orders", "--from-beginning", "--exit-at-end").splitlines()
         assert stored == ["in the backup", *map(str, range(len(producers)))]
         assert leader_epoch(cluster) >= epoch + 1000
-    assert issued[1] >= issued[0] + 10**9 and issued[2] >= issued[1] + 1000, issued
+    # Each is beyond the whole block of the one before.
+    assert issued[1] >= issued[0] + 1000 and issued[2] >= issued[1] + 1000, issued
+
+
+@pytest.mark.parametrize("had_wrong_clock", [False, True], ids=["right-clock", "ids-ahead-of-the-clock"])
+def test_a_plain_start_on_a_snapshot_drops_no_acknowledged_record(cluster, tmp_path, had_wrong_clock):
+    broker = cluster.brokers[1]
+    cluster.create_topic("orders", 1, replicas=1)
+    send(producer_of(cluster), "in the snapshot")
+    if had_wrong_clock:
+        clock = Clock(tmp_path)
+        clock.shift(3600)
+        broker.prefix = ("env", *(f"{name}={value}" for name, value in clock.variables.items()))
+        broker.restart()
+        assert new_producer_id(broker) > (time.time() + 1800) * 1e6
+        broker.prefix = ()
+        broker.restart()
+    backup = snapshot(cluster, 1, tmp_path / "backup")
+    # Its id is from a block that the snapshot does not know.
+    broker.restart()
+    running = producer_of(cluster)
+    send(running, "lost with the volume")
+
+    broker.kill()
+    put_back(backup, broker)
+    broker.start()
+    producers = {"new": producer_of(cluster), "running": running}
+    values = [f"{name} {number}" for number in range(3) for name in producers]
+    for value in values:
+        send(producers[value.split()[0]], value)
+
+    assert cluster.command("consume", "orders", "--exit-at-end").splitlines() == ["in the snapshot", *values]
+
+
+def test_a_plain_start_acknowledges_only_what_it_stores_of_producers_that_the_snapshot_knows(cluster, tmp_path):
+    broker = cluster.brokers[1]
+    cluster.create_topic("orders", 1, replicas=1)
+    running = new_producer_id(broker)
+
+    def send_sequence(sequence: int, value: bytes) -> int:
+        with Connection(cluster.bootstrap) as connection:
+            batch = Batch([value], producer_id=running, producer_epoch=0, base_sequence=sequence)
+            return produce(connection, "orders", batch.encode()).error_code
+
+    def restart_and_commit(value: bytes) -> None:
+        with Router.of_address(cluster.bootstrap) as router:
+            router.create_internal_topics()
+            producer = TransactionalProducer(router, "billing")
+            producer.must(producer.init)
+            producer.must(producer.produce, Partition("orders", 0), value)
+            producer.must(producer.end, True)
+            producer.describe()
+
+    restart_and_commit(b"committed")
+    assert send_sequence(0, b"idempotent") == 0
+    backup = snapshot(cluster, 1, tmp_path / "backup")
+    restart_and_commit(b"lost with the volume")
+    assert send_sequence(1, b"lost with the volume") == 0
+
+    broker.kill()
+    put_back(backup, broker)
+    broker.start()
+    # It gets the epoch and the sequence of the lost transaction.
+    restart_and_commit(b"restarted")
+    assert send_sequence(2, b"behind a gap") == OUT_OF_ORDER_SEQUENCE_NUMBER
+    assert cluster.command("consume", "orders", "--exit-at-end").splitlines() == ["committed", "idempotent", "restarted"]
 
 
 def test_no_transaction_that_the_backup_holds_in_part_can_commit(cluster, tmp_path):

@@ -4,6 +4,7 @@ import gzip
 import json
 import re
 import signal
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -127,6 +128,7 @@ def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
         assert "dry run" in run(broker, "restore", "--dry-run")
         check_a_dry_run_names_bad_segments(broker, store)
         assert not broker.data.exists() and store.sizes() == before
+        restored_micros = int(time.time() * 1000) * 1000
         report = run(broker, "restore")
         assert re.search(r"^backup +20.* \(\d+ s ago\) by broker 1$", report, re.MULTILINE), report
         assert "empty topics       clicks (" in report and "1 lowered to the log end" in report and "warning" not in report
@@ -142,7 +144,8 @@ def test_the_volume_is_lost_while_clients_keep_running(node_on, store):
     assert node.rest().get("/subjects/audit_log-value/versions/1")["id"] == schema_id
     assert "123456789" in node.command("topics", "describe", "clicks", "--output", "json")
     assert describe(node, "audit_log")[:2] == (cluster_id, topic_id) and describe(node, "audit_log")[2] >= epoch + 1000
-    assert new_producer_id(broker) >= issued + 10**9
+    # Ids come from the clock, so this is beyond every block that the lost node can have had.
+    assert new_producer_id(broker) >= restored_micros >= issued + 1000
 
     # The restored node tiers and backs up in turn.
     for value in large(12):

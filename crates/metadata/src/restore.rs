@@ -26,10 +26,12 @@ pub fn end_of_earlier_history(leader_epoch: LeaderEpoch) -> LeaderEpoch {
 }
 /// More restores of one backup than this raise the epochs no further, so that a wrong generation cannot use them up.
 const EARLIER_RESTORES_MAX: u64 = 1_000;
-/// By how much the next producer id is raised at least.
+/// By how much a restore raises a next producer id that is ahead of the clock.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000_000;
 /// The range of the random distance that separates two restores where the clock does not.
 const PRODUCER_ID_SPREAD: u64 = 10_000_000_000;
+/// So far ahead of the clock, one second, the next producer id can get by blocks that are issued at about the same time.
+const PRODUCER_ID_LEAD_MAX: i64 = 1_000_000;
 /// A later clock (the year 2248) is wrong, and must not use up the producer ids.
 const CLOCK_MILLIS_MAX: i64 = 1 << 43;
 
@@ -172,6 +174,18 @@ pub fn incomplete_without(image: &MetadataImage, lost: &[NodeId]) -> Vec<TopicPa
     incomplete
 }
 
+/// Where the next block of producer ids begins. Any start may be one from a volume snapshot, which nothing on the disk shows, so
+/// running producers may have the `stored` id already. A new producer with the same id would have its batches dropped as duplicates.
+pub(crate) fn first_producer_id(stored: i64, now: WallMillis) -> i64 {
+    let by_clock = unissued_producer_id(now);
+    if stored <= by_clock + PRODUCER_ID_LEAD_MAX {
+        return stored.max(by_clock);
+    }
+
+    // A wrong clock, or a restore by an earlier release, has put the ids ahead of the time. The time can still separate two starts from one snapshot.
+    stored.saturating_add(by_clock % SKIPPED_PRODUCER_IDS)
+}
+
 /// A producer id above all that were issued before `now`, whatever a disk remembers: the time in microseconds. No cluster issues a
 /// million ids a second.
 pub(crate) fn unissued_producer_id(now: WallMillis) -> i64 {
@@ -180,8 +194,11 @@ pub(crate) fn unissued_producer_id(now: WallMillis) -> i64 {
 
 /// A fixed distance would issue the same ids after each restore of the same backup.
 fn next_producer_id(stored: i64, now: WallMillis, random: u64) -> i64 {
-    let (least, by_clock) = (stored.saturating_add(SKIPPED_PRODUCER_IDS), unissued_producer_id(now));
-    if by_clock >= least { by_clock } else { least.saturating_add((random % PRODUCER_ID_SPREAD) as i64) }
+    let by_clock = unissued_producer_id(now);
+    if by_clock > stored {
+        return by_clock;
+    }
+    stored.saturating_add(SKIPPED_PRODUCER_IDS).saturating_add((random % PRODUCER_ID_SPREAD) as i64)
 }
 
 #[cfg(test)]
@@ -189,10 +206,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn two_starts_from_one_snapshot_issue_different_blocks() {
+        let now = WallMillis(1_800_000_000_000);
+        let by_clock = unissued_producer_id(now);
+        // An old counter, an id from the clock, and one that a wrong clock has put ahead of it.
+        for stored in [2_000, by_clock - 5_000, by_clock + 5 * SKIPPED_PRODUCER_IDS] {
+            let [first, second] = [now, WallMillis(now.0 + 1)].map(|now| first_producer_id(stored, now));
+            assert!(first >= stored);
+            assert_eq!(second - first, 1_000);
+        }
+
+        assert_eq!(first_producer_id(by_clock + 1_000, now), by_clock + 1_000);
+    }
+
+    #[test]
     fn two_restores_of_one_backup_issue_different_producer_ids() {
         let now = WallMillis(1_800_000_000_000);
         let first = next_producer_id(2_000, now, 7);
         assert_eq!(next_producer_id(2_000, WallMillis(now.0 + 1_000), 7), first + 1_000_000);
+        // A backup of a second ago must not put the ids ahead of the clock.
+        assert_eq!(next_producer_id(first - 1_000_000, now, 7), first);
         // A backup taken just after a restore, and a clock that was reset.
         for (stored, now) in [(first, now), (2_000, WallMillis(-5))] {
             let ids = [7, 5_000_007].map(|random| next_producer_id(stored, now, random));

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use stream_types::{ErrorCode, NodeId, Now, ProducerId};
 
 use super::{ApiError, Controller, Decision};
-use crate::restore::unissued_producer_id;
+use crate::restore::first_producer_id;
 use stream_codec::stored::metadata::ProducerIdsRecord;
 
 /// How many producer ids a broker gets at a time, as in Kafka.
@@ -38,16 +38,13 @@ impl Controller {
         if let Err(error) = self.registration(command.broker_id, command.broker_epoch) {
             return Decision::nothing(Err(error));
         }
-        let mut first = self.image.next_producer_id();
-        // Nodes of a cluster start from backups without `restore --in-place`, so the stored id may have been issued already.
-        if self.image.brokers().any(|broker| broker.id != self.config.node_id()) || self.image.controllers().count() > 1
-        {
-            first = first.max(unissued_producer_id(now.wall));
-        }
+
+        let first = first_producer_id(self.image.next_producer_id(), now.wall);
         let Some(next) = first.checked_add(PRODUCER_ID_BLOCK_LEN.into()) else {
             let error = ApiError::new(ErrorCode::UnknownServerError, "producer ids are exhausted");
             return Decision::nothing(Err(error));
         };
+
         let record = ProducerIdsRecord {
             broker_id: command.broker_id.get(),
             broker_epoch: command.broker_epoch,
