@@ -161,9 +161,9 @@ def test_doubles_and_invalid_decimals_keep_their_types(node, topic_name):
     topic = topic_with(node, topic_name(), record(amount=[MONEY, "double"], invalid=MONEY | {"scale": 31}))
     produce(node, topic, '{"amount": {"bytes": 295.99}, "invalid": "AQ=="}', '{"amount": 1.5, "invalid": ""}')
 
-    assert consume(node, topic, "--decimals") == ['{"amount":295.99,"invalid":"AQ=="}', '{"amount":1.5,"invalid":""}']
-    # Resent as a number, the decimal would become a double.
-    assert "c58=" in console_of(node).request(f"/topics/{topic}/send?source=0:0")[2]
+    assert consume(node, topic, "--decimals") == ['{"amount":{"bytes":295.99},"invalid":"AQ=="}', '{"amount":1.5,"invalid":""}']
+    # Resent as a plain number, the decimal would become a double.
+    assert '"bytes": 295.99' in html.unescape(console_of(node).request(f"/topics/{topic}/send?source=0:0")[2])
 
 
 def test_pages_show_numbers_and_exports_keep_base64(node, topic_name):

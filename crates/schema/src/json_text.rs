@@ -19,11 +19,37 @@ pub(crate) struct JsonText {
     has_before: bool,
     /// Whether Avro decimals are numbers instead of base64.
     pub(crate) shows_decimals: bool,
+    /// Whether a union's branch or a message's type is named where the value alone does not determine it.
+    pub(crate) names_types: bool,
 }
 
 impl JsonText {
     pub(crate) fn with_decimals() -> JsonText {
         JsonText { shows_decimals: true, ..JsonText::default() }
+    }
+
+    pub(crate) fn with_types(shows_decimals: bool) -> JsonText {
+        JsonText { shows_decimals, names_types: true, ..JsonText::default() }
+    }
+
+    /// Where the next value will begin, behind its comma.
+    pub(crate) fn next_position(&self) -> usize {
+        self.text.len() + usize::from(self.has_before)
+    }
+
+    /// The last value, which has begun at `position`.
+    pub(crate) fn value_at(&self, position: usize) -> &str {
+        self.text.get(position..).unwrap_or_default()
+    }
+
+    /// Turns the last value, which has begun at `position`, into `{"key": value}`.
+    pub(crate) fn wrap(&mut self, position: usize, key: &str) {
+        let mut opening = String::from('{');
+        print_text(key, &mut opening);
+        opening.push(':');
+
+        self.text.insert_str(position, &opening);
+        self.text.push('}');
     }
 
     pub(crate) fn finish(self) -> String {

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use stream_types::limits::{VIOLATION_TEXT_BYTES_MAX, VIOLATIONS_MAX};
 
 use crate::avro::AvroSchema;
-use crate::exact_json::ExactJson;
 use crate::frame::{Named, split_header};
 use crate::json::{JsonValidator, KeyCheck, KeyField};
+use crate::json_text::JsonText;
 use crate::outline::Outline;
 use crate::protobuf::ProtobufSchema;
 use crate::schema::SchemaType;
@@ -50,11 +50,11 @@ pub struct Encoded {
 /// Which message type of a Protobuf schema a payload is encoded as. Other schemas have only one type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MessageType<'a> {
-    /// The first one of the file.
-    First,
+    /// The one that the value names or has the fields of, by preference the first of the file.
+    Implied,
     /// The one of this name, with or without its package.
     Named(&'a str),
-    /// The one that this payload has.
+    /// The one that the value names, or else the one that this payload has.
     Of(&'a [u8]),
 }
 
@@ -65,6 +65,10 @@ impl Violation {
             rule: shortened(rule.into(), VIOLATION_TEXT_BYTES_MAX),
             message: shortened(message.into(), VIOLATION_TEXT_BYTES_MAX),
         }
+    }
+
+    pub(crate) fn invalid_json(error: &serde_json::Error) -> Violation {
+        Violation::new("", "JSON", format!("invalid JSON: {error}"))
     }
 }
 
@@ -138,21 +142,19 @@ impl Validator {
         result
     }
 
-    /// JSON text as a valid payload of this schema, without the schema's id: the inverse of [`Validator::json`].
+    /// JSON text as a valid payload of this schema, without the schema's id: the inverse of [`Validator::json_with_types`].
     ///
     /// # Errors
-    /// The first place where the text does not match the schema.
+    /// The first place where the text does not match the schema, or could be of several types.
     pub fn encode(&self, json: &str, message_type: MessageType<'_>) -> Result<Encoded, Violation> {
-        let invalid = |error: serde_json::Error| Violation::new("", "JSON", format!("invalid JSON: {error}"));
-        let parsed = || serde_json::from_str::<serde_json::Value>(json).map_err(invalid);
         let without_warnings = |payload: Vec<u8>| Encoded { payload, warnings: Vec::new() };
         let encoded = match &self.compiled {
-            Compiled::Avro(schema) if schema.has_decimals() => {
-                schema.encode(&ExactJson::parse(json).map_err(invalid)?)?
-            }
-            Compiled::Avro(schema) => schema.encode(&ExactJson::rounded(parsed()?))?,
+            Compiled::Avro(schema) => schema.encode(json)?,
             Compiled::Json(_) => without_warnings(json.as_bytes().to_vec()),
-            Compiled::Protobuf(schema) => without_warnings(schema.encode(&parsed()?, message_type)?),
+            Compiled::Protobuf(schema) => {
+                let value = serde_json::from_str(json).map_err(|error| Violation::invalid_json(&error))?;
+                without_warnings(schema.encode(value, message_type)?)
+            }
         };
         self.check(&encoded.payload).err().into_iter().flatten().next().map_or(Ok(encoded), Err)
     }
@@ -167,29 +169,37 @@ impl Validator {
     /// As [`Validator::json`], with Avro decimals as exact numbers. None if the schema has no decimal, or the payload is invalid.
     pub fn json_with_decimals(&self, payload: &[u8]) -> Option<String> {
         match &self.compiled {
-            Compiled::Avro(schema) if schema.has_decimals() => schema.json_with_decimals(payload),
+            Compiled::Avro(schema) if schema.has_decimals() => schema.json(payload, JsonText::with_decimals()).ok(),
             _ => None,
         }
     }
 
-    /// Whether a decimal that is given as a number may be encoded as another type of its union.
-    pub fn has_ambiguous_decimals(&self) -> bool {
-        matches!(&self.compiled, Compiled::Avro(schema) if schema.has_ambiguous_decimals())
+    /// The form that is shown and exported. Unlike [`Validator::json`], it names a union's branch or a message's type where the value
+    /// alone does not determine it, so it encodes to the same payload again.
+    ///
+    /// # Errors
+    /// As [`Validator::json`].
+    pub fn json_with_types(&self, payload: &[u8], shows_decimals: bool) -> Result<String, Violation> {
+        self.write_json(payload, JsonText::with_types(shows_decimals))
     }
 
-    /// An Avro datum or a Protobuf message as JSON text, with the names that the schema has. Bytes are in base64. What is
-    /// JSON already is returned as it is, without being validated.
+    /// An Avro datum or a Protobuf message as JSON text, with the names that the schema has: the form that paths apply to.
+    /// Bytes are in base64. What is JSON already is returned as it is, without being validated.
     ///
     /// # Errors
     /// What is wrong with it, or that it would be too long.
     pub fn json(&self, payload: &[u8]) -> Result<String, Violation> {
+        self.write_json(payload, JsonText::default())
+    }
+
+    fn write_json(&self, payload: &[u8], json: JsonText) -> Result<String, Violation> {
         match &self.compiled {
-            Compiled::Avro(schema) => schema.json(payload),
+            Compiled::Avro(schema) => schema.json(payload, json),
             Compiled::Json(_) => {
                 let text = std::str::from_utf8(payload);
                 text.map(str::to_owned).map_err(|_| Violation::new("", "JSON", "this text is not UTF-8"))
             }
-            Compiled::Protobuf(schema) => schema.json(payload),
+            Compiled::Protobuf(schema) => schema.json(payload, json),
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Decodes keys and values that name a schema into JSON, with this broker's copy of the registry.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use stream_codec::batch::{RecordHeader, RecordView};
 use stream_metadata::{ConfigResource, MetadataImage};
 use stream_schema::registry::{Registry, RegistryError, Subject};
-use stream_schema::{KEY_SCHEMA_HEADER, Named, SchemaType, VALUE_SCHEMA_HEADER, Validator, unframe};
+use stream_schema::{KEY_SCHEMA_HEADER, Named, SchemaType, VALUE_SCHEMA_HEADER, Validator, Violation, unframe};
 
 use crate::features::registry::Schemas;
 
@@ -44,29 +45,52 @@ impl Part {
     }
 }
 
-/// A key or value as JSON text.
+/// A key or value that names a usable schema. Each form of its JSON is written only on demand.
 #[derive(Debug)]
-pub(super) struct Decoded {
-    pub(super) schema_id: Option<u32>,
+pub(super) struct Decoded<'a> {
+    id: i32,
     /// Its stored format.
     pub(super) format: &'static str,
-    /// With Avro decimals in base64.
-    pub(super) json: String,
-    /// With them as numbers, if the schema has any.
-    pub(super) with_decimals: Option<String>,
+    /// None for JSON.
+    validator: Option<Arc<Validator>>,
+    /// With the message indexes of its header.
+    payload: Cow<'a, [u8]>,
 }
 
-impl Decoded {
-    pub(super) fn into_text(self, shows_decimals: bool) -> String {
-        match self.with_decimals {
-            Some(text) if shows_decimals => text,
-            _ => self.json,
-        }
+impl Decoded<'_> {
+    pub(super) fn schema_id(&self) -> Option<u32> {
+        u32::try_from(self.id).ok()
     }
 
-    /// A search looks at both forms, so that a download has the same records as its page.
+    /// The form that is shown, downloaded and edited. An error says why it does not match its schema.
+    pub(super) fn text(&self, shows_decimals: bool) -> Result<String, String> {
+        self.write(|validator| validator.json_with_types(&self.payload, shows_decimals))
+    }
+
+    /// The form that paths apply to, with Avro decimals in base64.
+    pub(super) fn fields(&self) -> Result<String, String> {
+        self.write(|validator| validator.json(&self.payload))
+    }
+
+    /// [`Decoded::fields`] with decimals as numbers, if the schema has any.
+    pub(super) fn fields_with_decimals(&self) -> Option<String> {
+        self.validator.as_ref()?.json_with_decimals(&self.payload)
+    }
+
+    /// A search looks at every form, so that a download has the same records as its page.
     pub(super) fn has_form(&self, is_match: impl Fn(&str) -> bool) -> bool {
-        is_match(&self.json) || self.with_decimals.as_deref().is_some_and(is_match)
+        let has_text = |shows_decimals| self.text(shows_decimals).is_ok_and(|text| is_match(&text));
+        self.fields().is_ok_and(|text| is_match(&text))
+            || has_text(false)
+            || self.fields_with_decimals().is_some_and(|text| is_match(&text) || has_text(true))
+    }
+
+    fn write(&self, json: impl FnOnce(&Validator) -> Result<String, Violation>) -> Result<String, String> {
+        let mismatch = |problem: String| format!("it does not match schema {}: {problem}", self.id);
+        match &self.validator {
+            Some(validator) => json(validator).map_err(|fault| mismatch(format!("{} {}", fault.path, fault.message))),
+            None => String::from_utf8(self.payload.to_vec()).map_err(|_| mismatch("this text is not UTF-8".to_owned())),
+        }
     }
 }
 
@@ -103,34 +127,37 @@ impl Decoder<'_> {
     /// The value of a record; none where it names no schema.
     ///
     /// # Errors
-    /// Why it cannot be read by the schema that it names.
-    pub(super) fn value(&mut self, record: &RecordView) -> Result<Option<Decoded>, String> {
+    /// Why the schema that it names cannot be used.
+    pub(super) fn value<'r>(&mut self, record: &'r RecordView) -> Result<Option<Decoded<'r>>, String> {
         record.value.as_ref().map_or(Ok(None), |value| self.decode(Part::Value, value, &record.headers))
     }
 
-    /// The same of a key.
+    /// The key of a record; none where it names no schema.
     ///
     /// # Errors
     /// As [`Decoder::value`].
-    pub(super) fn key(&mut self, record: &RecordView) -> Result<Option<Decoded>, String> {
+    pub(super) fn key<'r>(&mut self, record: &'r RecordView) -> Result<Option<Decoded<'r>>, String> {
         record.key.as_ref().map_or(Ok(None), |key| self.decode(Part::Key, key, &record.headers))
     }
 
-    /// JSON to edit and resend. Decimals stay base64 if a number could be encoded as another type, such as a double.
+    /// JSON to edit and resend.
     pub(super) fn editable(&mut self, part: Part, bytes: &[u8], headers: &[RecordHeader]) -> Option<String> {
-        let decoded = self.decode(part, bytes, headers).ok()??;
-        let (.., validator) = self.last[part as usize].as_ref()?.schema.as_ref().ok()?;
-        let is_ambiguous = validator.as_ref().is_some_and(|validator| validator.has_ambiguous_decimals());
-        Some(decoded.into_text(!is_ambiguous))
+        self.decode(part, bytes, headers).ok()??.text(true).ok()
     }
 
-    fn decode(&mut self, part: Part, value: &[u8], headers: &[RecordHeader]) -> Result<Option<Decoded>, String> {
+    fn decode<'r>(
+        &mut self,
+        part: Part,
+        value: &'r [u8],
+        headers: &[RecordHeader],
+    ) -> Result<Option<Decoded<'r>>, String> {
         let header = part.header(headers);
         let (named, payload) = unframe(value, header);
         // Big-endian numbers begin with zeros too.
         if matches!(named, Named::No | Named::Id(..=0)) {
             return Ok(None);
         }
+
         if self.last[part as usize].as_ref().is_none_or(|last| last.named != named) {
             self.last[part as usize] = Some(CachedSchema { named, schema: self.find(part, named) });
         }
@@ -141,24 +168,10 @@ impl Decoder<'_> {
             SchemaType::Protobuf => "Protobuf",
             SchemaType::Json => "JSON",
         };
-        let Some(validator) = validator else {
-            let json = std::str::from_utf8(payload)
-                .map_err(|_| format!("it does not match schema {id}: this text is not UTF-8"))?;
-            return Ok(Some(Decoded {
-                schema_id: u32::try_from(*id).ok(),
-                format,
-                json: json.to_owned(),
-                with_decimals: None,
-            }));
-        };
-        let json = validator.json(&validator.with_message_indexes(payload, header));
-        let json = json.map_err(|fault| format!("it does not match schema {id}: {} {}", fault.path, fault.message))?;
-        Ok(Some(Decoded {
-            schema_id: u32::try_from(*id).ok(),
-            format,
-            json,
-            with_decimals: validator.json_with_decimals(payload),
-        }))
+
+        let payload =
+            validator.as_ref().map_or(payload.into(), |validator| validator.with_message_indexes(payload, header));
+        Ok(Some(Decoded { id: *id, format, validator: validator.clone(), payload }))
     }
 
     fn find(&self, part: Part, named: Named) -> Result<(i32, SchemaType, Option<Arc<Validator>>), String> {

@@ -17,6 +17,15 @@ use crate::error::{CliError, Tried};
 /// Schemas that are cached. Binary values that only look framed can name any number of them.
 const SCHEMAS_MAX: usize = 1000;
 
+/// What a key or value is decoded for.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose {
+    /// Paths select its fields.
+    Fields,
+    /// It is printed, and may be produced again.
+    Printing { shows_decimals: bool },
+}
+
 /// The result for one key or value.
 pub(super) enum Decoded {
     /// It names no schema.
@@ -29,7 +38,7 @@ pub(super) enum Decoded {
 /// A key or value as JSON.
 #[derive(Default)]
 pub(super) struct Json {
-    /// With Avro decimals in base64.
+    /// For [`Purpose::Fields`], with Avro decimals in base64.
     pub(super) text: Bytes,
     /// With them as numbers, if the schema has any.
     pub(super) with_decimals: Option<String>,
@@ -61,7 +70,12 @@ impl<'a> Decoder<'a> {
     }
 
     /// `header` is the record's header that names the schema of these bytes.
-    pub(super) async fn decode(&mut self, bytes: &Bytes, header: Option<&[u8]>) -> Result<Decoded, CliError> {
+    pub(super) async fn decode(
+        &mut self,
+        bytes: &Bytes,
+        header: Option<&[u8]>,
+        purpose: Purpose,
+    ) -> Result<Decoded, CliError> {
         let (id, payload) = match unframe(bytes, header) {
             (Named::Id(id), payload) if id > 0 => (SchemaId::Id(id), payload),
             (Named::Guid(guid), payload) => (SchemaId::Guid(guid), payload),
@@ -73,6 +87,7 @@ impl<'a> Decoder<'a> {
         {
             return Ok(Decoded::Json(Json { text: bytes.slice_ref(payload), with_decimals: None, value: Some(value) }));
         }
+
         if !self.schemas.contains_key(&id) {
             let validator = Box::pin(self.load(id)).await?;
             if self.schemas.len() == SCHEMAS_MAX {
@@ -80,16 +95,19 @@ impl<'a> Decoder<'a> {
             }
             self.schemas.insert(id, validator);
         }
-        Ok(match &self.schemas[&id] {
-            Ok(validator) => match validator.json(&validator.with_message_indexes(payload, header)) {
-                Ok(json) => Decoded::Json(Json {
-                    text: json.into(),
-                    with_decimals: validator.json_with_decimals(payload),
-                    value: None,
-                }),
-                Err(violation) => Decoded::Failed(format!("it does not match schema {id}: {}", violation.message)),
-            },
-            Err(reason) => Decoded::Failed(reason.clone()),
+
+        let validator = match &self.schemas[&id] {
+            Ok(validator) => validator,
+            Err(reason) => return Ok(Decoded::Failed(reason.clone())),
+        };
+        let payload = validator.with_message_indexes(payload, header);
+        let (text, with_decimals) = match purpose {
+            Purpose::Fields => (validator.json(&payload), validator.json_with_decimals(&payload)),
+            Purpose::Printing { shows_decimals } => (validator.json_with_types(&payload, shows_decimals), None),
+        };
+        Ok(match text {
+            Ok(text) => Decoded::Json(Json { text: text.into(), with_decimals, value: None }),
+            Err(violation) => Decoded::Failed(format!("it does not match schema {id}: {}", violation.message)),
         })
     }
 

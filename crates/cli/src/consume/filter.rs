@@ -5,7 +5,7 @@ use stream_client::{Client, FetchedBatch};
 use stream_codec::batch::RecordView;
 use stream_schema::{KEY_SCHEMA_HEADER, MissHint, RecordJson, VALUE_SCHEMA_HEADER, parse_json};
 
-use super::decoder::{Decoded, Decoder, Json};
+use super::decoder::{Decoded, Decoder, Json, Purpose};
 use super::selection::Selection;
 use crate::connection::ConnectionArguments;
 use crate::error::CliError;
@@ -18,8 +18,8 @@ pub(crate) struct Filter<'a> {
     selection: &'a Selection,
     decoder: Decoder<'a>,
     decodes_values: bool,
-    /// Whether Avro decimals in values become numbers.
-    shows_decimals: bool,
+    /// What the caller does with decoded values.
+    purpose: Purpose,
     hint: MissHint,
     undecodable: u64,
     not_json: u64,
@@ -33,7 +33,7 @@ impl<'a> Filter<'a> {
             selection,
             decoder: Decoder::new(client, connection, selection.registry.as_deref()),
             decodes_values: selection.decode || selection.decimals,
-            shows_decimals: selection.decimals,
+            purpose: Purpose::Printing { shows_decimals: selection.decimals },
             hint: MissHint::default(),
             undecodable: 0,
             not_json: 0,
@@ -43,7 +43,7 @@ impl<'a> Filter<'a> {
 
     /// For a caller that prints no values. If it reads their fields, it gets them decoded, with decimals as numbers.
     pub(crate) fn for_fields(self, reads_fields: bool) -> Filter<'a> {
-        Filter { decodes_values: reads_fields, shows_decimals: true, ..self }
+        Filter { decodes_values: reads_fields, purpose: Purpose::Fields, ..self }
     }
 
     /// The record after decoding; none if it does not match.
@@ -52,44 +52,77 @@ impl<'a> Filter<'a> {
         fetched: &FetchedBatch,
         mut record: RecordView,
     ) -> Result<Option<RecordView>, CliError> {
-        let Selection { key, headers, wheres, decode, decimals, .. } = self.selection;
+        let Selection { headers, wheres, .. } = self.selection;
         if !headers.iter().all(|wanted| has_header(&record, wanted)) {
             self.found_headers = self.found_headers.or(Some(false));
             return Ok(None);
         }
         self.found_headers = Some(true);
 
-        let wanted_key = key.as_deref().map(str::as_bytes);
-        let mut has_key = key.is_none() || record.key.as_deref() == wanted_key;
-        if (*decode || *decimals)
-            && let Some(raw) = &record.key
-            && let Decoded::Json(json) = self.decoder.decode(raw, header(&record, KEY_SCHEMA_HEADER)).await?
-        {
-            has_key |= Some(&json.text[..]) == wanted_key || json.with_decimals == *key;
-            record.key = Some(json.into_text(*decimals));
-        }
-        if !has_key {
+        if !self.apply_to_key(&mut record).await? {
             return Ok(None);
         }
 
-        let Some(raw) = record.value.as_ref().filter(|_| self.decodes_values || !wheres.is_empty()) else {
-            return Ok(wheres.is_empty().then_some(record));
-        };
-        let mut json = match self.decoder.decode(raw, header(&record, VALUE_SCHEMA_HEADER)).await? {
-            Decoded::Unframed => Json { text: raw.clone(), ..Json::default() },
-            Decoded::Json(json) => json,
-            Decoded::Failed(reason) => {
-                self.warn_undecodable(fetched, &record, &reason);
-                return Ok(wheres.is_empty().then_some(record));
+        let mut fields = None;
+        if !wheres.is_empty() {
+            let Some(mut json) = self.decode_value(fetched, &record, Purpose::Fields).await? else { return Ok(None) };
+            if !self.matches(&mut json) {
+                return Ok(None);
             }
-        };
-        if !wheres.is_empty() && !self.matches(&mut json) {
-            return Ok(None);
+            fields = Some(json);
         }
+
         if self.decodes_values {
-            record.value = Some(json.into_text(self.shows_decimals));
+            let json = match (self.purpose, fields) {
+                (Purpose::Fields, Some(json)) => Some(json),
+                _ => self.decode_value(fetched, &record, self.purpose).await?,
+            };
+            record.value = json.map(|json| json.into_text(true)).or(record.value);
         }
         Ok(Some(record))
+    }
+
+    /// Decodes the key for `--decode`, and returns whether it passes `--key` in any of its forms.
+    async fn apply_to_key(&mut self, record: &mut RecordView) -> Result<bool, CliError> {
+        let Selection { key: wanted, decode, decimals, .. } = self.selection;
+        let is_wanted = |key: &[u8]| wanted.as_ref().is_none_or(|wanted| wanted.as_bytes() == key);
+        let Some(raw) = record.key.clone() else { return Ok(wanted.is_none()) };
+        if !(*decode || *decimals) {
+            return Ok(is_wanted(&raw));
+        }
+
+        // A key is printed and counted as a whole, so two of different types must stay apart.
+        let header = header(record, KEY_SCHEMA_HEADER);
+        let printing = Purpose::Printing { shows_decimals: *decimals };
+        let Decoded::Json(json) = self.decoder.decode(&raw, header, printing).await? else {
+            return Ok(is_wanted(&raw));
+        };
+        let decoded = json.into_text(*decimals);
+
+        let mut has_key = is_wanted(&raw) || is_wanted(&decoded);
+        if !has_key && let Decoded::Json(plain) = self.decoder.decode(&raw, header, Purpose::Fields).await? {
+            has_key = is_wanted(&plain.text) || plain.with_decimals == *wanted;
+        }
+        record.key = Some(decoded);
+        Ok(has_key)
+    }
+
+    /// None for a tombstone, and with a warning for a value that cannot be decoded.
+    async fn decode_value(
+        &mut self,
+        fetched: &FetchedBatch,
+        record: &RecordView,
+        purpose: Purpose,
+    ) -> Result<Option<Json>, CliError> {
+        let Some(raw) = &record.value else { return Ok(None) };
+        Ok(match self.decoder.decode(raw, header(record, VALUE_SCHEMA_HEADER), purpose).await? {
+            Decoded::Unframed => Some(Json { text: raw.clone(), ..Json::default() }),
+            Decoded::Json(json) => Some(json),
+            Decoded::Failed(reason) => {
+                self.warn_undecodable(fetched, record, &reason);
+                None
+            }
+        })
     }
 
     /// Resets the counts before the same records are read again.

@@ -20,10 +20,10 @@ pub(super) struct SchemaArguments {
     /// The same for keys, whose subject is TOPIC-key
     #[arg(long, value_name = "SUBJECT[:VERSION]", require_equals = true)]
     key_schema: Option<Option<String>>,
-    /// The Protobuf message type of values [default: the schema's first]
+    /// The Protobuf message type of values [default: a value's @type, or the schema's first]
     #[arg(long, value_name = "TYPE", requires = "schema")]
     message: Option<String>,
-    /// The Protobuf message type of keys [default: the schema's first]
+    /// The Protobuf message type of keys [default: a key's @type, or the schema's first]
     #[arg(long, value_name = "TYPE", requires = "key_schema")]
     key_message: Option<String>,
     /// The schema registry [default: schema.registry.url of --command-config or --profile, then $HANZO_STREAM_REGISTRY,
@@ -129,7 +129,7 @@ impl<'a> WriterSchema<'a> {
             id: version.id,
             name,
             validator,
-            message: message.map_or(MessageType::First, MessageType::Named),
+            message: message.map_or(MessageType::Implied, MessageType::Named),
         })
     }
 

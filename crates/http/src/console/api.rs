@@ -154,7 +154,7 @@ const ROUTES: &[Route] = &[
             ("key_format", "string", "As `format`, with the subject `TOPIC-key`."),
             ("value", "string", "Text, or JSON for a schema; null is a tombstone."),
             ("format", "string", "`auto` (the topic's schema, if any), `schema`, `text` or `base64`."),
-            ("message", "string", "The Protobuf message type; the schema's first without it."),
+            ("message", "string", "The Protobuf message type; without it, the value's `@type` or the schema's first."),
             ("tombstone", "boolean", "Whether the value is null."),
             ("headers", "object", "Names with their values."),
             ("partition", "integer", "The key's partition without it."),

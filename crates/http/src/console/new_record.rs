@@ -29,7 +29,7 @@ pub struct NewRecord {
     pub key: Option<Content>,
     /// None for a tombstone.
     pub value: Option<Content>,
-    /// The Protobuf message type of the value; none for the schema's first.
+    /// The Protobuf message type of the value; none for the one that the value implies.
     pub message: Option<String>,
     /// In their order.
     pub headers: Vec<Header>,

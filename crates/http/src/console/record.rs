@@ -224,6 +224,9 @@ pub struct Payload {
     /// Why it could not be decoded with its schema.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// The JSON that paths apply to, if `text` differs from it, as by naming a union's branch.
+    #[serde(skip)]
+    pub paths_text: Option<String>,
 }
 
 impl Payload {

@@ -8,20 +8,17 @@ use crate::validator::Violation;
 
 /// Values may take no bytes at all, so their number is not bounded by those of the payload.
 const FREE_VALUES_MAX: usize = 100_000;
+/// JSON that one datum may parse again to see which branches need their names. Nested unions repeat it at each level.
+const REPARSED_BYTES_MAX: usize = 1024 * 1024;
 
 impl AvroSchema {
     pub(crate) fn check(&self, payload: &[u8]) -> Result<(), Violation> {
         self.walk(payload, None).map(|_| ())
     }
 
-    /// The datum as JSON. What is in a union stands there without its type.
-    pub(crate) fn json(&self, payload: &[u8]) -> Result<String, Violation> {
-        self.walk(payload, Some(JsonText::default())).map(|json| json.map(JsonText::finish).unwrap_or_default())
-    }
-
-    /// The same with decimals as numbers.
-    pub(crate) fn json_with_decimals(&self, payload: &[u8]) -> Option<String> {
-        self.walk(payload, Some(JsonText::with_decimals())).ok()?.map(JsonText::finish)
+    /// The datum as JSON, in the form that `json` is set up for.
+    pub(crate) fn json(&self, payload: &[u8], json: JsonText) -> Result<String, Violation> {
+        self.walk(payload, Some(json)).map(|json| json.map(JsonText::finish).unwrap_or_default())
     }
 
     fn write_bytes(&self, json: &mut JsonText, type_id: TypeId, bytes: &[u8]) -> Result<(), String> {
@@ -41,8 +38,14 @@ impl AvroSchema {
             }
             return Ok(json);
         }
-        let mut datum =
-            Datum { schema: self, rest: payload, values: FREE_VALUES_MAX + payload.len(), path: Vec::new(), json };
+        let mut datum = Datum {
+            schema: self,
+            rest: payload,
+            values: FREE_VALUES_MAX + payload.len(),
+            path: Vec::new(),
+            json,
+            reparsed_bytes: 0,
+        };
         let result = datum.value(self.root);
         let problem = match result {
             Ok(()) if datum.rest.is_empty() => return Ok(datum.json),
@@ -67,6 +70,8 @@ struct Datum<'a> {
     path: Vec<Step<'a>>,
     /// What was read, if it is to be kept.
     json: Option<JsonText>,
+    /// Counts towards [`REPARSED_BYTES_MAX`].
+    reparsed_bytes: usize,
 }
 
 /// Where a value is in the one around it.
@@ -134,10 +139,7 @@ impl<'a> Datum<'a> {
                 let index = self.index(symbols.len(), "symbols")?;
                 self.write(|json| json.string(symbols.get(index).map_or("", String::as_str)))?;
             }
-            Type::Union(branches) => {
-                let index = self.index(branches.len(), "types")?;
-                self.inner(Step::Branch, branches.get(index).copied().unwrap_or_default())?;
-            }
+            Type::Union(branches) => self.union(branches)?,
             Type::Array(items) => self.blocks(false, *items)?,
             Type::Map(values) => self.blocks(true, *values)?,
             Type::Record { fields, .. } => {
@@ -148,6 +150,26 @@ impl<'a> Datum<'a> {
                 }
                 self.close('}');
             }
+        }
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &[TypeId]) -> Result<(), String> {
+        let index = self.index(branches.len(), "types")?;
+        let branch = branches.get(index).copied().unwrap_or_default();
+        let position = self.json.as_ref().map_or(0, JsonText::next_position);
+        self.inner(Step::Branch, branch)?;
+
+        let Some(json) = self.json.as_mut().filter(|json| json.names_types) else { return Ok(()) };
+        let text = json.value_at(position);
+        if !self.schema.may_be_misread(branches, branch, text) {
+            return Ok(());
+        }
+
+        // A needless name does no harm, so it is the answer when checking gets too expensive.
+        self.reparsed_bytes += text.len();
+        if self.reparsed_bytes > REPARSED_BYTES_MAX || !self.schema.selects(branches, branch, text) {
+            json.wrap(position, self.schema.get(branch).branch_name());
         }
         Ok(())
     }

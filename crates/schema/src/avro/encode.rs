@@ -1,13 +1,16 @@
 //! Writes JSON as an Avro datum: the inverse of `datum.rs`.
 //!
-//! - A union's value stands without its type, or as `{"TYPE": value}` like in Avro's own JSON encoding.
+//! - `union.rs` says which branch a value stands for.
 //! - Bytes and fixed are base64. Logical types are given as their underlying type, and a decimal may also be a number.
 //! - A missing field takes its default, or null if its type allows that. An unknown field is an error.
+
+use std::collections::HashMap;
 
 use serde_json::{Map, Value};
 use stream_types::limits::{PAYLOAD_DEPTH_MAX, VIOLATIONS_MAX};
 
 use super::decimal::DecimalType;
+use super::union::Reading;
 use super::{AvroSchema, Field, Type, TypeId};
 use crate::exact_json::ExactJson;
 use crate::exact_number::ExactNumber;
@@ -16,22 +19,17 @@ use crate::text::shortened;
 use crate::validator::{Encoded, Violation};
 use crate::varint::put_zigzag;
 
-/// Trying the branches of nested unions, and nested defaults, can take exponential time.
+/// Nested defaults can take exponential time.
 const STEPS_MAX: usize = 5_000_000;
 /// Defaults can make a datum much larger than its JSON (bytes).
 const DATUM_BYTES_MAX: usize = 16 * 1024 * 1024;
+const EXHAUSTED: &str = "the value is too large or too complex to encode";
 
 impl AvroSchema {
-    pub(crate) fn encode(&self, json: &ExactJson) -> Result<Encoded, Violation> {
-        let mut encoder = Encoder {
-            schema: self,
-            json,
-            out: Vec::new(),
-            warnings: Vec::new(),
-            path: Vec::new(),
-            steps: 0,
-            in_default: false,
-        };
+    pub(crate) fn encode(&self, text: &str) -> Result<Encoded, Violation> {
+        let json = self.parse_value(text).map_err(|error| Violation::invalid_json(&error))?;
+
+        let mut encoder = Encoder::new(self, &json);
         let written = if matches!(self.get(self.root), Type::Bytes) {
             // Serializers write top-level bytes without their length.
             encoder.bytes(self.root, json.root()).map(|bytes| encoder.out = bytes)
@@ -46,8 +44,8 @@ impl AvroSchema {
     }
 }
 
-struct Encoder<'a> {
-    schema: &'a AvroSchema,
+pub(super) struct Encoder<'a> {
+    pub(super) schema: &'a AvroSchema,
     json: &'a ExactJson,
     out: Vec<u8>,
     warnings: Vec<Violation>,
@@ -55,14 +53,48 @@ struct Encoder<'a> {
     path: Vec<String>,
     steps: usize,
     /// Defaults spell bytes as characters U+0000 to U+00FF.
-    in_default: bool,
+    pub(super) in_default: bool,
+    /// Whether it only finds out if a value fits a branch. What it writes meanwhile is discarded.
+    in_trial: bool,
+    /// Whether a value fits a union, by the union and the value's address.
+    pub(super) tried: HashMap<(TypeId, usize), bool>,
 }
 
-impl Encoder<'_> {
-    fn value(&mut self, type_id: TypeId, value: &Value) -> Result<(), String> {
+impl<'a> Encoder<'a> {
+    pub(super) fn new(schema: &'a AvroSchema, json: &'a ExactJson) -> Encoder<'a> {
+        Encoder {
+            schema,
+            json,
+            out: Vec::new(),
+            warnings: Vec::new(),
+            path: Vec::new(),
+            steps: 0,
+            in_default: false,
+            in_trial: false,
+            tried: HashMap::new(),
+        }
+    }
+
+    /// The inner result says whether the value fits the branch. The outer one fails if that is too expensive to tell.
+    pub(super) fn try_reading(&mut self, reading: Reading<'a>) -> Result<Result<(), String>, String> {
+        let (length, depth, warnings) = (self.out.len(), self.path.len(), self.warnings.len());
+        let was_in_trial = std::mem::replace(&mut self.in_trial, true);
+        let written = self.value(reading.branch, reading.value);
+        self.in_trial = was_in_trial;
+        if self.is_exhausted() {
+            return Err(EXHAUSTED.to_owned());
+        }
+
+        self.out.truncate(length);
+        self.path.truncate(depth);
+        self.warnings.truncate(warnings);
+        Ok(written)
+    }
+
+    fn value(&mut self, type_id: TypeId, value: &'a Value) -> Result<(), String> {
         self.steps += 1;
         if self.is_exhausted() {
-            return Err("the value is too large or too complex to encode".to_owned());
+            return Err(EXHAUSTED.to_owned());
         }
         let of = self.schema.get(type_id);
         let wrong = || mismatch(&of.describe(), value);
@@ -105,7 +137,12 @@ impl Encoder<'_> {
                 self.count(0);
             }
             (Type::Record { fields, .. }, Value::Object(entries)) => self.record(fields, entries)?,
-            (Type::Union(branches), _) => self.union(branches, value)?,
+            (Type::Union(branches), _) if self.in_trial => self.check_union(type_id, branches, value)?,
+            (Type::Union(branches), _) => {
+                let reading = self.choose(branches, value)?;
+                self.count(reading.index);
+                self.value(reading.branch, reading.value)?;
+            }
             _ => return Err(wrong()),
         }
         Ok(())
@@ -120,14 +157,14 @@ impl Encoder<'_> {
         self.steps > STEPS_MAX || self.out.len() > DATUM_BYTES_MAX || self.path.len() > PAYLOAD_DEPTH_MAX
     }
 
-    fn inner(&mut self, step: String, type_id: TypeId, value: &Value) -> Result<(), String> {
+    fn inner(&mut self, step: String, type_id: TypeId, value: &'a Value) -> Result<(), String> {
         self.path.push(step);
         self.value(type_id, value)?;
         self.path.pop();
         Ok(())
     }
 
-    fn record(&mut self, fields: &[Field], entries: &Map<String, Value>) -> Result<(), String> {
+    fn record(&mut self, fields: &'a [Field], entries: &'a Map<String, Value>) -> Result<(), String> {
         if fields.iter().filter(|field| entries.contains_key(&field.name)).count() < entries.len() && !self.in_default {
             let unknown = entries.keys().find(|key| fields.iter().all(|field| field.name != **key));
             self.path.extend(unknown.cloned());
@@ -147,39 +184,6 @@ impl Encoder<'_> {
             written?;
         }
         Ok(())
-    }
-
-    fn union(&mut self, branches: &[TypeId], value: &Value) -> Result<(), String> {
-        let schema = self.schema;
-        let mut candidates: Vec<(usize, TypeId, &Value)> =
-            branches.iter().enumerate().map(|(index, branch)| (index, *branch, value)).collect();
-        candidates.retain(|(_, branch, _)| value.is_null() == matches!(schema.get(*branch), Type::Null));
-        // A number is a decimal only if no other branch takes it, so that a decoded double is encoded as a double again.
-        let is_decimal_number = |branch: &TypeId| value.is_number() && schema.decimals.contains_key(branch);
-        candidates.sort_by_key(|(_, branch, _)| (is_decimal_number(branch), schema.get(*branch).looseness()));
-        if let Some((name, inner)) = value.as_object().filter(|one| one.len() == 1).and_then(|one| one.iter().next()) {
-            let named = branches.iter().enumerate().filter(|(_, branch)| schema.get(**branch).is_called(name));
-            candidates.extend(named.map(|(index, branch)| (index, *branch, inner)));
-        }
-        let (length, depth) = (self.out.len(), self.path.len());
-        let warnings = self.warnings.len();
-        let mut decimal_error = None;
-        for (index, branch, value) in &candidates {
-            self.count(*index);
-            let written = self.value(*branch, value);
-            // With one candidate, its own error is the more precise one.
-            if written.is_ok() || candidates.len() == 1 || self.is_exhausted() {
-                return written;
-            }
-            if value.is_number() && schema.decimals.contains_key(branch) {
-                decimal_error = written.err();
-            }
-            self.warnings.truncate(warnings);
-            self.out.truncate(length);
-            self.path.truncate(depth);
-        }
-        let types: Vec<String> = branches.iter().map(|branch| schema.get(*branch).describe()).collect();
-        Err(decimal_error.unwrap_or_else(|| mismatch(&types.join(" or "), value)))
     }
 
     fn bytes(&mut self, type_id: TypeId, value: &Value) -> Result<Vec<u8>, String> {
@@ -242,28 +246,6 @@ impl Encoder<'_> {
     }
 }
 
-impl Type {
-    /// In a union, types that take a value exactly are tried before those that round or reinterpret it.
-    fn looseness(&self) -> u8 {
-        match self {
-            Type::String | Type::Map(_) => 1,
-            Type::Double | Type::Fixed { .. } => 2,
-            Type::Float | Type::Bytes => 3,
-            _ => 0,
-        }
-    }
-
-    /// Whether Avro's JSON encoding calls a branch of this type so.
-    fn is_called(&self, called: &str) -> bool {
-        match self {
-            Type::Record { name, .. } | Type::Enum { name, .. } | Type::Fixed { name, .. } => name.full == called,
-            Type::Array(_) => called == "array",
-            Type::Map(_) => called == "map",
-            primitive => primitive.describe() == called,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use crate::{MessageType, Schema, SchemaType};
@@ -280,15 +262,15 @@ mod tests {
     /// The datum decoded again, or the place and the text of the error.
     fn round_trip(schema: &str, json: &str) -> String {
         let validator = Schema::parse(SchemaType::Avro, schema, &[]).unwrap().validator().unwrap();
-        match validator.encode(json, MessageType::First) {
-            Ok(datum) => validator.json(&datum.payload).unwrap(),
+        match validator.encode(json, MessageType::Implied) {
+            Ok(datum) => validator.json_with_types(&datum.payload, false).unwrap(),
             Err(violation) => format!("{}: {}", violation.path, violation.message),
         }
     }
 
     #[test]
     fn what_is_decoded_can_be_encoded() {
-        let full = r#"{"id":-9223372036854775808,"note":"abcd","size":16777217,"tags":{"a":[true],"b":[]},"raw":"AAE=","state":"PAID","next":null}"#;
+        let full = r#"{"id":-9223372036854775808,"note":{"string":"abcd"},"size":16777217,"tags":{"a":[true],"b":[]},"raw":"AAE=","state":"PAID","next":null}"#;
         assert_eq!(round_trip(ORDER, full), full);
         let defaults = r#"{"id":1,"note":null,"size":1.5,"tags":{},"raw":"/w==","state":"NEW","next":null}"#;
         assert_eq!(round_trip(ORDER, r#"{"id": 1}"#), defaults);
@@ -304,6 +286,10 @@ mod tests {
             (r#"{"id": "1"}"#, r#"/id: expected long, found "1""#),
             (r#"{"id": 1, "nte": 1}"#, "/nte: the schema has no such field"),
             (r#"{"id": 1, "note": 2}"#, "/note: expected null or bytes or string, found 2"),
+            (
+                r#"{"id": 1, "note": "abcd"}"#,
+                r#"/note: the value fits bytes and string; name the one that you mean, as in {"bytes": VALUE}"#,
+            ),
             (r#"{"id": 1, "next": {"id": 2, "state": "X"}}"#, r#"/next/state: expected one of NEW, PAID, found "X""#),
         ] {
             assert_eq!(round_trip(ORDER, json), expected);

@@ -9,6 +9,7 @@ mod encode;
 mod names;
 mod outline;
 mod parse;
+mod union;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,23 +75,15 @@ impl Named {
 impl Type {
     /// As people call it.
     fn describe(&self) -> String {
-        let word = match self {
-            Type::Null => "null",
-            Type::Boolean => "boolean",
-            Type::Int => "int",
-            Type::Long => "long",
-            Type::Float => "float",
-            Type::Double => "double",
-            Type::Bytes => "bytes",
-            Type::String => "string",
-            Type::Array(_) => "an array",
-            Type::Map(_) => "a map",
-            Type::Union(_) => "a union",
-            Type::Record { name, .. } => return format!("record {}", name.full),
-            Type::Enum { name, .. } => return format!("enum {}", name.full),
-            Type::Fixed { name, size } => return format!("fixed {} of {size} bytes", name.full),
-        };
-        word.to_owned()
+        match self {
+            Type::Array(_) => "an array".to_owned(),
+            Type::Map(_) => "a map".to_owned(),
+            Type::Union(_) => "a union".to_owned(),
+            Type::Record { name, .. } => format!("record {}", name.full),
+            Type::Enum { name, .. } => format!("enum {}", name.full),
+            Type::Fixed { name, size } => format!("fixed {} of {size} bytes", name.full),
+            primitive => primitive.branch_name().to_owned(),
+        }
     }
 }
 
@@ -105,18 +98,6 @@ impl AvroSchema {
 
     pub(crate) fn has_decimals(&self) -> bool {
         !self.decimals.is_empty()
-    }
-
-    /// Whether a union has a decimal and another type that takes numbers.
-    pub(crate) fn has_ambiguous_decimals(&self) -> bool {
-        let is_decimal = |branch: &TypeId| self.decimals.contains_key(branch);
-        let is_number = |branch: &&TypeId| {
-            is_decimal(branch) || matches!(self.get(**branch), Type::Int | Type::Long | Type::Float | Type::Double)
-        };
-        self.types.iter().any(|of| match of {
-            Type::Union(branches) => branches.iter().any(is_decimal) && branches.iter().filter(is_number).count() > 1,
-            _ => false,
-        })
     }
 
     fn get(&self, type_id: TypeId) -> &Type {

@@ -11,60 +11,57 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Va
 use serde_json::Value as Json;
 
 use super::ProtobufSchema;
-use super::shape::{Shape, Shapes};
+use super::message_type::TYPE_FIELD;
+use super::shape::Shape;
 use crate::json_value::{base64_bytes, float, mismatch, number};
 use crate::validator::{MessageType, Violation};
-use crate::varint::put_zigzag;
 
 impl ProtobufSchema {
-    pub(crate) fn encode(&self, json: &Json, message_type: MessageType<'_>) -> Result<Vec<u8>, Violation> {
-        let (shape, mut payload) = match message_type {
-            MessageType::First => self.shapes.find(None)?,
-            MessageType::Named(name) => self.shapes.find(Some(name))?,
-            MessageType::Of(other) => {
-                let (shape, body) = self.message_of(other)?;
-                (shape, other[..other.len() - body.len()].to_vec())
-            }
-        };
+    pub(crate) fn encode(&self, mut json: Json, message_type: MessageType<'_>) -> Result<Vec<u8>, Violation> {
+        let (shape, mut payload) = self.choose_type(&mut json, message_type)?;
         let Some(descriptor) = self.file.parent_pool().get_message_by_name(&shape.name) else {
             return Err(Violation::new("", &shape.name, "this type is not in the schema"));
         };
+
         let mut encoder = Encoder::default();
-        let message = encoder.message(descriptor, json).map_err(|problem| {
+        let message = encoder.message(descriptor, &json).map_err(|problem| {
             let path: String = encoder.path.iter().map(|step| format!("/{step}")).collect();
             Violation::new(path, &shape.name, problem)
         })?;
         payload.extend(message.encode_to_vec());
         Ok(payload)
     }
-}
 
-impl Shapes {
-    /// The message type of this name, with or without its package, or else the first one; and its message indexes.
-    fn find(&self, name: Option<&str>) -> Result<(&Shape, Vec<u8>), Violation> {
-        let mut levels = vec![(Vec::new(), &self.roots)];
-        while let Some((way, places)) = levels.pop() {
-            let shapes = places.iter().filter_map(|place| self.messages.get(*place));
-            for (index, shape) in (0_i64..).zip(shapes.filter(|shape| !shape.is_map_entry)) {
-                let way = [way.as_slice(), &[index]].concat();
-                if name.is_none_or(|name| shape.name == name || shape.name == format!("{}.{name}", self.package)) {
-                    return Ok((shape, message_indexes(&way)));
+    /// Takes [`TYPE_FIELD`] out of the value, and returns its type with the message indexes.
+    fn choose_type(&self, json: &mut Json, given: MessageType<'_>) -> Result<(&Shape, Vec<u8>), Violation> {
+        let refuse = |problem: String| Violation::new(format!("/{TYPE_FIELD}"), "message indexes", problem);
+        let named = match json.as_object_mut().and_then(|object| object.remove(TYPE_FIELD)) {
+            None => None,
+            Some(Json::String(name)) => Some(self.shapes.find(Some(&name))?),
+            Some(other) => return Err(refuse(mismatch("the name of a message type", &other))),
+        };
+
+        match (given, named) {
+            (MessageType::Named(name), named) => {
+                let (shape, indexes) = self.shapes.find(Some(name))?;
+                match named.filter(|(named, _)| named.name != shape.name) {
+                    Some((named, _)) => {
+                        Err(refuse(format!("it names {}, but the type {} is required", named.name, shape.name)))
+                    }
+                    None => Ok((shape, indexes)),
                 }
-                levels.push((way, &shape.inner));
+            }
+            (_, Some(named)) => Ok(named),
+            (MessageType::Of(other), None) => {
+                let (shape, body) = self.message_of(other)?;
+                Ok((shape, other[..other.len() - body.len()].to_vec()))
+            }
+            (MessageType::Implied, None) => {
+                let fields: Vec<&str> = json.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
+                self.shapes.find(Some(self.type_with_fields(&fields)?))
             }
         }
-        let problem = format!("the schema has no message type {}", name.unwrap_or("at all"));
-        Err(Violation::new("", "message indexes", problem))
     }
-}
-
-fn message_indexes(way: &[i64]) -> Vec<u8> {
-    // The first type has a short form.
-    let way = if way == [0] { &[] } else { way };
-    let mut bytes = Vec::new();
-    put_zigzag(&mut bytes, way.len() as i64);
-    way.iter().for_each(|index| put_zigzag(&mut bytes, *index));
-    bytes
 }
 
 /// The JSON parser bounds the depth.
@@ -168,9 +165,9 @@ mod tests {
     #[test]
     fn what_is_decoded_can_be_encoded() {
         let json = r#"{"order_id":18446744073709551615,"items":{"7":{"count":-1}},"states":["PAID",9],"raw":"/w==","card":""}"#;
-        let payload = validator().encode(json, MessageType::First).unwrap().payload;
+        let payload = validator().encode(json, MessageType::Implied).unwrap().payload;
         assert_eq!(validator().json(&payload).unwrap(), json);
-        assert_eq!(validator().encode(r#"{"orderId": "1"}"#, MessageType::First).unwrap().payload, [0, 8, 1]);
+        assert_eq!(validator().encode(r#"{"orderId": "1"}"#, MessageType::Implied).unwrap().payload, [0, 8, 1]);
     }
 
     #[test]
@@ -188,7 +185,7 @@ mod tests {
             (r#"{"items": {"1": {"cnt": 1}}}"#, "/items/1/cnt", "the schema has no such field"),
             (r#"{"card": "a", "cash": "b"}"#, "/cash", "card is set too, and both are in one oneof"),
         ] {
-            let violation = validator().encode(json, MessageType::First).unwrap_err();
+            let violation = validator().encode(json, MessageType::Implied).unwrap_err();
             assert_eq!((violation.path.as_str(), violation.message.as_str()), (path, message));
         }
     }

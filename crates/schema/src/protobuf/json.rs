@@ -1,8 +1,9 @@
 //! Messages as JSON, with the names and the numbers of the schema: what Protobuf's own JSON writes as text stays a number.
 
-use prost_reflect::{DynamicMessage, Kind, MapKey, ReflectMessage, Value};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, ReflectMessage, Value};
 
 use super::ProtobufSchema;
+use super::message_type::TYPE_FIELD;
 use crate::json_text::JsonText;
 use crate::validator::Violation;
 
@@ -11,7 +12,7 @@ const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
 impl ProtobufSchema {
     /// Fields that are not there have their default, unless the schema tells the two apart.
-    pub(crate) fn json(&self, payload: &[u8]) -> Result<String, Violation> {
+    pub(crate) fn json(&self, payload: &[u8], mut json: JsonText) -> Result<String, Violation> {
         let (shape, bytes) = self.message_of(payload)?;
         let refuse = |problem: String| Violation::new("", &shape.name, problem);
         if bytes.len() > MESSAGE_BYTES_MAX {
@@ -21,19 +22,38 @@ impl ProtobufSchema {
             return Err(refuse("this type is not in the schema".to_owned()));
         };
         let message = DynamicMessage::decode(of, bytes).map_err(|error| refuse(error.to_string()))?;
-        let mut json = JsonText::default();
-        write_message(&mut json, &message).map_err(refuse)?;
+
+        let fields = printed_fields(&message);
+        let is_implied = || {
+            let names: Vec<&str> = fields.iter().map(FieldDescriptor::name).collect();
+            self.type_with_fields(&names).is_ok_and(|implied| implied == shape.name)
+        };
+        let type_name = (json.names_types && !is_implied()).then_some(shape.name.as_str());
+
+        write_message(&mut json, &message, &fields, type_name).map_err(refuse)?;
         Ok(json.finish())
     }
 }
 
-fn write_message(json: &mut JsonText, message: &DynamicMessage) -> Result<(), String> {
+fn printed_fields(message: &DynamicMessage) -> Vec<FieldDescriptor> {
+    message.descriptor().fields().filter(|field| message.has_field(field) || !field.supports_presence()).collect()
+}
+
+fn write_message(
+    json: &mut JsonText,
+    message: &DynamicMessage,
+    fields: &[FieldDescriptor],
+    type_name: Option<&str>,
+) -> Result<(), String> {
     json.open('{')?;
-    for field in message.descriptor().fields() {
-        if message.has_field(&field) || !field.supports_presence() {
-            json.key(field.name())?;
-            write(json, &message.get_field(&field), &field.kind())?;
-        }
+    if let Some(name) = type_name {
+        json.key(TYPE_FIELD)?;
+        json.string(name)?;
+    }
+
+    for field in fields {
+        json.key(field.name())?;
+        write(json, &message.get_field(field), &field.kind())?;
     }
     json.close('}');
     Ok(())
@@ -54,7 +74,7 @@ fn write(json: &mut JsonText, value: &Value, kind: &Kind) -> Result<(), String> 
             Some(value) => json.string(value.name()),
             None => json.plain(number),
         },
-        Value::Message(message) => write_message(json, message),
+        Value::Message(message) => write_message(json, message, &printed_fields(message), None),
         Value::List(items) => {
             json.open('[')?;
             for item in items {

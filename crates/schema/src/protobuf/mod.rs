@@ -5,6 +5,7 @@ mod encode;
 mod json;
 mod known_files;
 mod message;
+mod message_type;
 mod options;
 mod outline;
 mod print;

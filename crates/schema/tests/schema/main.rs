@@ -7,4 +7,5 @@ mod fields;
 mod json;
 mod proof;
 mod protobuf;
+mod round_trip;
 mod verdicts;

@@ -62,7 +62,7 @@ impl Serializer<'_> {
         let no_schema = || format!("Subject {} has no schema. Register one, or choose the format Text.", self.subject);
         let id = self.registry.payload_schema(&self.subject, Named::No).ok_or_else(no_schema)?;
         let (schema_type, validator) = self.validator(id)?;
-        let message = message.map_or(MessageType::First, MessageType::Named);
+        let message = message.map_or(MessageType::Implied, MessageType::Named);
         let encoded = validator.encode(json, message).or_else(|violation| match schema_type {
             // Keys are often of Avro's type string, and nobody types the quotes.
             SchemaType::Avro => validator.encode_bare_string(json, message).ok_or(violation),
@@ -73,7 +73,7 @@ impl Serializer<'_> {
         Ok(Serialized { bytes, format: Some(format_name(schema_type, id)), warnings: self.warnings(&encoded.warnings) })
     }
 
-    /// With the schema, the message type and the framing of `original`.
+    /// With the schema and the framing of `original`, and its message type unless the value names another.
     fn like(&self, json: &str, original: &[u8]) -> Result<Serialized, Refused> {
         let (named, payload) = unframe(original, self.header);
         let unknown = || format!("The schema of the original {} is not in the registry.", self.part.name());
@@ -82,9 +82,16 @@ impl Serializer<'_> {
         let example = validator.with_message_indexes(payload, self.header);
         let encoded = validator.encode(json, MessageType::Of(&example));
         let encoded = encoded.map_err(|violation| self.mismatch(id, &violation))?;
+
         // Message indexes that stand in the header are not repeated in the payload.
         let (prefix, indexes) = (original.len() - payload.len(), example.len() - payload.len());
-        let bytes = [&original[..prefix], &encoded.payload[indexes..]].concat();
+        let Some(body) = encoded.payload.strip_prefix(&example[..indexes]) else {
+            let part = self.part.name();
+            return Err(
+                format!("The header __{part}_schema_id names another message type than the {part} does.").into()
+            );
+        };
+        let bytes = [&original[..prefix], body].concat();
         Ok(Serialized { bytes, format: Some(format_name(schema_type, id)), warnings: self.warnings(&encoded.warnings) })
     }
 

@@ -13,7 +13,7 @@ use stream_http::console::{Fault, MessageQuery};
 use stream_schema::{FieldPath, MissHint, RecordJson, Where, parse_json};
 
 use super::select::Location;
-use crate::console::decoder::Decoder;
+use crate::console::decoder::{Decoded, Decoder};
 
 /// Larger values are not parsed for a JSON path: the tree takes many times their size (bytes).
 const JSON_BYTES_MAX: usize = 1024 * 1024;
@@ -216,8 +216,9 @@ fn json_of(
     };
     let parse = |text: &[u8]| check_size(text.len()).map(|()| parse_json(text));
 
-    let (value, with_decimals) = match decoder.value(record) {
-        Ok(Some(decoded)) => (parse(decoded.json.as_bytes())?, decoded.with_decimals),
+    let forms = |decoded: Decoded<'_>| Ok((decoded.fields()?, decoded.fields_with_decimals()));
+    let (value, with_decimals) = match decoder.value(record).and_then(|decoded| decoded.map(forms).transpose()) {
+        Ok(Some((json, with_decimals))) => (parse(json.as_bytes())?, with_decimals),
         Ok(None) => (parse(stored)?, None),
         Err(reason) => {
             // Framed JSON needs no schema.

@@ -51,7 +51,8 @@ impl Selector<'_> {
         if let Some(format) = self.query.file {
             let decoded =
                 if self.query.rendering.view == View::Decoded { self.decoder.value(record) } else { Ok(None) };
-            let json = decoded.ok().flatten().map(|decoded| decoded.into_text(self.query.rendering.shows_decimals));
+            let json =
+                decoded.ok().flatten().and_then(|decoded| decoded.text(self.query.rendering.shows_decimals).ok());
             let fields = self.filter.cells(record, &mut self.decoder, false);
             let line = Line { topic: self.topic, location, record, json, transaction, fields: &fields };
             let line = line.encode(format, self.query.reads_uncommitted);
@@ -98,12 +99,17 @@ impl Selector<'_> {
 }
 
 /// The stored bytes if they name no schema, or cannot be decoded with it.
-fn payload(bytes: &Bytes, decoded: Result<Option<Decoded>, String>, rendering: Rendering) -> Payload {
-    match decoded {
-        Ok(Some(decoded)) => {
-            let Decoded { schema_id, format, .. } = decoded;
-            Payload::of_json(&decoded.into_text(rendering.shows_decimals), bytes.len(), schema_id, format, rendering)
-        }
+fn payload(bytes: &Bytes, decoded: Result<Option<Decoded<'_>>, String>, rendering: Rendering) -> Payload {
+    let show = |decoded: Decoded<'_>| {
+        let text = decoded.text(rendering.shows_decimals)?;
+        let payload = Payload::of_json(&text, bytes.len(), decoded.schema_id(), decoded.format, rendering);
+
+        let paths_text = if payload.is_cut { None } else { decoded.fields().ok().filter(|fields| *fields != text) };
+        Ok(Payload { paths_text, ..payload })
+    };
+
+    match decoded.and_then(|decoded| decoded.map(show).transpose()) {
+        Ok(Some(payload)) => payload,
         Ok(None) => Payload::of(bytes, rendering),
         Err(problem) => {
             let payload = Payload::of(bytes, rendering);
@@ -115,5 +121,6 @@ fn payload(bytes: &Bytes, decoded: Result<Option<Decoded>, String>, rendering: R
 }
 
 fn weight(payload: Option<&Payload>) -> usize {
-    payload.map_or(0, |payload| payload.text.as_ref().or(payload.hex.as_ref()).map_or(0, String::len))
+    let texts = payload.into_iter().flat_map(|payload| [&payload.text, &payload.hex, &payload.paths_text]);
+    texts.flatten().map(String::len).sum()
 }

@@ -66,7 +66,8 @@ pub(super) fn short(found: &Messages) -> Html {
 
 /// Links that add fields of the first records as columns.
 pub(super) fn suggested_columns(address: &Address, query: &MessageQuery, found: &Messages) -> Html {
-    let texts = found.records.iter().filter_map(|record| record.value.as_ref()?.text.as_deref());
+    let payloads = found.records.iter().filter_map(|record| record.value.as_ref());
+    let texts = payloads.filter_map(|payload| payload.paths_text.as_ref().or(payload.text.as_ref()));
     let values: Vec<Value> = texts.filter_map(|text| parse_json(text.as_bytes())).take(SAMPLES_MAX).collect();
     let mut seen: BTreeSet<String> = query.columns.iter().cloned().collect();
     let paths = values.iter().flat_map(scalar_paths).filter(|path| seen.insert(path.clone()));
