@@ -18,11 +18,14 @@ jobs:
             option: --plain
           - faults: all
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - run: rustup default 1.100
       - run: tests/run hunt --time 1h --output "$RUNNER_TEMP/hunt" ${{ matrix.option }}
       # The counts, and each failure's trace and command.
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: hunt-${{ matrix.faults }}

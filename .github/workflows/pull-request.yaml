@@ -11,14 +11,20 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - run: rustup default 1.100
       - run: tests/run
   lints:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - run: rustup default 1.100
       - run: rustup component add rustfmt clippy
       - run: tests/run format clippy
@@ -26,7 +32,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: rustup default 1.100
       - run: cargo build --locked --bin hanzo-stream
       - run: deploy/try-binary target/debug/hanzo-stream

@@ -11,12 +11,12 @@ jobs:
     env:
       IMAGE_REGISTRY: ${{ vars.IMAGE_REGISTRY }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: sudo apt-get update && sudo apt-get install --yes gcc-aarch64-linux-gnu
       - run: rustup default 1.100
       # deploy/publish starts each binary before it publishes anything, the one for arm64 under QEMU.
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - run: docker login "${IMAGE_REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
         env:
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}

@@ -44,6 +44,21 @@ def test_actionlint_accepts_the_workflow(name):
     assert checked.returncode == 0, checked.stdout
 
 
+@pytest.mark.parametrize("name", ["pull-request", "hunt"])
+def test_a_job_sets_python_up_before_it_runs_the_tests(name):
+    """A runner's own Python is older than `tests/run` accepts."""
+    jobs = yaml.safe_load((REPOSITORY / f".github/workflows/{name}.yaml").read_text())["jobs"]
+    runs = 0
+    for job_name, job in jobs.items():
+        has_python = False
+        for step in job["steps"]:
+            has_python |= step.get("with", {}).get("python-version-file") == ".python-version"
+            if "tests/run" in step.get("run", ""):
+                assert has_python, job_name
+                runs += 1
+    assert runs > 0
+
+
 def check_notices(path):
     with tarfile.open(path) as archive:
         members = [member for member in archive if "/third-party-licenses/" in member.name]
