@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from lib.broker import REPOSITORY, TOOLS
+from lib.cluster import Cluster
 
 RELEASES = REPOSITORY / "tests" / "released"
 
@@ -40,15 +41,41 @@ def unpack(release: Path, data: Path) -> None:
 
 def select_for_recording() -> Path:
     """Makes the release that the command line names the binary under test, and returns its folder."""
-    if len(sys.argv) != 2 or not binary(sys.argv[1]).exists():
+    if len(sys.argv) not in (2, 3) or not all(binary(commit).exists() for commit in sys.argv[1:]):
         sys.exit("name the commit of a release that `tests/setup/released COMMIT` has built")
     os.environ["HANZO_STREAM_BINARY"] = str(binary(sys.argv[1]))
     (RELEASES / sys.argv[1]).mkdir(exist_ok=True)
     return RELEASES / sys.argv[1]
 
 
+def founder() -> Path | None:
+    """The binary of the command line's second commit."""
+    return binary(sys.argv[2]) if len(sys.argv) > 2 else None
+
+
+def found(cluster: Cluster, founder: Path | None) -> None:
+    """Starts a new cluster. If another release founds it, it keeps that release's feature levels."""
+    if founder:
+        for broker in cluster.brokers.values():
+            broker.binary = founder
+        cluster.start()
+        cluster.stop()
+        for broker in cluster.brokers.values():
+            broker.binary = None
+    cluster.start()
+
+
+def hanzo_version(cluster: Cluster) -> int:
+    with cluster.connect() as connection:
+        features = connection.ask("ApiVersions", 3, client_software_name="tests", client_software_version="1").finalized_features
+    return next(feature.max_version_level for feature in features if feature.name == "hanzo.version")
+
+
 def save(recording: Path, directory: Path, members: list[str], facts: dict) -> None:
     """A recording is an archive of `members`, and a JSON file with what the release's own binary showed to clients."""
+    # A store names the URL at which it was last used. A test finds it at another one anyway.
+    for path in directory.glob("*/cluster=url"):
+        path.write_bytes(path.read_bytes().replace(bytes(directory), b"/recorded"))
     for path in (path for member in members for path in (directory / member).rglob("*") if path.is_file()):
         content = gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes()
         assert bytes(directory) not in content, f"{path} has a path of this machine"
@@ -59,8 +86,8 @@ def save(recording: Path, directory: Path, members: list[str], facts: dict) -> N
 
 
 def having(name: str) -> list[Path]:
-    """The recordings of this name, of every release."""
-    found = sorted(path.with_name(name) for path in RELEASES.glob(f"*/{name}.tar.xz"))
+    """The recordings of this name or pattern, of every release."""
+    found = sorted(path.with_name(path.name.removesuffix(".tar.xz")) for path in RELEASES.glob(f"*/{name}.tar.xz"))
     assert found, f"no release has {name}.tar.xz"
     return found
 

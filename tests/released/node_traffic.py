@@ -322,6 +322,30 @@ def administer(cluster: Deployment, expect: Expect) -> None:
     expect(84, 85, 86, 87, "Renew", "TakeOver")
 
 
+def inspect_stores(cluster: Deployment, expect: Expect) -> None:
+    """A broker that finds its store under a new URL requests what the others find in theirs."""
+    store, link = cluster.directory / "store", cluster.directory / "moved"
+    link.symlink_to(store)
+    cluster.brokers[4].settings["hanzo.store.url"] = f"file://{link}"
+    restart(cluster, 4)
+    expect(89)
+
+    cluster.brokers[4].settings["hanzo.store.url"] = f"file://{store}"
+    restart(cluster, 4)
+
+
+def report_a_restore_point(cluster: Deployment, expect: Expect) -> None:
+    """From `hanzo.version` 6, a replica reports the file that a restore has left."""
+    if released.hanzo_version(cluster) < 6:
+        return
+
+    append(cluster, place(cluster, "restored", [[4, 1]]), 0, [b"record"])
+    cluster.brokers[4].stop()
+    (cluster.brokers[4].data / "restored-0" / f"{1:020}.restored").write_text("0\n")
+    restart(cluster, 4)
+    expect("restore_point")
+
+
 def reassign(cluster: Deployment, topic: str, replicas: list[int]) -> None:
     with cluster.connect() as connection:
         topics = [{"name": topic, "partitions": [{"partition_index": 0, "replicas": replicas}]}]
@@ -353,5 +377,7 @@ def send_all(cluster: Deployment, expect: Expect) -> None:
     place(cluster, "_schemas", [[1, 2, 3]], {"cleanup.policy": "compact"})
     for step in (use_mirrors, report_replicas, replace_a_broker, use_retention_holds, use_queues, use_groups_and_transactions):
         step(cluster, expect)
-    for step in (hand_over_a_queue, repair_logs, undo_a_deletion, confirm_on_another_broker, read_declarations, administer):
+    for step in (hand_over_a_queue, repair_logs, undo_a_deletion, confirm_on_another_broker, read_declarations):
+        step(cluster, expect)
+    for step in (inspect_stores, report_a_restore_point, administer):
         step(cluster, expect)

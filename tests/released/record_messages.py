@@ -3,7 +3,9 @@
 `node-messages.txt` gets requests and their responses: the kind, `request` or `response`, and the body of the NodeMessage with its
 unprintable bytes escaped as in a URL. `quorum-messages.txt` gets the content of kind 0 in hex. Unit tests read both.
 
-    cd tests && ../.tools/python/bin/python -m released.record_messages COMMIT
+A second commit names the release that founds the cluster. The files' names then end with its `hanzo.version`, which is raised last.
+
+    cd tests && ../.tools/python/bin/python -m released.record_messages COMMIT [FOUNDER]
 """
 
 import io
@@ -32,7 +34,7 @@ from released import node_traffic
 
 NODE_MESSAGE = 10_000
 QUORUM, COMMAND, COLLECT, QUEUE_ACKNOWLEDGE, READ_SCHEMAS, FORWARDED = 0, 1, 4, 47, 68, 72
-KINDS = {*range(8), *range(40, 44), *range(45, 52), *range(64, 79), *range(80, 89), 90, 91, 92, *range(94, 98)}
+KINDS = {*range(8), *range(40, 44), *range(45, 52), *range(64, 79), *range(80, 93), *range(94, 98)}
 KINDS |= {*range(100, 104), *range(110, 116), 126, 127}
 # Commands that 2ddb31d did not have. Its own file has the others.
 COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession", "ClaimStore", "AlterMirrors", "RestoreTopic"}
@@ -121,7 +123,7 @@ class Recorder:
                 covered |= parts
                 yield key
 
-    def write(self, release: Path) -> None:
+    def write(self, release: Path, suffix: str) -> None:
         lines, quorum = [], {}
         for key in sorted(self.distinct()):
             exchange = self.exchanges[key]
@@ -129,8 +131,8 @@ class Recorder:
                 lines.append(f"{key[0]} {side} {quote(body, string.punctuation.replace('%', '') + ' ')}\n")
             if key[0] == QUORUM:
                 quorum[key[1]] = parse_request(exchange[0])[1].hex() + "\n"
-        (release / "node-messages.txt").write_text("".join(lines))
-        (release / "quorum-messages.txt").write_text("".join(quorum.values()))
+        (release / f"node-messages{suffix}.txt").write_text("".join(lines))
+        (release / f"quorum-messages{suffix}.txt").write_text("".join(quorum.values()))
 
 
 def frames(connection: socket.socket) -> Iterator[bytes]:
@@ -259,14 +261,22 @@ def main() -> None:
     release, recorder = released.select_for_recording(), Recorder()
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         cluster = cluster_behind_proxies(stack, Path(directory), recorder)
-        cluster.start()
+        released.found(cluster, founder := released.founder())
+        if founder:
+            recorder.exchanges.clear()
+        suffix = f"-{released.hanzo_version(cluster)}" if founder else ""
+
         node_traffic.send_all(cluster, recorder.expect)
         use_every_feature(cluster)
         change_the_quorum(cluster, recorder)
         recorder.expect(*KINDS, *COMMANDS, "failed_starts")
+        if founder:
+            cluster.command("cluster", "upgrade")
+            recorder.expect("ReportReplicaLimit")
+
     # Reports name the log directories.
     recorder.exchanges = {key: tuple(hide(directory, body) for body in pair) for key, pair in recorder.exchanges.items()}
-    recorder.write(release)
+    recorder.write(release, suffix)
 
 
 def hide(directory: str, body: bytes) -> bytes:

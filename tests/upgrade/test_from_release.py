@@ -25,6 +25,7 @@ from lib.transactional import TransactionalProducer
 from released.record_features import work_queue
 
 RELEASES = {"0.3.0": "7c5f953", "0.4.0": "c134d22", "0.5.0": "b86c5f6", "0.6.0": "10e1386", "0.7.0": "7283db2", "0.8.0": "c69edbb"}
+RELEASES["0.9.0"] = "bc8b93a"
 NEW = None
 SETTINGS = {**plain.SETTINGS, **backups.SETTINGS, **transactions.SETTINGS, "log.retention.check.interval.ms": "200"}
 SETTINGS["hanzo.backup.interval.ms"] = "1000"

@@ -12,7 +12,7 @@ from lib.production import OneNode, deployed
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("commit", ["c134d22", "b86c5f6", "10e1386", "7283db2", "c69edbb"])
+@pytest.mark.parametrize("commit", ["c134d22", "b86c5f6", "10e1386", "7283db2", "c69edbb", "bc8b93a"])
 def test_the_clusters_switch_in_both_directions(tmp_path, commit):
     old, new = (OneNode(tmp_path / name, m.mirror_settings(tmp_path / f"{name}.source")) for name in ("old", "new"))
     old.brokers[1].binary = released.binary(commit)

@@ -20,7 +20,7 @@ use crate::context::TakePlanRequest;
 use crate::coordinators::{internal_topics, share_state, transactions};
 use crate::features::lag;
 use crate::features::registry::ForwardedRequest;
-use crate::features::store::ArchiveGroupRequest;
+use crate::features::store::{ArchiveGroupRequest, InspectStoreRequest};
 use crate::features::topic_restore::RestorePeerRequest;
 use crate::features::{mirror, registry, retention_groups, share};
 use crate::monitoring::health::duplicate_broker::DuplicateBrokerRequest;
@@ -81,6 +81,12 @@ fn a_request_and_a_response_of_every_kind_are_as_in_7283db2() {
 #[test]
 fn a_request_and_a_response_of_every_kind_are_as_in_c69edbb() {
     check_exchanges(include_str!("../../../tests/released/c69edbb/node-messages.txt"), 62);
+}
+
+#[test]
+fn a_request_and_a_response_of_every_kind_are_as_in_bc8b93a() {
+    check_exchanges(include_str!("../../../tests/released/bc8b93a/node-messages.txt"), 63);
+    check_exchanges(include_str!("../../../tests/released/bc8b93a/node-messages-5.txt"), 63);
 }
 
 /// Only a node with a full disk sends it, so the recording has none.
@@ -148,6 +154,7 @@ fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
             check::<reports::Query>(open_envelope());
             check::<reports::Report>(response);
         }
+        MessageKind::InspectStore => check_call::<InspectStoreRequest>(kind, request, response),
         MessageKind::ArchiveGroup => check::<ArchiveGroupRequest>(request),
         _ => check_exchange_of_c134d22(kind, request, response),
     }

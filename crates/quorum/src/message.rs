@@ -226,6 +226,8 @@ mod tests {
         check_recording(include_str!("../../../tests/released/10e1386/quorum-messages.txt"), (4, 11));
         check_recording(include_str!("../../../tests/released/7283db2/quorum-messages.txt"), (4, 11));
         check_recording(include_str!("../../../tests/released/c69edbb/quorum-messages.txt"), (4, 11));
+        check_recording(include_str!("../../../tests/released/bc8b93a/quorum-messages.txt"), (4, 11));
+        check_recording(include_str!("../../../tests/released/bc8b93a/quorum-messages-5.txt"), (3, 10));
     }
 
     /// `counts` are those of its hellos and its Raft messages.
