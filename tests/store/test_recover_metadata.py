@@ -55,7 +55,8 @@ def test_local_segments_that_a_second_copy_has_left_hide_no_tiered_records(node_
     node.expect_complaint("compaction or tiering had replaced")
     broker = node.brokers[1]
     values = fill(node, node.create_topic("events", config=TIERED), "before", count=1)
-    first_copy = shutil.copytree(broker.data / "events-0", tmp_path / "copy")
+    with node.frozen(1):
+        first_copy = shutil.copytree(broker.data / "events-0", tmp_path / "copy")
     values += fill(node, "events", "after")
     wait_for(lambda: first_local_offset(broker, "events") == 3, 60, "three segments are only in the store")
     broker.stop()
