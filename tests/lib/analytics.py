@@ -15,6 +15,8 @@ ENVIRONMENT = {"AWS_EC2_METADATA_DISABLED": "true", "AWS_REGION": "us-east-1", "
 _DUCKDB = """
 import duckdb, json, sys
 database = duckdb.connect(config={"autoinstall_known_extensions": False, "autoload_known_extensions": False, "threads": 2})
+# After two seconds it would be drawn on stdout.
+database.execute("SET enable_progress_bar = false")
 print(json.dumps(database.sql(sys.argv[1]).fetchall(), default=str))
 """
 _CLICKHOUSE = """
