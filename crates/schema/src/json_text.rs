@@ -21,6 +21,8 @@ pub(crate) struct JsonText {
     pub(crate) shows_decimals: bool,
     /// Whether a union's branch or a message's type is named where the value alone does not determine it.
     pub(crate) names_types: bool,
+    /// Whether the text has such a name.
+    pub(crate) has_type_name: bool,
 }
 
 impl JsonText {
@@ -30,6 +32,11 @@ impl JsonText {
 
     pub(crate) fn with_types(shows_decimals: bool) -> JsonText {
         JsonText { shows_decimals, names_types: true, ..JsonText::default() }
+    }
+
+    /// Of what is JSON already.
+    pub(crate) fn verbatim(text: &str) -> JsonText {
+        JsonText { text: text.to_owned(), ..JsonText::default() }
     }
 
     /// Where the next value will begin, behind its comma.

@@ -169,7 +169,9 @@ impl Validator {
     /// As [`Validator::json`], with Avro decimals as exact numbers. None if the schema has no decimal, or the payload is invalid.
     pub fn json_with_decimals(&self, payload: &[u8]) -> Option<String> {
         match &self.compiled {
-            Compiled::Avro(schema) if schema.has_decimals() => schema.json(payload, JsonText::with_decimals()).ok(),
+            Compiled::Avro(schema) if schema.has_decimals() => {
+                schema.json(payload, JsonText::with_decimals()).ok().map(JsonText::finish)
+            }
             _ => None,
         }
     }
@@ -180,7 +182,7 @@ impl Validator {
     /// # Errors
     /// As [`Validator::json`].
     pub fn json_with_types(&self, payload: &[u8], shows_decimals: bool) -> Result<String, Violation> {
-        self.write_json(payload, JsonText::with_types(shows_decimals))
+        self.write_json(payload, JsonText::with_types(shows_decimals)).map(JsonText::finish)
     }
 
     /// An Avro datum or a Protobuf message as JSON text, with the names that the schema has: the form that paths apply to.
@@ -189,15 +191,32 @@ impl Validator {
     /// # Errors
     /// What is wrong with it, or that it would be too long.
     pub fn json(&self, payload: &[u8]) -> Result<String, Violation> {
-        self.write_json(payload, JsonText::default())
+        self.write_json(payload, JsonText::default()).map(JsonText::finish)
     }
 
-    fn write_json(&self, payload: &[u8], json: JsonText) -> Result<String, Violation> {
+    /// Whether any form of the payload's JSON matches: with or without the names of types, and with decimals in base64 or as numbers.
+    pub fn has_json_form(&self, payload: &[u8], is_match: impl Fn(&str) -> bool) -> bool {
+        let has_form = |shows_decimals: bool| {
+            let with_types = self.write_json(payload, JsonText::with_types(shows_decimals));
+            let is_only_form = with_types.as_ref().is_ok_and(|json| !json.has_type_name);
+            if with_types.is_ok_and(|json| is_match(&json.finish())) {
+                return true;
+            }
+
+            let plain = if shows_decimals { JsonText::with_decimals() } else { JsonText::default() };
+            !is_only_form && self.write_json(payload, plain).is_ok_and(|json| is_match(&json.finish()))
+        };
+
+        let has_decimals = matches!(&self.compiled, Compiled::Avro(schema) if schema.has_decimals());
+        has_form(false) || (has_decimals && has_form(true))
+    }
+
+    fn write_json(&self, payload: &[u8], json: JsonText) -> Result<JsonText, Violation> {
         match &self.compiled {
             Compiled::Avro(schema) => schema.json(payload, json),
             Compiled::Json(_) => {
                 let text = std::str::from_utf8(payload);
-                text.map(str::to_owned).map_err(|_| Violation::new("", "JSON", "this text is not UTF-8"))
+                text.map(JsonText::verbatim).map_err(|_| Violation::new("", "JSON", "this text is not UTF-8"))
             }
             Compiled::Protobuf(schema) => schema.json(payload, json),
         }

@@ -79,10 +79,10 @@ impl Decoded<'_> {
 
     /// A search looks at every form, so that a download has the same records as its page.
     pub(super) fn has_form(&self, is_match: impl Fn(&str) -> bool) -> bool {
-        let has_text = |shows_decimals| self.text(shows_decimals).is_ok_and(|text| is_match(&text));
-        self.fields().is_ok_and(|text| is_match(&text))
-            || has_text(false)
-            || self.fields_with_decimals().is_some_and(|text| is_match(&text) || has_text(true))
+        match &self.validator {
+            Some(validator) => validator.has_json_form(&self.payload, is_match),
+            None => std::str::from_utf8(&self.payload).is_ok_and(is_match),
+        }
     }
 
     fn write(&self, json: impl FnOnce(&Validator) -> Result<String, Violation>) -> Result<String, String> {

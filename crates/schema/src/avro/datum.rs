@@ -17,8 +17,8 @@ impl AvroSchema {
     }
 
     /// The datum as JSON, in the form that `json` is set up for.
-    pub(crate) fn json(&self, payload: &[u8], json: JsonText) -> Result<String, Violation> {
-        self.walk(payload, Some(json)).map(|json| json.map(JsonText::finish).unwrap_or_default())
+    pub(crate) fn json(&self, payload: &[u8], json: JsonText) -> Result<JsonText, Violation> {
+        self.walk(payload, Some(json)).map(Option::unwrap_or_default)
     }
 
     fn write_bytes(&self, json: &mut JsonText, type_id: TypeId, bytes: &[u8]) -> Result<(), String> {
@@ -170,6 +170,7 @@ impl<'a> Datum<'a> {
         self.reparsed_bytes += text.len();
         if self.reparsed_bytes > REPARSED_BYTES_MAX || !self.schema.selects(branches, branch, text) {
             json.wrap(position, self.schema.get(branch).branch_name());
+            json.has_type_name = true;
         }
         Ok(())
     }

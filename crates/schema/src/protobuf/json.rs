@@ -12,7 +12,7 @@ const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
 impl ProtobufSchema {
     /// Fields that are not there have their default, unless the schema tells the two apart.
-    pub(crate) fn json(&self, payload: &[u8], mut json: JsonText) -> Result<String, Violation> {
+    pub(crate) fn json(&self, payload: &[u8], mut json: JsonText) -> Result<JsonText, Violation> {
         let (shape, bytes) = self.message_of(payload)?;
         let refuse = |problem: String| Violation::new("", &shape.name, problem);
         if bytes.len() > MESSAGE_BYTES_MAX {
@@ -31,7 +31,7 @@ impl ProtobufSchema {
         let type_name = (json.names_types && !is_implied()).then_some(shape.name.as_str());
 
         write_message(&mut json, &message, &fields, type_name).map_err(refuse)?;
-        Ok(json.finish())
+        Ok(json)
     }
 }
 
@@ -49,6 +49,7 @@ fn write_message(
     if let Some(name) = type_name {
         json.key(TYPE_FIELD)?;
         json.string(name)?;
+        json.has_type_name = true;
     }
 
     for field in fields {

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+use std::cell::RefCell;
+
 use serde_json::{Value, json};
 use stream_schema::{MessageType, Schema, SchemaType, Validator};
 
@@ -54,7 +56,28 @@ fn check_round_trip(validator: &Validator, schema: &str, payload: &[u8]) -> bool
         let encoded = validator.encode(&json, MessageType::Implied);
         assert_eq!(encoded.map(|encoded| encoded.payload).as_deref(), Ok(payload), "{json}\nof {schema}");
     }
-    validator.json_with_types(payload, false) != validator.json(payload)
+
+    // A search sees every form, and gets the one without names only if that differs.
+    let (with_types, plain) = (validator.json_with_types(payload, false).unwrap(), validator.json(payload).unwrap());
+    let mut forms = vec![with_types.clone(), plain.clone()];
+    forms.dedup();
+    if let Some(with_decimals) = validator.json_with_decimals(payload) {
+        let mut pair = vec![validator.json_with_types(payload, true).unwrap(), with_decimals];
+        pair.dedup();
+        forms.extend(pair);
+    }
+    assert_eq!(searched_forms(validator, payload), forms);
+
+    with_types != plain
+}
+
+fn searched_forms(validator: &Validator, payload: &[u8]) -> Vec<String> {
+    let seen = RefCell::new(Vec::new());
+    validator.has_json_form(payload, |json| {
+        seen.borrow_mut().push(json.to_owned());
+        false
+    });
+    seen.into_inner()
 }
 
 // Avro
