@@ -47,11 +47,9 @@ pub(super) struct Json {
 }
 
 impl Json {
-    pub(super) fn into_text(self, shows_decimals: bool) -> Bytes {
-        match self.with_decimals {
-            Some(text) if shows_decimals => text.into(),
-            _ => self.text,
-        }
+    /// For [`Purpose::Fields`], with decimals as numbers.
+    pub(super) fn into_text(self) -> Bytes {
+        self.with_decimals.map_or(self.text, Bytes::from)
     }
 }
 

@@ -77,7 +77,7 @@ impl<'a> Filter<'a> {
                 (Purpose::Fields, Some(json)) => Some(json),
                 _ => self.decode_value(fetched, &record, self.purpose).await?,
             };
-            record.value = json.map(|json| json.into_text(true)).or(record.value);
+            record.value = json.map(Json::into_text).or(record.value);
         }
         Ok(Some(record))
     }
@@ -97,7 +97,7 @@ impl<'a> Filter<'a> {
         let Decoded::Json(json) = self.decoder.decode(&raw, header, printing).await? else {
             return Ok(is_wanted(&raw));
         };
-        let decoded = json.into_text(*decimals);
+        let decoded = json.into_text();
 
         let mut has_key = is_wanted(&raw) || is_wanted(&decoded);
         if !has_key && let Decoded::Json(plain) = self.decoder.decode(&raw, header, Purpose::Fields).await? {
