@@ -209,17 +209,19 @@ mod tests {
         }
     }
 
-    /// A broker does not start with a catalog that it cannot read, so a stricter parser would stop an upgrade.
+    /// The changelog names these, because 0.9.0 read them.
     #[test]
-    fn invalid_yaml_that_releases_have_accepted_is_still_read() {
-        for (text, expected) in [
-            ("a: b # \u{1b}[0m\n", r#"{a="b"}"#),
-            ("a: [>1, |]\n", r#"{a=[">1" "|"]}"#),
-            ("a:\n  - \"b\n  c\"\n", r#"{a=["b c"]}"#),
-            ("a:\n  - \"b\n  \tc\"\n", r#"{a=["b c"]}"#),
-            ("? a\n:\t'b': c\n", r#"{a={b="c"}}"#),
+    fn invalid_yaml_is_refused_with_its_line() {
+        for (text, line) in [
+            ("a: b # \u{1b}[0m\n", 1),
+            ("a: [>1, |]\n", 1),
+            ("a:\n  - \"b\n  c\"\n", 2),
+            ("a:\n  - \"b\n  \tc\"\n", 3),
+            ("? a\n:\t'b': c\n", 2),
         ] {
-            assert_eq!(parse(text).map(|node| show(&node)).map_err(|error| error.to_string()), Ok(expected.into()));
+            let found = refused(text);
+            assert!(found.starts_with(&format!("line {line} ")), "{text:?}: {found}");
+            assert!(found.contains("this is not YAML"), "{text:?}: {found}");
         }
     }
 
