@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 
 /// The machine and the process of one node.
 pub trait Host: Debug + Send + Sync {

@@ -9,8 +9,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
 
 use crate::{DirIdentity, Exit, Host, Space, platform};
 

@@ -15,9 +15,9 @@ use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::{Offset, PartitionIndex, TopicPartition};
 
-use crate::disk::Disk;
 use crate::error::{Context, LogError};
 
 /// Everything below is synced.
@@ -92,13 +92,13 @@ pub fn write(disk: &dyn Disk, log_dir: &Path, name: &str, checkpoint: &Checkpoin
 
 #[cfg(test)]
 mod tests {
+    use stream_disk::file::FileDisk;
+
     use super::*;
-    use crate::disk::file::FileDisk;
-    use crate::scratch::Scratch;
 
     #[test]
     fn a_file_that_was_only_created_has_no_entries() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let read_text = |text: &str| {
             std::fs::write(scratch.path().join(CLEANER), text).expect("writes");
             read(&FileDisk, scratch.path(), CLEANER)

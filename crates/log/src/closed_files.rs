@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use stream_disk::DiskFile;
 use stream_types::Offset;
 
-use crate::disk::DiskFile;
 use crate::error::{Context, DiskError};
 use crate::log::Log;
 use crate::name;

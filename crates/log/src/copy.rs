@@ -12,17 +12,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use stream_disk::{Disk, read_exact, wait_for_descriptor};
 use stream_types::Offset;
 
 use crate::append::Undo;
 use crate::dedup::snapshot;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::dir_health::DirHealth;
-use crate::disk::{Disk, read_exact};
 use crate::error::{Context, LogError};
 use crate::log::{Active, Log};
 use crate::name;
-use crate::open_files::wait_for_descriptor;
 use crate::partition_metadata;
 use crate::producer::write_restore_point;
 use crate::reader::LogReader;

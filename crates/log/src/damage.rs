@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, HEADER_BYTES, crc32c};
+use stream_disk::{DiskFile, read_up_to};
 use stream_types::Offset;
 
-use crate::disk::{DiskFile, read_up_to};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
 const SECTOR_BYTES: u64 = 512;

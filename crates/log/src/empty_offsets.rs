@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stream_disk::Disk;
 use stream_types::Offset;
 
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, ReadError};
 use crate::held_dir::HeldDir;
 use crate::reader::LogReader;
@@ -139,7 +139,7 @@ impl LogReader {
     /// How many records there were at these offsets below the log start.
     ///
     /// # Errors
-    /// Only inside [`crate::disk::file::without_waiting`], when the disk would have to be waited for.
+    /// Only inside [`stream_disk::file::without_waiting`], when the disk would have to be waited for.
     pub fn deleted_records(&self, offsets: Range<Offset>) -> Result<u64, ReadError> {
         let overlap = |range: &Range<Offset>| {
             let (start, end) = (range.start.max(offsets.start), range.end.min(offsets.end));

@@ -4,11 +4,11 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset};
 
 use crate::checkpoint;
 use crate::derive::UnconfirmedEpoch;
-use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::name;
 
@@ -196,9 +196,9 @@ impl Epochs {
 
 #[cfg(test)]
 mod tests {
+    use stream_disk::file::FileDisk;
+
     use super::*;
-    use crate::disk::file::FileDisk;
-    use crate::scratch::Scratch;
 
     fn sample() -> Epochs {
         let mut epochs = Epochs::default();
@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_file_is_read_back() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let dir = scratch.path();
         assert_eq!(Epochs::load(&FileDisk, dir).expect("no file"), Epochs::default());
         let epochs = sample();

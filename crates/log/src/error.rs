@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::BatchError;
+use stream_disk::is_no_space;
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence};
 
 use crate::segment::DamagedBatch;
@@ -40,17 +41,6 @@ impl DiskError {
     pub fn is_damage(&self) -> bool {
         self.operation == "read" && (is_unreadable(&self.source) || self.source.kind() == io::ErrorKind::InvalidData)
     }
-}
-
-pub(crate) fn is_no_space(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || is_out_of_descriptors(error)
-}
-
-/// Whether this process, or the machine, may open no more files.
-pub fn is_out_of_descriptors(error: &io::Error) -> bool {
-    /// EMFILE and ENFILE.
-    const TOO_MANY_OPEN_FILES: [i32; 2] = [24, 23];
-    error.raw_os_error().is_some_and(|code| TOO_MANY_OPEN_FILES.contains(&code))
 }
 
 /// Whether a read failed because of what is stored: a bad sector, or a checksum or structure of the file system.
@@ -165,7 +155,7 @@ impl LogError {
 
 impl ReadError {
     /// Whether the disk would have to be waited for, and the caller did not want to
-    /// ([`crate::disk::file::without_waiting`]).
+    /// ([`stream_disk::file::without_waiting`]).
     pub fn would_wait(&self) -> bool {
         matches!(self, ReadError::Disk(error) if error.source.kind() == io::ErrorKind::WouldBlock)
     }

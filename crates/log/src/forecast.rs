@@ -4,9 +4,9 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use stream_disk::{Disk, read_exact};
 use stream_types::{Offset, WallMillis};
 
-use crate::disk::{Disk, read_exact};
 use crate::index::{Entry, TimeEntry};
 use crate::name;
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};

@@ -12,10 +12,10 @@
 
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::Offset;
 
 use crate::append::Group;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::{Log, Recovery};

@@ -8,7 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::disk::{Disk, DiskDir, DiskFile};
+use stream_disk::{Disk, DiskDir, DiskFile};
+
 use crate::error::{Context, DiskError};
 
 #[derive(Clone, Debug)]

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset};
 
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, ReadError};
 use crate::name;
 use crate::placed::{IntactBatch, IntactBatches};

@@ -1,11 +1,10 @@
-//! One partition's segmented log over a small `Disk` trait, in Kafka's file formats.
+//! One partition's segmented log over the `Disk` trait, in Kafka's file formats.
 //!
 //! [`Log`] is the writer's half and belongs to one thread; [`LogReader`] is for everybody and never
 //! waits for a write or a sync in progress. Nothing here knows a clock: time is an argument.
 
 pub mod checkpoint;
 pub mod delete;
-pub mod disk;
 pub mod hold;
 pub mod journal;
 pub mod linked;
@@ -41,7 +40,6 @@ mod mirror;
 mod name;
 mod offset_file;
 mod open;
-mod open_files;
 mod partition_metadata;
 mod placed;
 mod producer;
@@ -51,8 +49,6 @@ mod repair;
 mod retain;
 mod roll;
 mod scan;
-#[cfg(test)]
-mod scratch;
 mod scrub;
 mod segment;
 mod segment_checkpoint;
@@ -61,7 +57,6 @@ mod staged_files;
 mod sync;
 mod tail;
 mod take_out;
-mod thread_flag;
 mod tiered;
 mod transaction;
 mod truncate;
@@ -80,7 +75,7 @@ pub use derive::{PRODUCER_HOLD, Unknown};
 pub use dir_health::DirHealth;
 pub use empty_offsets::Expiry;
 pub use epoch::{EpochStart, check_epochs, checkpointed_epoch};
-pub use error::{AppendError, DiskError, LogError, ReadError, is_out_of_descriptors};
+pub use error::{AppendError, DiskError, LogError, ReadError};
 pub use extent::Extent;
 pub use forecast::{RetentionLimits, forecast_retention};
 pub use last_batch::{BatchMatch, LastBatch};
@@ -88,7 +83,6 @@ pub use log::{Log, Recovery};
 pub use lookup::TimestampOffset;
 pub use memory::{Charge, Loan, MemoryBudget, Usage};
 pub use open::{Cut, Recovered};
-pub use open_files::{awaiting_descriptors, is_for_logs, limit_descriptors, wait_for_descriptor};
 pub use partition_metadata::read_topic_id;
 pub use producer::{ActiveProducer, ProducerLimits, ProducerStats, ProducerUsage, VerificationGuard};
 pub use read::{LogSlice, SlicePart};

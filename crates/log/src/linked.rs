@@ -12,9 +12,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_codec::batch::Batch;
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset, PartitionIndex};
 
-use crate::disk::Disk;
 use crate::epoch::EpochStart;
 use crate::error::{Context, DiskError};
 use crate::name;

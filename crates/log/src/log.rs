@@ -10,16 +10,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Mutex, RwLock};
+use stream_disk::{DirEntry, Disk, DiskFile, is_out_of_descriptors};
 use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 
 use crate::config::LogConfig;
 use crate::dedup::Dedup;
 use crate::derive::{ProducerHold, UnconfirmedEpoch, UnknownState};
 use crate::dir_health::DirHealth;
-use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
-use crate::error::{AppendError, Context, DiskError, LogError, is_out_of_descriptors};
+use crate::error::{AppendError, Context, DiskError, LogError};
 use crate::extent::{Continuity, Extent};
 use crate::gaps;
 use crate::journal::Journal;

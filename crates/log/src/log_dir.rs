@@ -3,9 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use stream_disk::{Disk, DiskLock};
 use stream_types::{NodeId, PartitionIndex, TopicPartition, Uuid};
 
-use crate::disk::{Disk, DiskLock};
 use crate::error::{Context, LogError};
 use crate::journal::GUARDED_VERSION;
 
@@ -142,16 +142,16 @@ pub(crate) fn is_topic_name(topic: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use stream_disk::file::FileDisk;
+
     use super::*;
     use crate::checkpoint::{self, Checkpoint};
     use crate::delete::{Cause, Mark, mark, marked, remove_marked};
-    use crate::disk::file::FileDisk;
-    use crate::scratch::Scratch;
     use stream_types::Offset;
 
     #[test]
     fn small_files_are_read_back() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let dir = scratch.path();
         assert_eq!(read_meta_properties(&FileDisk, dir).expect("none"), None);
         let meta = MetaProperties {
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_clean_shutdown_is_believed_once() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         assert!(!take_clean_shutdown(&FileDisk, scratch.path()).expect("looks"));
         write_clean_shutdown(&FileDisk, scratch.path(), 7).expect("writes");
         assert!(take_clean_shutdown(&FileDisk, scratch.path()).expect("takes"));
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_directory_has_one_user() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let dir = scratch.path().join("data");
         let held = lock(&FileDisk, &dir).expect("free");
         assert!(matches!(lock(&FileDisk, &dir), Err(LogError::Locked { .. })));
@@ -200,7 +200,7 @@ mod tests {
         {
             assert_eq!(parse(name), None, "{name}");
         }
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         for name in ["b-0", "a-1", "a-0.00ff-delete", "hanzo-metadata"] {
             std::fs::create_dir(scratch.path().join(name)).expect("creates");
         }
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_marked_directory_is_no_partition_however_long_its_topics_name_is() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let id = Uuid([0xab; 16]);
         let long = "n".repeat(249);
         let deleted = Mark::Deleted(Cause::TopicDeleted { topic_id: id });

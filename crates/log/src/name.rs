@@ -2,9 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use stream_disk::DirEntry;
 use stream_types::Offset;
-
-use crate::disk::DirEntry;
 
 pub(crate) const LOG: &str = ".log";
 pub(crate) const INDEX: &str = ".index";

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
+use stream_disk::Disk;
 use stream_types::Offset;
 
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::staged_files::StagedFiles;

@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_disk::{Disk, DiskFile};
 use stream_types::Uuid;
 
-use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, DiskError, LogError};
 use crate::name;
 

@@ -9,10 +9,10 @@ use std::io;
 use std::ops::Range;
 
 use stream_codec::batch::{BatchHeader, HEADER_BYTES, Marker};
+use stream_disk::read_up_to;
 use stream_types::Offset;
 
 use crate::damage::SegmentFile;
-use crate::disk::read_up_to;
 use crate::log::Recovery;
 use crate::name;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};

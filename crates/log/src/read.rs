@@ -10,9 +10,9 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchHeader, BatchIter, HEADER_BYTES};
+use stream_disk::{DiskFile, read_exact};
 use stream_types::Offset;
 
-use crate::disk::{DiskFile, read_exact};
 use crate::error::{Context, DiskError, ReadError};
 use crate::reader::{LogReader, Mark, Place, ReadBound, View};
 use crate::segment::{Located, Segment};

@@ -13,12 +13,12 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use stream_codec::batch::BatchHeader;
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Uuid};
 
 use crate::dedup::Published;
 use crate::derive::UnknownState;
 use crate::dir_health::DirHealth;
-use crate::disk::Disk;
 use crate::empty_offsets::EmptyOffsets;
 use crate::epoch::Epochs;
 use crate::error::ReadError;

@@ -304,7 +304,7 @@ impl Log {
                 Ok(()) => names.push(aside),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 // A segment that stayed behind would later precede a gap.
-                Err(error) if crate::error::is_no_space(&error) => {
+                Err(error) if stream_disk::is_no_space(&error) => {
                     deletion.remove(&**self.disk(), &path).map_err(|error| self.storage_failed(error))?;
                 }
                 Err(error) => {

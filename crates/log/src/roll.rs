@@ -3,10 +3,10 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
+use stream_disk::DiskFile;
 use stream_types::{Offset, WallMillis, planted};
 
 use crate::append::{Group, Undo};
-use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
 use crate::index::Entry as _;
 use crate::index::{OffsetEntry, TimeEntry};

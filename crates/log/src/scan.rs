@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchHeader, HEADER_BYTES, Marker, check_checksum};
-
-use crate::disk::{DiskFile, read_up_to};
+use stream_disk::{DiskFile, read_up_to};
 
 /// Read at once when headers are looked for near a known position (bytes).
 pub(crate) const LOOKUP_CHUNK_BYTES: usize = 4 * 1024;

@@ -11,14 +11,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use stream_codec::batch::{BatchError, BatchHeader};
+use stream_disk::{Disk, DiskFile, KeptFile, is_no_space, wait_for_descriptor};
 use stream_types::{Offset, WallMillis};
 
 use crate::compact::Files;
-use crate::disk::{Disk, DiskFile};
-use crate::error::is_no_space;
 use crate::index::{Index, OffsetEntry, TimeEntry};
 use crate::name;
-use crate::open_files::{KeptFile, wait_for_descriptor};
 use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step, WALK_CHUNK_BYTES};
 
 /// The largest timestamp of a segment and the last offset of the batch that has it.
@@ -215,7 +213,7 @@ impl Segment {
         self.time_index.close_file();
     }
 
-    /// See [`crate::disk::TrustedRanges`].
+    /// See [`stream_disk::TrustedRanges`].
     pub(crate) fn age_trust(&self) {
         self.file.age_trust();
     }

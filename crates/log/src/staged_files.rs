@@ -5,8 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
+use stream_disk::Disk;
+
 use crate::delete::remove_auxiliary;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 
 /// For the log's own thread. What is left unused is removed.

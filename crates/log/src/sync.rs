@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use stream_disk::throttle::DiskThrottle;
+use stream_disk::{Disk, DiskFile, DiskVolume, is_no_space};
 use stream_types::{Offset, PartitionIndex};
 
 use crate::closed_files::{ClosedFiles, ClosedSync};
-use crate::disk::throttle::DiskThrottle;
-use crate::disk::{Disk, DiskFile, DiskVolume};
-use crate::error::{Context, DiskError, LogError, is_no_space};
+use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::journal::{ENTRY_BYTES_MAX, Entry, FirstBatch, Journal, JournalWork, SegmentId};
 use crate::log::Log;

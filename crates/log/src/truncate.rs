@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use stream_disk::awaiting_descriptors;
 use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 
 use crate::delete::{Cause, Deletion, remove_auxiliary};
@@ -16,7 +17,6 @@ use crate::extent::Continuity;
 use crate::gaps;
 use crate::log::{Active, Log};
 use crate::name;
-use crate::open_files::awaiting_descriptors;
 use crate::reader::{Mark, Place};
 use crate::repair::Hole;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};

@@ -1,4 +1,4 @@
-//! The oldest record that a reader has not read, and how long retention keeps it. Inside [`crate::disk::file::without_waiting`]
+//! The oldest record that a reader has not read, and how long retention keeps it. Inside [`stream_disk::file::without_waiting`]
 //! neither waits for the disk.
 
 use std::cell::RefCell;

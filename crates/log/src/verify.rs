@@ -8,9 +8,9 @@ use std::io;
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchError, BatchHeader};
+use stream_disk::DiskFile;
 use stream_types::{LeaderEpoch, Offset};
 
-use crate::disk::DiskFile;
 use crate::error::is_unreadable;
 use crate::reader::LogReader;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};

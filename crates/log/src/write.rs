@@ -9,11 +9,11 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
+use stream_disk::{DiskFile, is_no_space, read_up_to};
 use stream_types::{Offset, WallMillis};
 
 use crate::append::{Group, Placed, Undo};
-use crate::disk::{DiskFile, read_up_to};
-use crate::error::{AppendError, Context, DiskError, is_no_space};
+use crate::error::{AppendError, Context, DiskError};
 use crate::index::{OffsetEntry, TimeEntry};
 use crate::journal::FirstBatch;
 use crate::log::{Active, Log};

@@ -80,8 +80,8 @@ fn start_without(log: &Log, wanted: i64) -> Result<Offset, ErrorCode> {
 mod tests {
     use std::sync::Arc;
 
+    use stream_disk::memory::MemoryDisk;
     use stream_log::LogConfig;
-    use stream_log::disk::memory::MemoryDisk;
     use stream_types::{Uuid, WallMillis};
 
     use super::*;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::journal::Journal;
 use stream_log::{Cut, DirHealth, EpochStart, Log, LogConfig, LogError, MemoryBudget, Recovery, SyncWork};
 use stream_replica::FlushPolicy;

@@ -51,8 +51,8 @@ mod tests {
 
     use bytes::Bytes;
     use stream_codec::batch::BatchBuilder;
+    use stream_disk::memory::MemoryDisk;
     use stream_log::LogState;
-    use stream_log::disk::memory::MemoryDisk;
     use stream_replica::{FetchResult, FlushPolicy};
     use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 

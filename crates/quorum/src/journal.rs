@@ -12,7 +12,7 @@
 //! reader of the entry may rely on (which members decide) needs no second file and no second sync.
 //! `synced` is the last index that was durable then: it tells a torn tail, which is cut off, from
 //! damage to what was promised, which is an error. For the last entries the commit index in
-//! `quorum-state` does that, which a clean stop brings up to date. Why not `stream_log::Log`: see the
+//! `quorum-state` does that, which a clean stop brings up to date. Why not the crate `log`: see the
 //! decision `raft-entry-file`.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,8 +24,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 use raft::eraftpb::Entry;
 use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, HEADER_BYTES};
-use stream_log::disk::{Disk, DiskFile};
-use stream_log::wait_for_descriptor;
+use stream_disk::{Disk, DiskFile, wait_for_descriptor};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use crate::entry::{Kind, payload};
@@ -460,7 +459,7 @@ mod tests {
 
     #[test]
     fn entries_that_a_failed_sync_left_in_the_cache_are_durable_once_they_are_read_back() {
-        use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+        use stream_disk::memory::{Fault, Loss, MemoryDisk};
         let disk = MemoryDisk::new(0);
         disk.create_dir(Path::new(DIR)).and_then(|()| disk.sync_dir(Path::new("/"))).unwrap();
         let open = || Journal::open(Arc::new(disk.clone()), Path::new(DIR), 0, 0..0).unwrap();

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_log::disk::Disk;
-use stream_log::wait_for_descriptor;
+use stream_disk::{Disk, wait_for_descriptor};
 
 use crate::error::QuorumError;
 

@@ -204,7 +204,7 @@ impl Storage for EntryStorage {
 
 #[cfg(test)]
 mod tests {
-    use stream_log::disk::file::FileDisk;
+    use stream_disk::file::FileDisk;
 
     use super::*;
 

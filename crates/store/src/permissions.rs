@@ -7,8 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 use std::sync::{Arc, Once};
 
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
 
 use crate::config::StoreUrl;
 use crate::error::StoreError;

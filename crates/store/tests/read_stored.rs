@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, err, ok, pending};
 use stream_codec::batch::{BatchBuilder, BatchIter};
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{Log, LogConfig, LogReader};
 use stream_remote::backup::{self, Backup, Contents, Cut, Leader, Limits, Metadata, PartitionId, Request, Response};
 use stream_remote::tier::{Action, Outcome, PartitionKey, PartitionView, SegmentCopy, TierPolicy, Uploader};

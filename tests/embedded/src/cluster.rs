@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use stream_client::{Client, ClientConfig};
 use stream_config::{Arguments, ServerConfig};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 
 use crate::disk::{DirFailure, FailingOpens, Jitter, Operation, Pause};
 use crate::eventually;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use stream_client::{AcceptLoss, ClientError, LossReport};
 use stream_codec::batch::BatchHeader;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 
 use crate::cluster::LOG_DIR;
 use crate::requests::describe;

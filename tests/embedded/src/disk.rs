@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
-use stream_log::disk::memory::{Fault, MemoryDisk};
-use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
+use stream_disk::memory::{Fault, MemoryDisk};
+use stream_disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
 use stream_sim::random::{Random, Stream};
 use tokio::sync::Notify;
 

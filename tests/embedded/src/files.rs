@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use stream_codec::Records;
 use stream_codec::batch::{Batch, BatchIter};
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 
 use crate::Cluster;
 use crate::cluster::LOG_DIR;

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_host::{DirIdentity, Exit, Host, Space};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
 use stream_types::planted;
 
 use crate::disk::{Gate, Gated};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use stream_client::{BackupRequest, RestoreReport, RestoreTopic};
 use stream_codec::batch::{Batch, BatchIter, check_checksum};
-use stream_log::disk::file::FileDisk;
+use stream_disk::file::FileDisk;
 use stream_server::offline::{RestoreOptions, restore_from_store, restore_in_place};
 use stream_types::WallMillis;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use stream_client::{Client, ClientConfig, Link, Security};
 use stream_codec::Decoder;
-use stream_log::disk::read_up_to;
+use stream_disk::read_up_to;
 use stream_rpc::address_of;
 use stream_types::panics::{isolated, isolated_fn};
 use stream_types::{NodeId, limits};

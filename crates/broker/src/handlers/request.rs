@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use stream_codec::{Decoder, Encoder, Message, Segment, Str};
-use stream_log::disk::DiskFile;
+use stream_disk::DiskFile;
 use stream_types::limits;
 use stream_wire::api::ApiKey;
 use stream_wire::{frame, header};

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use stream_disk::throttle::in_background;
 use stream_host::spawn_thread;
-use stream_log::disk::throttle::in_background;
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
 use stream_metadata::config_def::{self, TopicConfig};
 use stream_remote::backup::PartitionId;

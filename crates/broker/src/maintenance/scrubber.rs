@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::thread;
 
+use stream_disk::throttle::in_background;
 use stream_host::spawn_thread;
-use stream_log::disk::throttle::in_background;
 use stream_log::{Log, ScrubRange};
 use stream_store::scrub::Pace;
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_config::BindAddress;
-use stream_log::is_out_of_descriptors;
+use stream_disk::is_out_of_descriptors;
 use stream_types::panics::isolated;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -126,13 +126,13 @@ async fn accept<S: Service>(socket: TcpListener, info: Arc<ListenerInfo>, servic
 
 /// Moves a connection off a descriptor that is reserved for logs. `None`, which closes it, if established connections have all the others.
 async fn move_off_reserved_descriptor(stream: TcpStream, connection_quotas: &ConnectionQuotas) -> Option<TcpStream> {
-    if !stream_log::is_for_logs(stream.as_fd()) {
+    if !stream_disk::is_for_logs(stream.as_fd()) {
         return Some(stream);
     }
     while connection_quotas.evict_for_descriptors() {
         tokio::time::sleep(EVICTION_BACKOFF).await;
         let lower = stream.as_fd().try_clone_to_owned().ok()?;
-        if !stream_log::is_for_logs(lower.as_fd()) {
+        if !stream_disk::is_for_logs(lower.as_fd()) {
             drop(stream);
             return TcpStream::from_std(lower.into()).ok();
         }

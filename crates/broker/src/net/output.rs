@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use smallvec::SmallVec;
-use stream_log::disk::DiskFile;
+use stream_disk::DiskFile;
 use tokio::net::TcpStream;
 
 use super::platform;

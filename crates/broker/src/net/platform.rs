@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use stream_log::disk::DiskFile;
+use stream_disk::DiskFile;
 use stream_types::platform::uses_fallbacks;
 use tokio::io::Interest;
 use tokio::net::TcpStream;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
 use stream_config::{FlushPolicy, Listener, ServerConfig, TlsSettings};
+use stream_disk::Disk;
 use stream_host::Host;
 use stream_http::{BindError, Sockets};
-use stream_log::disk::Disk;
 use stream_log::{MemoryBudget, ProducerLimits};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;

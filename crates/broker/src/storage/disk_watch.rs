@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_disk::Disk;
+use stream_disk::watched::{InFlight, WatchedDisk};
 use stream_host::{Host, spawn_thread};
-use stream_log::disk::Disk;
-use stream_log::disk::watched::{InFlight, WatchedDisk};
 use stream_types::NodeId;
 use tokio::sync::Notify;
 

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
+use stream_disk::{Disk, DiskFile};
 use stream_types::Offset;
 
-use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, LogError};
 use crate::name;
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchHeader};
+use stream_disk::DiskFile;
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::filter::{Filter, Kept, each_record, emptied};
@@ -13,7 +14,6 @@ use super::key_map::KeyMap;
 use super::plan::CompactionPlan;
 use super::swap::{Files, IndexBuilder};
 use super::transactions::{Aborted, Progress};
-use crate::disk::DiskFile;
 use crate::error::{Context, DiskError};
 use crate::name;
 use crate::producer::is_placeholder;

@@ -7,11 +7,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
+use stream_disk::{Disk, DiskFile};
 use stream_types::Offset;
 
 use super::origin;
 use crate::delete::{Cause, remove_auxiliary};
-use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::index::{Entry as _, OffsetEntry, TimeEntry};

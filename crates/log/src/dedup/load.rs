@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchIter};
+use stream_disk::awaiting_descriptors;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{Monotonic, Now, Offset};
 
@@ -11,7 +12,6 @@ use super::samples::{interval_ms, is_expired};
 use super::{BatchIds, Dedup, SampleAge};
 use crate::error::{AppendError, ReadError};
 use crate::log::Log;
-use crate::open_files::awaiting_descriptors;
 use crate::reader::ReadBound;
 
 /// Read at once when an append has to load the ids itself.

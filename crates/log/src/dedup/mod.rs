@@ -17,6 +17,7 @@ pub(crate) mod snapshot;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use stream_disk::awaiting_descriptors;
 use stream_types::{Monotonic, Now, Offset};
 
 use self::index::Index;
@@ -24,7 +25,6 @@ use self::sample_file::SampleFile;
 use self::samples::Samples;
 use crate::log::Log;
 use crate::memory::MemoryBudget;
-use crate::open_files::awaiting_descriptors;
 use crate::reader::LogReader;
 
 pub use ids::{BatchIds, EventId, IdHasher, IdSource};

@@ -3,10 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use stream_disk::{DirEntry, Disk};
 use stream_types::Uuid;
 
 use super::Cause;
-use crate::disk::{DirEntry, Disk};
 use crate::error::{Context, DiskError, LogError};
 use crate::set_aside::Entry;
 

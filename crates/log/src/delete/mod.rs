@@ -9,9 +9,9 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use stream_disk::{Disk, DiskFile};
 use stream_types::{NodeId, Offset, Uuid};
 
-use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, DiskError};
 use crate::held_dir::HeldDir;
 use crate::name;

@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_disk::Disk;
 use stream_types::{Offset, ProducerId, WallMillis};
 
-use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::name;
 use crate::placed::Limits;

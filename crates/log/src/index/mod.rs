@@ -14,9 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-
-use crate::disk::{Disk, DiskFile, read_exact};
-use crate::open_files::KeptFile;
+use stream_disk::{Disk, DiskFile, KeptFile, read_exact};
 
 pub(crate) use offset::OffsetEntry;
 pub(crate) use resume::IndexEnd;
@@ -234,9 +232,9 @@ fn read_entries<E: Entry>(file: &dyn DiskFile, first: usize, count: usize) -> io
 
 #[cfg(test)]
 mod tests {
+    use stream_disk::file::FileDisk;
+
     use super::*;
-    use crate::disk::file::FileDisk;
-    use crate::scratch::Scratch;
 
     fn lookup(index: &Index<OffsetEntry>, offset: u32) -> Option<u32> {
         let entry = index.last_where(|entry| entry.relative_offset <= offset).expect("reads");
@@ -245,7 +243,7 @@ mod tests {
 
     #[test]
     fn lookups_agree_with_a_plain_search_in_every_state() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let path = scratch.path().join("0.index");
         let index = Index::<OffsetEntry>::empty(Arc::new(FileDisk), path.clone());
         assert_eq!(lookup(&index, 10), None);
@@ -273,7 +271,7 @@ mod tests {
 
     #[test]
     fn an_index_without_entries_has_no_file_until_it_is_finished() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let path = scratch.path().join("0.timeindex");
         let index = Index::<TimeEntry>::empty(Arc::new(FileDisk), path.clone());
         index.flush().expect("nothing to write");

@@ -5,8 +5,9 @@
 use std::io;
 use std::sync::Arc;
 
+use stream_disk::{DiskFile, read_exact};
+
 use super::{Entry, Index};
-use crate::disk::{DiskFile, read_exact};
 
 /// With more unsynced entries than this, the file is synced.
 const COPIED_ENTRIES_MAX: usize = 2048;

@@ -6,14 +6,13 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use stream_disk::watched::is_earlier_failure;
+use stream_disk::{Disk, DiskVolume, is_out_of_descriptors, wait_for_descriptor};
 use stream_types::{Offset, PartitionIndex, Uuid, planted};
 
 use super::format::{BLOCK_BYTES, FrameBuffer, HEADER_POSITIONS, Header, SegmentId};
 use super::{Journal, Journaled, Ring};
-use crate::disk::watched::is_earlier_failure;
-use crate::disk::{Disk, DiskVolume};
-use crate::error::{Context, DiskError, LogError, is_out_of_descriptors};
-use crate::open_files::wait_for_descriptor;
+use crate::error::{Context, DiskError, LogError};
 use crate::sync::LOGS_WORTH_A_VOLUME_SYNC;
 
 impl Journal {

@@ -6,11 +6,11 @@
 use std::io;
 use std::sync::Arc;
 
+use stream_disk::read_exact;
 use stream_types::planted;
 
 use super::format::{ENTRY_HEADER_BYTES, Entry, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameBuffer, padded};
 use super::{Journal, Journaled, Ring};
-use crate::disk::read_exact;
 use crate::error::{Context, LogError};
 use crate::segment::Segment;
 use crate::sync::SyncWork;

@@ -12,9 +12,8 @@ use std::io::{self, IoSlice};
 
 use bytes::{Buf, BufMut};
 use stream_codec::batch::crc32c;
+use stream_disk::{DiskFile, read_up_to};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
-
-use crate::disk::{DiskFile, read_up_to};
 
 pub(super) const BLOCK_BYTES: u64 = 4096;
 pub(super) const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES];

@@ -5,7 +5,8 @@
 use std::io;
 use std::path::Path;
 
-use crate::disk::Disk;
+use stream_disk::Disk;
+
 use crate::error::{Context, LogError};
 use crate::log_dir::{FILE_BYTES_MAX, META_PROPERTIES};
 

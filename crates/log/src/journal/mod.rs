@@ -23,10 +23,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use stream_disk::throttle::DiskThrottle;
+use stream_disk::{Disk, DiskFile, DiskVolume};
 
 use crate::dir_health::DirHealth;
-use crate::disk::throttle::DiskThrottle;
-use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{DiskError, LogError};
 use format::{FrameBuffer, Header};
 

@@ -11,13 +11,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::{Disk, DiskFile, DiskVolume};
 use stream_types::{PartitionIndex, Uuid};
 
 use super::checkpoint::sync_segments;
 use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, HEADER_POSITIONS, Header, RING_START, padded};
 use super::{DAMAGED_FILE, FILE, PLACEHOLDER, guard};
 use crate::delete::{Cause, remove_auxiliary};
-use crate::disk::{Disk, DiskFile, DiskVolume};
 use crate::error::{Context, LogError, is_unreadable};
 use crate::log_dir;
 use crate::name;

@@ -5,8 +5,9 @@
 
 use std::path::PathBuf;
 
+use stream_disk::throttle::Bulk;
+
 use super::{Journal, Journaled};
-use crate::disk::throttle::Bulk;
 use crate::error::{DiskError, LogError};
 
 /// Less than this is not worth a sync of its own.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::Offset;
 
 use super::verify;
@@ -9,7 +10,6 @@ use crate::compact;
 use crate::dedup::sample_file;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::derive::Listing;
-use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::gaps;
 use crate::log::Recovery;

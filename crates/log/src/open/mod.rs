@@ -18,12 +18,12 @@ mod verify;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::{Disk, DiskFile};
 use stream_types::{Offset, Uuid, WallMillis, planted};
 
 use crate::config::LogConfig;
 use crate::delete::Cause;
 use crate::derive::{Derivation, Source, UnconfirmedEpoch};
-use crate::disk::{Disk, DiskFile};
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError};
 use crate::extent::Continuity;

@@ -12,6 +12,7 @@
 use std::sync::Arc;
 
 use stream_codec::batch::BatchHeader;
+use stream_disk::DiskFile;
 use stream_types::{Offset, planted};
 
 use super::resume::WalkStart;
@@ -19,7 +20,6 @@ use super::{Cut, Opening};
 use crate::damage::{Diagnosis, SegmentFile};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::derive::Derivation;
-use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
 use crate::log::{Active, Recovery};
 use crate::name;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::{Offset, Uuid};
 
-use crate::disk::Disk;
 use crate::error::{Context, LogError};
 use crate::journal::DAMAGED_FILE;
 use crate::log::Recovery;

@@ -8,12 +8,12 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::{Offset, ProducerId};
 
 use super::Opening;
 use crate::damage::SegmentFile;
 use crate::delete;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::gaps;
 use crate::log::Recovery;
@@ -221,7 +221,7 @@ pub(super) fn restore(disk: &dyn Disk, path: &Path, content: &[u8]) -> Result<()
     if content.is_empty() {
         return delete::remove_auxiliary(disk, path);
     }
-    let is_full = |error: &io::Error| crate::error::is_no_space(error);
+    let is_full = |error: &io::Error| stream_disk::is_no_space(error);
     disk.replace(path, content)
         .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
         .context("replace", path)

@@ -11,13 +11,13 @@
 
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::recovery::RestorePoint;
 use stream_types::{LeaderEpoch, Offset};
 
 use super::{Entry, Producers};
 use crate::append::Group;
 use crate::delete::remove_auxiliary;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::log::Log;
 use crate::name;

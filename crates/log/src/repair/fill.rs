@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use stream_codec::batch::{Batch, BatchHeader, BatchIter, check_checksum};
+use stream_disk::{Disk, DiskFile};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::Hole;
@@ -15,7 +16,6 @@ use super::isolate::{staged_name, write_indexes};
 use super::room::Room;
 use crate::damage::SegmentFile;
 use crate::delete::Cause;
-use crate::disk::{Disk, DiskFile};
 use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError, ReadError};
 use crate::held_dir::HeldDir;

@@ -15,10 +15,10 @@ use std::ops::Range;
 use std::path::Path;
 
 use stream_codec::batch::crc32c;
+use stream_disk::Disk;
 use stream_types::{Offset, ProducerId};
 
 use crate::delete::remove_auxiliary;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::log::Log;
 use crate::name;

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::EPOCH_AT;
+use stream_disk::{Disk, awaiting_descriptors, copy_range};
 use stream_types::{Offset, Uuid, WallMillis};
 
 use super::room::check_room;
@@ -16,12 +17,10 @@ use super::survey::{Loss, RepairPlan, WrongEpoch};
 use crate::append::Undo;
 use crate::damage::SegmentFile;
 use crate::delete::Cause;
-use crate::disk::{Disk, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::{Active, Log};
 use crate::name;
-use crate::open_files::awaiting_descriptors;
 use crate::placed::{IntactBatch, IntactBatches};
 use crate::roll::Finished;
 use crate::segment::{Segment, sync_segment_file};

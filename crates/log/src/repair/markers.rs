@@ -6,10 +6,10 @@
 use std::ops::Range;
 
 use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, EPOCH_AT, HEADER_BYTES, check_checksum};
+use stream_disk::read_up_to;
 use stream_types::{Offset, ProducerId, Sequence};
 
 use crate::damage::SegmentFile;
-use crate::disk::read_up_to;
 
 /// No transaction marker is larger.
 const MARKER_BYTES_MAX: usize = 128;

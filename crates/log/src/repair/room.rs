@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_disk::Disk;
 use stream_types::Offset;
 
-use crate::disk::Disk;
 use crate::error::DiskError;
 use crate::log::Log;
 use crate::reader::LogReader;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchIter, check_checksum};
+use stream_disk::DiskFile;
 use stream_types::Offset;
 
 use super::FillError;
 use super::isolate::staged_name;
 use super::room::Room;
-use crate::disk::DiskFile;
 use crate::error::{Context, DiskError, LogError};
 use crate::held_dir::HeldDir;
 use crate::log::Log;

@@ -6,13 +6,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::accept::LostTransaction;
 use super::{Hole, HolesFile, markers_in};
 use crate::damage::SegmentFile;
 use crate::derive::{Derivation, EpochRuns, Listing, Source};
-use crate::disk::Disk;
 use crate::epoch::Epochs;
 use crate::error::{Context, LogError, is_unreadable};
 use crate::gaps;

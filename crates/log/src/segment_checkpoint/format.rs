@@ -11,10 +11,10 @@ use std::path::Path;
 
 use bytes::{Buf, BufMut};
 use stream_codec::batch::{BatchHeader, crc32c};
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset, Uuid};
 
 use super::Installed;
-use crate::disk::Disk;
 use crate::epoch::EpochStart;
 use crate::index::IndexEnd;
 use crate::name;

@@ -15,11 +15,11 @@ mod write;
 use std::io;
 use std::path::Path;
 
+use stream_disk::Disk;
 use stream_types::Offset;
 
 use crate::config::LogConfig;
 use crate::delete::remove_auxiliary;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError, LogError};
 use crate::log::Log;
 use crate::name;

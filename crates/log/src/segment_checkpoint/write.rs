@@ -9,12 +9,12 @@
 
 use std::sync::{Arc, Weak};
 
+use stream_disk::DiskFile;
 use stream_types::Offset;
 
 use super::{Installed, SegmentCheckpoint};
 use crate::append::Undo;
 use crate::dir_health::DirHealth;
-use crate::disk::DiskFile;
 use crate::error::{Context, DiskError};
 use crate::held_dir::HeldDir;
 use crate::log::Log;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset};
 
 use super::prune::files;
 use super::{Entry, SetAside, unless_removed};
 use crate::damage::SegmentFile;
 use crate::delete::remove_auxiliary;
-use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 use crate::name;
 use crate::placed::IntactBatches;

@@ -4,8 +4,8 @@ use std::io;
 use std::path::Path;
 
 use stream_codec::batch::BatchHeader;
+use stream_disk::Disk;
 
-use crate::disk::Disk;
 use crate::reader::{LogReader, ReadBound};
 use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 

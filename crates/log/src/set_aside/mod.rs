@@ -16,9 +16,9 @@ mod write;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
+use stream_disk::Disk;
 use stream_types::{Offset, PartitionIndex, Uuid};
 
-use crate::disk::Disk;
 use crate::error::{Context, DiskError};
 
 pub use committed::{CommittedRecords, clear_committed};

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use stream_disk::{DirEntry, Disk};
 use stream_types::Offset;
 
 use super::committed::committed_end;
 use super::{DIR, Entry, entries, unless_removed};
 use crate::delete::{Cause, evict, evict_file};
-use crate::disk::{DirEntry, Disk};
 use crate::error::{Context, DiskError};
 use crate::name;
 

@@ -4,12 +4,12 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use stream_disk::{Disk, DiskFile, copy_range};
 use stream_types::{Offset, Uuid};
 
 use super::committed::mark;
 use super::{DIR, SetAside, SetAsideReason, entries, unless_removed};
 use crate::delete::{Cause, remove_auxiliary};
-use crate::disk::{Disk, DiskFile, copy_range};
 use crate::error::{Context, DiskError, LogError};
 use crate::name;
 use crate::partition_metadata::read_topic_id;

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
 
 use crate::config::LogConfig;
 use crate::delete::Cause;
-use crate::disk::Disk;
 use crate::epoch::{EpochStart, Epochs};
 use crate::error::{Context, DiskError, LogError, ReadError};
 use crate::held_dir::HeldDir;

@@ -10,10 +10,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_disk::{Disk, DiskFile};
 use stream_types::{Offset, ProducerId};
 
 use super::{AbortedIndex, AbortedTransaction, IndexEntry};
-use crate::disk::{Disk, DiskFile};
 use crate::error::{Context, DiskError};
 use crate::name;
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_codec::batch::{BatchBuilder, BatchHeader};
 use stream_codec::compression::Compression;
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_log::{AppendError, AppendOrigin, Log, LogConfig, LogError, ReadBound, ReadError, SlicePart, SyncWork};
 use stream_types::{LeaderEpoch, Offset, Sequence, WallMillis};
 

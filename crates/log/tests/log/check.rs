@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, BatchError, BatchHeader, HEADER_BYTES, TimestampType};
 use stream_codec::compression::Compression;
-use stream_log::disk::file::FileDisk;
+use stream_disk::file::FileDisk;
 use stream_log::{AfterCheck, AppendOrigin, CheckError, CheckRules, CheckedBatch, Log, MemoryBudget, ReadBound};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
@@ -131,7 +131,7 @@ fn timestamps_have_to_lie_in_the_window() {
 #[test]
 fn the_brokers_time_is_stamped_on_the_batch() {
     let scratch = Scratch::new();
-    let disk: std::sync::Arc<dyn stream_log::disk::Disk> = std::sync::Arc::new(FileDisk);
+    let disk: std::sync::Arc<dyn stream_disk::Disk> = std::sync::Arc::new(FileDisk);
     let mut log = create(&disk, &scratch.path().join("t-0"), config());
     let stamped = CheckRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
     for codec in Compression::ALL {
@@ -163,7 +163,7 @@ fn the_topics_codec_replaces_the_producers() {
             assert_eq!(new.attributes.compression(), Ok(to));
             assert_eq!((new.producer_id, new.base_sequence), (old.producer_id, old.base_sequence));
             let scratch = Scratch::new();
-            let disk: std::sync::Arc<dyn stream_log::disk::Disk> = std::sync::Arc::new(FileDisk);
+            let disk: std::sync::Arc<dyn stream_disk::Disk> = std::sync::Arc::new(FileDisk);
             let mut log = create(&disk, &scratch.path().join("t-0"), config());
             log.append_one(now(0), EPOCH, checked, AppendOrigin::Client).expect("appended");
             let stored = &read_all(&log.reader(), Offset(0), 1 << 20, ReadBound::LogEnd)[0];
@@ -256,7 +256,7 @@ fn a_batch_that_is_validated_is_decompressed_once() {
 #[test]
 fn a_tail_cache_is_small_while_its_log_has_no_reader() {
     let scratch = Scratch::new();
-    let disk: std::sync::Arc<dyn stream_log::disk::Disk> = std::sync::Arc::new(FileDisk);
+    let disk: std::sync::Arc<dyn stream_disk::Disk> = std::sync::Arc::new(FileDisk);
     let budget = MemoryBudget::new(usize::MAX / 2);
     let mut log = create(&disk, &scratch.path().join("t-0"), config());
     log.share_memory(budget.clone());
@@ -274,7 +274,7 @@ fn a_tail_cache_is_small_while_its_log_has_no_reader() {
 fn tail_caches_share_a_budget_and_give_way_to_borrowers() {
     const BYTES_MAX: usize = 20_000;
     let scratch = Scratch::new();
-    let disk: std::sync::Arc<dyn stream_log::disk::Disk> = std::sync::Arc::new(FileDisk);
+    let disk: std::sync::Arc<dyn stream_disk::Disk> = std::sync::Arc::new(FileDisk);
     let budget = MemoryBudget::new(BYTES_MAX);
     let mut logs: Vec<_> = (0..4)
         .map(|number| {
@@ -315,7 +315,7 @@ fn tail_caches_share_a_budget_and_give_way_to_borrowers() {
 fn the_cache_of_a_log_that_nobody_writes_to_gives_way_first() {
     const BYTES_MAX: usize = 16_000;
     let scratch = Scratch::new();
-    let disk: std::sync::Arc<dyn stream_log::disk::Disk> = std::sync::Arc::new(FileDisk);
+    let disk: std::sync::Arc<dyn stream_disk::Disk> = std::sync::Arc::new(FileDisk);
     let budget = MemoryBudget::new(BYTES_MAX);
     let log = |name: &str| {
         let mut log = create(&disk, &scratch.path().join(name), config());

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
 use stream_log::{AppendOrigin, Log, LogConfig, ReadBound};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 
@@ -306,7 +306,7 @@ fn a_key_that_a_transaction_wrote_stays_deleted() {
 
 #[test]
 fn a_copy_of_a_compacted_log_has_the_same_leader_epochs() {
-    let disk: Arc<dyn Disk> = Arc::new(stream_log::disk::memory::MemoryDisk::new(1));
+    let disk: Arc<dyn Disk> = Arc::new(stream_disk::memory::MemoryDisk::new(1));
     let mut log = create(&disk, "/t-0".as_ref(), compacted(2000));
     let epochs = [1, 2, 5, 6].map(stream_types::LeaderEpoch);
     for epoch in epochs.into_iter().flat_map(|epoch| [epoch; 10]) {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
 use stream_codec::compression::Compression;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::delete::{Cause, Mark};
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{Log, LogConfig, ReadBound};
 use stream_types::{Offset, WallMillis};
 

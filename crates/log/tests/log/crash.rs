@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendOrigin, Log, LogConfig, LogError, ReadBound};
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, WallMillis};
 

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{LocalRetention, Log, LogConfig, LogError, Recovery, RepairPlan, RetentionHold, SetAsideReason};
 use stream_types::{Offset, WallMillis};
 

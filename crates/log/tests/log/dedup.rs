@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stream_codec::batch::{BatchBuilder, RecordView};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_log::{
     AppendOrigin, CheckedBatch, DedupConfig, DedupStats, EventId, IdHasher, IdSource, Log, MemoryBudget, ReadBound,
     Recovery,

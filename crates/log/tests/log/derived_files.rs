@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{Log, LogError, Recovery, SetAsideReason};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
 use stream_log::{AppendOrigin, Log};
 use stream_types::{Offset, WallMillis};
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::hold::{ExpiredSegment, GroupPosition, forced_end, release_oldest};
 use stream_types::Offset;
 

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::EPOCH_AT;
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::watched::WatchedDisk;
 use stream_log::delete::{Cause, Mark};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
-use stream_log::disk::watched::WatchedDisk;
 use stream_log::journal::{self, Journal, JournalConfig, Replayed};
 use stream_log::{AppendOrigin, DirHealth, LOGS_WORTH_A_VOLUME_SYNC, Log, LogError, SyncWork};
 use stream_types::{Offset, PartitionIndex, WallMillis};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stream_codec::compression::Compression;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
 use stream_log::delete::{Cause, Mark};
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
 use stream_log::{Log, LogConfig, LogError, ReadBound, ReadError};
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, WallMillis};
 

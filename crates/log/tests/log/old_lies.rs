@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_codec::batch::{BatchBuilder, BatchHeader, HEADER_BYTES};
 use stream_codec::compression::Compression;
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, ReadBound, Recovery};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 

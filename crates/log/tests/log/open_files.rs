@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
-use stream_log::{LogConfig, limit_descriptors};
+use stream_disk::file::FileDisk;
+use stream_disk::{Disk, limit_descriptors};
+use stream_log::LogConfig;
 
 use crate::own_process::in_own_process;
 use crate::support::*;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{AppendError, AppendOrigin, Appended, Log, MemoryBudget, ProducerLimits, Recovery, Usage};
 use stream_types::{Monotonic, Now, Offset, WallMillis};
 

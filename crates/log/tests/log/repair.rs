@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchBuilder, BatchIter};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{
     AbortedTransaction, AppendOrigin, FillError, Isolation, Log, LogConfig, LogError, LogReader, ReadBound, Recovery,
     RepairPlan, SetAsideReason, TransactionFate,

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_log::{AppendOrigin, DirHealth, Log, LogCopy};
 use stream_types::recovery::RestorePoint;
 use stream_types::{LeaderEpoch, Offset, WallMillis};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, ReadBound, Recovery, SyncedCheckpoint};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchBuilder, BatchIter};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::delete::Cause;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::set_aside::{Disposal, Limits, prune};
 use stream_log::{Log, LogConfig, Recovery, SetAsideReason};
 use stream_types::{NodeId, Offset, WallMillis};

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{
     AppendOrigin, DirHealth, EpochStart, LocalRetention, Log, LogConfig, LogCopy, LogError, LogState, ReadBound,
     ReadError, Recovery, RemoteRange, RepairPlan, TransactionFate,

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendError, AppendOrigin, CheckedBatch, DirHealth, Log, LogConfig, LogCopy, ReadBound, Recovery};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 

@@ -1,7 +1,7 @@
 //! Runs the steps of one case on the twin and on the log, and reacts to failures as a broker and its operator do.
 
 use stream_codec::batch::Batch;
-use stream_log::disk::memory::{Fault, Loss};
+use stream_disk::memory::{Fault, Loss};
 use stream_log::{AppendError, AppendOrigin, Unknown};
 use stream_types::Offset;
 

@@ -1,7 +1,7 @@
 //! Shrunk cases that hunts have found. Each is too rare for the seeds of an ordinary run.
 
-use stream_log::disk::memory::Fault::*;
-use stream_log::disk::memory::Loss::*;
+use stream_disk::memory::Fault::*;
+use stream_disk::memory::Loss::*;
 
 use crate::case::Case;
 use crate::damage::Damage::*;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::batch::RecordView;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
-use stream_log::disk::watched::WatchedDisk;
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
+use stream_disk::watched::WatchedDisk;
 use stream_log::{
     AppendError, ClosedSync, CompactionError, DedupConfig, DirHealth, DiskError, EventId, Extent, FillError, IdHasher,
     IdSource, LocalRetention, Log, LogConfig, LogCopy, LogError, LogReader, LogState, MemoryBudget, ProducerLimits,

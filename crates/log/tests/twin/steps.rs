@@ -1,6 +1,6 @@
 //! What can happen to a log, and how a seed chooses from it. Every step is valid after any other.
 
-use stream_log::disk::memory::{Fault, Loss};
+use stream_disk::memory::{Fault, Loss};
 
 use crate::damage::{Damage, FILE_KINDS, Field, Harm};
 use crate::support::transactional::Workload;

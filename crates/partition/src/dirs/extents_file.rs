@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::crc32c;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::{DiskError, Extent, LogError};
 use stream_types::{Offset, PartitionIndex, TopicPartition};
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_disk::Disk;
 use stream_log::LogError;
-use stream_log::disk::Disk;
 use stream_log::journal::{self, Journal, JournalConfig, Replayed};
 
 use super::LogDirs;

@@ -7,7 +7,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_types::Uuid;
 
 /// The file's name.

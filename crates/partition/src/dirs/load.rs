@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::journal::Journal;
 use stream_log::{DirHealth, DiskError, LogError, delete, log_dir};
 use stream_types::TopicPartition;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_types::ErrorCode;
 
 use super::known::{self, KnownDir};

@@ -29,13 +29,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stream_disk::{Disk, DiskVolume, awaiting_descriptors};
 use stream_log::delete::{self, Cause, Mark};
-use stream_log::disk::{Disk, DiskVolume};
 use stream_log::journal::{Journal, Replayed};
 use stream_log::parallel::ONE_THREAD;
-use stream_log::{
-    DirHealth, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, awaiting_descriptors, read_topic_id,
-};
+use stream_log::{DirHealth, LOGS_WORTH_A_VOLUME_SYNC, LogError, Recovery, SyncWork, read_topic_id};
 use stream_types::{Monotonic, Offset, PartitionIndex, TopicPartition, Uuid};
 
 use crate::{Replica, Unsynced};

@@ -14,9 +14,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::Disk;
 use stream_log::checkpoint::{self, CLEANER, Checkpoint, LOG_START, RECOVERY_POINT, REPLICATION};
 use stream_log::delete::remove_auxiliary;
-use stream_log::disk::Disk;
 use stream_log::{DiskError, Extent, LogError, Recovery, log_dir, read_topic_id};
 use stream_types::{Offset, PartitionIndex, TopicPartition, Uuid, planted};
 

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use stream_disk::{Disk, wait_for_descriptor};
 use stream_log::delete::remove_auxiliary;
-use stream_log::disk::Disk;
 use stream_log::log_dir::CLEAN_SHUTDOWN;
-use stream_log::{DiskError, LogError, wait_for_descriptor};
+use stream_log::{DiskError, LogError};
 use stream_types::recovery::{DirectoryClaim, DiskClaim, LocalLog, LogPosition, Shutdown};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid};
 

@@ -5,8 +5,9 @@
 
 use std::path::PathBuf;
 
+use stream_disk::awaiting_descriptors;
 use stream_log::delete::{self, Cause, Mark};
-use stream_log::{BatchMatch, LastBatch, Log, LogError, awaiting_descriptors, log_dir, read_topic_id};
+use stream_log::{BatchMatch, LastBatch, Log, LogError, log_dir, read_topic_id};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid};
 
 use super::LogDirs;
@@ -203,7 +204,7 @@ impl ReassignedLog {
     }
 
     /// The logs that an earlier process has marked. One whose topic is unknown is left to the operator.
-    pub(super) fn load(disk: &dyn stream_log::disk::Disk, marked: &delete::Marked) -> Vec<ReassignedLog> {
+    pub(super) fn load(disk: &dyn stream_disk::Disk, marked: &delete::Marked) -> Vec<ReassignedLog> {
         let load = |dir: &PathBuf, state| {
             let (name, _) = dir.file_name()?.to_str()?.rsplit_once('.')?;
             let id = log_dir::parse_partition_dir(name)?;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::journal::Replayed;
 use stream_log::{Log, LogConfig, LogError, Recovery, log_dir};
 use stream_types::{TopicPartition, Uuid, WallMillis};

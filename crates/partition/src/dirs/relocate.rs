@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::awaiting_descriptors;
 use stream_log::delete::{self, Cause, Mark};
-use stream_log::{CopyProgress, LogCopy, LogError, awaiting_descriptors, log_dir, moves, read_topic_id};
+use stream_log::{CopyProgress, LogCopy, LogError, log_dir, moves, read_topic_id};
 use stream_types::{TopicPartition, Uuid, planted};
 
 use super::notes::Noted;

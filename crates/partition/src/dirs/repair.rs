@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use stream_disk::Disk;
 use stream_log::delete::{Cause, Mark};
-use stream_log::disk::Disk;
 use stream_log::{LogError, RepairPlan, SetAside, SetAsideReason, log_dir, read_topic_id, set_aside};
 use stream_types::{Offset, TopicPartition, Uuid};
 

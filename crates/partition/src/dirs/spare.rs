@@ -10,9 +10,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::{Disk, DiskFile};
 use stream_log::DiskError;
 use stream_log::delete::remove_auxiliary;
-use stream_log::disk::{Disk, DiskFile};
 
 /// Appended to the name of the file that the space is for.
 pub const SPARE_SUFFIX: &str = ".spare";
@@ -120,8 +120,8 @@ fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Dis
 
 #[cfg(test)]
 mod tests {
-    use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
-    use stream_log::disk::watched::WatchedDisk;
+    use stream_disk::memory::{Fault, Loss, MemoryDisk};
+    use stream_disk::watched::WatchedDisk;
 
     use super::*;
 

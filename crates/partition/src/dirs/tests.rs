@@ -4,9 +4,9 @@ use std::path::Path;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::delete::{Cause, Mark};
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, log_dir};
 use stream_types::{LeaderEpoch, Now, PartitionIndex, WallMillis};
 

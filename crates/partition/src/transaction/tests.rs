@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{AppendError, AppendOrigin, Appended, CheckedBatch, Log};
 use stream_replica::FlushPolicy;
 use stream_types::{

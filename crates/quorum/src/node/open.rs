@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use raft::eraftpb::HardState;
 use raft::{Config, RawNode};
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_types::{Monotonic, Now};
 
 use super::rebuild_state;

@@ -13,7 +13,7 @@ use std::path::Path;
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{INVALID_ID, StateRole};
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_types::NodeId;
 
 use super::Node;

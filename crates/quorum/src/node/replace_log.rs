@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 
 use super::rejoin::REJOINING;
 use crate::error::QuorumError;

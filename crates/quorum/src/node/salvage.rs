@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_types::NodeId;
 
 use super::replace_log::{is_state, move_aside};

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_quorum::{Effects, Leadership, Node, NodeConfig, ProposeError, QuorumError, Replica, Salvage};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, Uuid};
 

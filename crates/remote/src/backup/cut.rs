@@ -11,8 +11,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use stream_codec::batch::BatchHeader;
+use stream_disk::Disk;
 use stream_log::LogReader;
-use stream_log::disk::Disk;
 use stream_log::linked::LinkedLog;
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, TopicPartition, WallMillis, planted};
 

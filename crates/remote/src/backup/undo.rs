@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use stream_disk::Disk;
 use stream_log::EpochStart;
-use stream_log::disk::Disk;
 use stream_log::linked::{BatchPosition, Linked, LinkedLog};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TieredRange, Uuid, WallMillis};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stream_broker::offline::unsecured;
 use stream_client::clock;
 use stream_config::ServerConfig;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 
 use super::error::AdoptError;
 use super::survey::{self, Survey};

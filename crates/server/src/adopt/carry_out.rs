@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_client::clock;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::log_dir::{self, MetaProperties};
 use stream_metadata::{MetadataImage, MetadataRecord, encode_entry};
 use stream_partition::dirs::TOPIC_IDS;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_metadata::adoption::{AdoptionError, KafkaMetadata};
 use stream_types::Offset;
 

@@ -27,9 +27,9 @@ mod undo;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use stream_log::disk::Disk;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::watched::WatchedDisk;
+use stream_disk::Disk;
+use stream_disk::file::FileDisk;
+use stream_disk::watched::WatchedDisk;
 use stream_types::WallMillis;
 
 pub(crate) use at_start::adopt_at_start;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stream_client::clock;
 use stream_config::ServerConfig;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::{RetentionLimits, checkpoint, forecast_retention};
 use stream_metadata::config_def::{ConfigEntry, ConfigSource, StaticConfig, describe_topic, effective_topic_config};
 use stream_metadata::{MetadataImage, suspended_deletion};

@@ -12,7 +12,7 @@ use stream_codec::stored::{GroupRecord, decode_key, decode_versioned};
 use stream_codec::{Decoder, Message};
 use stream_coordinator::Machine;
 use stream_coordinator::share_state::ShareStates;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_metadata::adoption::{Adoption, WayBack};
 use stream_metadata::features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION};
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, limits};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use stream_log::disk::{Disk, DiskLock};
+use stream_disk::{Disk, DiskLock};
 use stream_log::{LogError, check_epochs, checkpoint, log_dir, read_topic_id};
 use stream_metadata::adoption::{Adoption, HeldPartition, Holdings};
 use stream_types::{NodeId, TopicPartition, Uuid, WallMillis};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::metadata::{PartitionRecord, TopicRecord};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_metadata::MetadataRecord;
 use stream_types::{Offset, Uuid};
 

@@ -15,9 +15,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stream_disk::memory::MemoryDisk;
+use stream_disk::{Disk, DiskLock};
 use stream_log::delete::{Mark, marked_as};
-use stream_log::disk::memory::MemoryDisk;
-use stream_log::disk::{Disk, DiskLock};
 use stream_log::set_aside;
 use stream_metadata::MetadataImage;
 use stream_metadata::adoption::{KafkaMetadata, WayBack};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use stream_codec::stored::offset_commit::{OffsetCommitKey, OffsetCommitValue};
 use stream_codec::stored::{GroupRecord, encode_key, encode_versioned};
+use stream_disk::Disk;
 use stream_log::Log;
-use stream_log::disk::Disk;
 use stream_types::{Offset, PartitionIndex, TopicPartition, WallMillis};
 
 use super::append::append_record;

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use stream_codec::stored::classic_group::GroupMetadataValue;
 use stream_codec::stored::{GroupRecord, encode_versioned};
 use stream_coordinator::group::EVICTED_BY_RESTORE;
+use stream_disk::Disk;
 use stream_log::Log;
-use stream_log::disk::Disk;
 use stream_types::WallMillis;
 
 use super::append::append;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use stream_codec::stored::transaction::{TransactionLogKey, TransactionLogValue};
 use stream_codec::stored::{decode_key, decode_versioned, encode_versioned};
 use stream_coordinator::transaction::TxnState;
+use stream_disk::Disk;
 use stream_log::Log;
-use stream_log::disk::Disk;
 use stream_types::WallMillis;
 
 use super::append::append_record;

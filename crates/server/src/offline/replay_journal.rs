@@ -1,8 +1,8 @@
 //! `hanzo-stream replay-journal`: completes the segments of a node that crashed, so that other programs can read them.
 
 use stream_config::ServerConfig;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::watched::WatchedDisk;
+use stream_disk::file::FileDisk;
+use stream_disk::watched::WatchedDisk;
 use stream_log::journal::needs_replay;
 use stream_log::log_dir;
 use stream_partition::dirs;

@@ -23,6 +23,6 @@ pub(super) fn raise_file_limit() {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum: limit.maximum });
     }
     if let Some(count) = getrlimit(Resource::Nofile).current {
-        stream_log::limit_descriptors(usize::try_from(count).unwrap_or(usize::MAX));
+        stream_disk::limit_descriptors(usize::try_from(count).unwrap_or(usize::MAX));
     }
 }

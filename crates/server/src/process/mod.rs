@@ -13,9 +13,9 @@ use stream_broker::linux_host;
 use stream_broker::logging;
 use stream_broker::{Node, NodeError, notify_systemd, serve_capture};
 use stream_config::{Arguments, CaptureProcessConfig, ServerConfig};
+use stream_disk::file::FileDisk;
+use stream_disk::watched::WatchedDisk;
 use stream_host::Host;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::watched::WatchedDisk;
 
 use self::limits::{leave_no_core, raise_file_limit};
 use self::signals::StopSignals;

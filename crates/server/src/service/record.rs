@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use stream_log::disk::file::FileDisk;
+use stream_disk::file::FileDisk;
 use stream_log::log_dir;
 
 use super::offline::CONFIG_FILE;

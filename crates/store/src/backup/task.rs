@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_log::disk::throttle::in_background;
+use stream_disk::throttle::in_background;
 use stream_remote::backup::{
     Action, Backup, BackupId, Blob, Cut, Limits, LogDamage, Manifest, PartitionId, Response, Tail, Writer,
 };

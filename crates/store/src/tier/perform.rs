@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use stream_disk::throttle::in_background;
 use stream_log::LogReader;
-use stream_log::disk::throttle::in_background;
 use stream_remote::tier::{Action, CopyError, Outcome, PartitionKey, SegmentCopy, SegmentId};
 use tokio::sync::Semaphore;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use stream_client::{NewReplicas, OffsetSpec, Target};
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record};
-use stream_log::disk::memory::Loss;
 use stream_types::ErrorCode;
 use stream_wire::metadata::{MetadataRequest, MetadataResponsePartition};
 use tokio::time::sleep;

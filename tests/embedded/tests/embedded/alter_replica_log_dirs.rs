@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Files, Operation, eventually, never, on_virtual_host, within};
-use stream_log::disk::Disk;
 
 use crate::repair::{one_node, write_segments};
 

@@ -5,8 +5,8 @@ use std::os::unix::fs::symlink;
 
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{Batch, BatchBuilder, Marker};
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, Scratch, eventually, fetch_request, on_virtual_host, retry};
-use stream_log::disk::memory::Loss;
 
 use crate::repair::{Producer, SEGMENT_STEP_MS, batch_at, one_node};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use stream_client::{OffsetSpec, wall_millis};
 use stream_codec::batch::BatchBuilder;
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Scratch, eventually, on_virtual_host, produce_request, retry};
-use stream_log::disk::Disk;
 use stream_types::{ProducerEpoch, ProducerId, Sequence};
 use tokio::time::sleep;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stream_codec::batch::BatchBuilder;
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Scratch, eventually, fetch_request, never, on_virtual_host};
-use stream_log::disk::Disk;
 
 use crate::backup::TIERING;
 use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node, write_segments};

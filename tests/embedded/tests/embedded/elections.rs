@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, on_virtual_host};
-use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
 
 use crate::acks::with_orders;

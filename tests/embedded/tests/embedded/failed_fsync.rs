@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use stream_disk::Disk;
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host, produce_request, record};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::Loss;
 
 const SEGMENT: &str = "orders-0/00000000000000000000.log";
 

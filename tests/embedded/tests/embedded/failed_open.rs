@@ -1,8 +1,8 @@
 //! A process that is out of file descriptors. That says nothing about its disk.
 
 use stream_codec::batch::BatchBuilder;
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, FailingOpens, never, on_virtual_host};
-use stream_log::disk::memory::Loss;
 
 use crate::alter_replica_log_dirs::stopped_with_old_copy;
 use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node};

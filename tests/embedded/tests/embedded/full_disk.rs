@@ -4,8 +4,8 @@ use std::path::Path;
 
 use stream_client::ConfigResource;
 use stream_codec::batch::BatchBuilder;
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Operation, on_virtual_host};
-use stream_log::disk::Disk;
 
 use crate::acks::{wait_until_stored, with_orders};
 use crate::deletion::delete_records;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Scratch, on_virtual_host, retry, within};
-use stream_log::disk::Disk;
 
 use crate::acks::with_orders;
 use crate::queues::{ACCEPT, GROUP, RELEASE, Worker};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use stream_client::Partition;
 use stream_codec::batch::{BatchBuilder, BatchIter, EPOCH_AT};
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Scratch, fetch_request, on_virtual_host, record, retry, within};
-use stream_log::disk::Disk;
 use stream_types::ErrorCode;
 use tokio::time::sleep;
 

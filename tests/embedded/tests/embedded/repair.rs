@@ -565,7 +565,7 @@ fn a_follower_that_has_lost_its_records_and_their_epochs_rejoins_after_an_electi
             dir.join("leader-epoch-checkpoint"),
             dir.with_file_name("hanzo-extents"),
         ] {
-            stream_log::disk::Disk::remove(&cluster.disk(3), &path).expect("it exists");
+            stream_disk::Disk::remove(&cluster.disk(3), &path).expect("it exists");
         }
         cluster.start(&[3]).await;
         cluster.wait_for_partition("orders", 0, |state| state.isr.contains(&3)).await;

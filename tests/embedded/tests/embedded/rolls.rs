@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host};
 use stream_log::checkpoint::{self, RECOVERY_POINT};
-use stream_log::disk::memory::Loss;
 use stream_types::{Offset, PartitionIndex, TopicPartition};
 
 const INDEX: &str = "orders-0/00000000000000000000.index";

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use stream_disk::Disk;
 use stream_embedded::{Cluster, Operation, Scratch, eventually, on_virtual_host, record};
-use stream_log::disk::Disk;
 
 use crate::backup::CONTINUOUS;
 use crate::recovery::{assert_nothing_is_lost, damage_epoch};

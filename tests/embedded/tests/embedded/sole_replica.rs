@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use stream_client::{ConfigResource, OffsetSpec};
 use stream_codec::batch::{BatchBuilder, BatchIter};
+use stream_disk::Disk;
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, Scratch, eventually, never, on_virtual_host, record, retry};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::Loss;
 use stream_types::{ProducerEpoch, ProducerId, Sequence};
 use tokio::time::Instant;
 

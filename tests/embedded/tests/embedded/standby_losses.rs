@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
+use stream_disk::Disk;
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, PROMOTE, Scratch, eventually, never, on_virtual_host, record, retry};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::Loss;
 use stream_mirror::api::{Change, ChangeRequest, StartOptions};
 
 use crate::standby::{

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use stream_disk::Disk;
 use stream_embedded::{
     Cluster, Operation, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
     script_finds, within,
 };
-use stream_log::disk::Disk;
 use tokio::time::sleep;
 
 use crate::acks::{metadata_on, with_orders};

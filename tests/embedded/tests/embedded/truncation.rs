@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use stream_client::ConfigResource;
 use stream_codec::batch::BatchBuilder;
+use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, FailingOpens, Operation, eventually, never, on_virtual_host, record, script_finds};
-use stream_log::disk::memory::Loss;
 use tokio::time::sleep;
 
 use crate::acks::{NO_TIMEOUTS, commit_behind_the_followers_backs, with_orders};

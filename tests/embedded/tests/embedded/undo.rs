@@ -4,10 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
+use stream_disk::Disk;
 use stream_embedded::{
     Cluster, Operation, Scratch, eventually, fetch_request, never, on_virtual_host, produce_request, record, retry,
 };
-use stream_log::disk::Disk;
 
 use crate::backup::{CONTINUOUS, TIERING, at, commit, committed, config, set_store_down, values};
 use crate::repair::{Producer, one_node, write_segments};

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_codec::batch::BatchBuilder;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{Log, LogConfig, LogError};
 use stream_remote::backup::{Contents, Leader, PartitionId, Source};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use stream_coordinator::{CommitOffsets, CommitPartition, CommitTopic, FetchOffsets, GroupCommand, GroupReply};
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, PartitionIndex, WallMillis};
 
 use super::host::{Host, Metadata, formatted};

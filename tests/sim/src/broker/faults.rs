@@ -1,6 +1,6 @@
 //! What goes wrong: power, errors and shortages of the disk.
 
-use stream_log::disk::memory::{Fault, Loss};
+use stream_disk::memory::{Fault, Loss};
 
 use super::{Broker, Event};
 use crate::trace::Trace;

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use stream_coordinator::GroupCommand;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{
     AppendError, AppendOrigin, CompactionError, CompactionPlan, LogError, MemoryBudget, Replacement, log_dir,
 };

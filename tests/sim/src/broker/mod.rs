@@ -18,8 +18,8 @@ mod requests;
 use std::collections::BTreeMap;
 
 use stream_coordinator::{GroupCommand, GroupReply};
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::LogError;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
 use stream_types::{ErrorCode, Now, Offset};
 
 use crate::clock::Clock;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_controller::QuorumController;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::memory::MemoryDisk;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
 use stream_quorum::{Node, NodeConfig};

@@ -16,8 +16,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_controller::{ControllerError, QuorumController, Refused, Turn};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::{MetadataImage, Reply};
 use stream_quorum::{Node, NodeConfig};

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_log::journal::Journal;
 use stream_log::{Appended, DirHealth, LogConfig, LogReader, MemoryBudget, ReadBound, Recovery};
 use stream_metadata::MetadataImage;

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_quorum::{LogPresence, Node, NodeConfig, QuorumError, log_presence, set_damaged_log_aside};
 use stream_types::{NodeId, Now, Uuid};
 

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchIter};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::MemoryDisk;
+use stream_disk::Disk;
+use stream_disk::memory::MemoryDisk;
 use stream_log::{LogReader, LogSlice, ReadBound, SlicePart};
 use stream_types::Offset;
 

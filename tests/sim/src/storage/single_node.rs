@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_codec::batch::{Batch, BatchBuilder, Marker};
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_log::{
     AbortedTransaction, AppendOrigin, CheckedBatch, Log, LogConfig, LogError, MemoryBudget, ReadBound, log_dir,
 };

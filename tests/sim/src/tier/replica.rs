@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Loss, MemoryDisk};
 use stream_log::{LocalRetention, Log, LogConfig, LogReader, Recovery};
 use stream_types::WallMillis;
 

@@ -20,11 +20,9 @@ const CALLS: [&str; 9] = [
 ];
 
 /// Where they may stand, and why no segment is at stake there.
-const EXEMPT: [(&str, &str); 16] = [
+const EXEMPT: [(&str, &str); 14] = [
     ("crates/broker/src/features/share/handover/file.rs", "that file"),
     ("crates/log/src/delete/", "the module itself"),
-    ("crates/log/src/disk/", "implements the calls"),
-    ("crates/log/src/scratch.rs", "for tests"),
     ("crates/log/src/journal/", "the journal's own file"),
     ("crates/log/src/sync.rs", "renames the epoch checkpoint"),
     ("crates/log/src/staged_files.rs", "temporary files; one becomes the empty segment of a log that has none left"),

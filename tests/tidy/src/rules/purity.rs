@@ -8,6 +8,7 @@ const MACHINES: &[&str] = &[
     "types",
     "codec",
     "wire",
+    "disk",
     "log",
     "remote",
     "replica",
@@ -39,7 +40,7 @@ const CLOCK_AND_RANDOM: &[&str] =
     &["Instant::now", "SystemTime::now", "UNIX_EPOCH.elapsed", "thread_rng", "rand::random", "getrandom", "OsRng"];
 
 const CLOCK_FILE: &str = "crates/client/src/clock.rs";
-const DISK_FILE: &str = "crates/log/src/disk/file.rs";
+const DISK_FILE: &str = "crates/disk/src/file.rs";
 
 /// Machines that know the world, and second clocks.
 pub fn check(repository: &Repository) -> Vec<Offence> {
@@ -116,8 +117,8 @@ mod tests {
 
     #[test]
     fn only_the_real_disk_touches_files() {
-        assert_eq!(offences("crates/log/src/disk/file.rs", "use std::fs::File;"), 0);
-        assert_eq!(offences("crates/log/src/disk/memory.rs", "use std::fs::File;"), 1);
+        assert_eq!(offences("crates/disk/src/file.rs", "use std::fs::File;"), 0);
+        assert_eq!(offences("crates/disk/src/memory.rs", "use std::fs::File;"), 1);
     }
 
     #[test]

@@ -9,8 +9,8 @@ use stream_coordinator::{
     CommitOffsets, CommitPartition, CommitTopic, FetchOffsets, GroupCommand, GroupConfig, GroupReply, Heartbeat,
     JoinGroup, JoinProtocol, Leadership,
 };
-use stream_log::disk::Disk;
-use stream_log::disk::memory::{Fault, Loss, MemoryDisk};
+use stream_disk::Disk;
+use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{CheckRules, LogConfig, MemoryBudget, Recovery};
 use stream_partition::{Assignment, OpenPlan, Shared};
 use stream_replica::FlushPolicy;

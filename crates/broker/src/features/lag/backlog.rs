@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use stream_log::disk::file::without_waiting;
+use stream_disk::file::without_waiting;
 use stream_log::{Kept, ReadError};
 use stream_metadata::{MetadataImage, config_def};
 use stream_types::lag::GroupOffsets;

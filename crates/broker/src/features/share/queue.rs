@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, MutexGuard};
-use stream_log::disk::file::without_waiting;
+use stream_disk::file::without_waiting;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::DeliveryConfig;
 use stream_partition::share::{Outcomes, ShareConfig, SharePartition};

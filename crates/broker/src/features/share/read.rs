@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use stream_codec::batch::{BatchHeader, BatchIter, RecordView};
-use stream_log::disk::file::without_waiting;
-use stream_log::disk::throttle::in_background;
+use stream_disk::file::without_waiting;
+use stream_disk::throttle::in_background;
 use stream_log::{AbortedTransaction, LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_partition::share::LogBatch;
 use stream_types::{ErrorCode, Offset, limits};

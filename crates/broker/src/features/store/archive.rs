@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stream_codec::batch::BatchIter;
-use stream_log::disk::throttle::in_background;
+use stream_disk::throttle::in_background;
 use stream_log::{LogReader, ReadError};
 use stream_metadata::controller::CommitArchive;
 use stream_metadata::image::ArchiveSettings;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_types::WallMillis;
 
 /// The restore that has filled this node's directories.

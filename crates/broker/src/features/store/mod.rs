@@ -26,7 +26,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_store::Store;
 use stream_store::backup::{BackupStatus, SharedBackups};
 use stream_store::scrub::Scrub;

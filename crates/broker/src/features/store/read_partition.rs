@@ -1,6 +1,6 @@
 //! Reads a partition from whichever tier has the offset. Fetch and ShareFetch both read through this.
 
-use stream_log::disk::DiskFile;
+use stream_disk::DiskFile;
 use stream_log::{AbortedTransaction, LogReader, LogSlice, ReadBound, ReadError, SlicePart};
 use stream_store::read::{ReadRequest, RemoteRead, RemoteRecords, Unavailable};
 use stream_types::{ErrorCode, Offset, planted};

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
-use stream_log::disk::Disk;
-use stream_log::{LogReader, delete, linked, wait_for_descriptor};
+use stream_disk::{Disk, wait_for_descriptor};
+use stream_log::{LogReader, delete, linked};
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicImage};
 use stream_remote::backup::{Contents, Cut, Manifest, PartitionId, PendingUndo, TopicState, Undo, UndoCause};

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use stream_codec::{RecordPart, Records};
-use stream_log::disk::file::without_waiting;
-use stream_log::disk::throttle::in_background;
+use stream_disk::file::without_waiting;
+use stream_disk::throttle::in_background;
 use stream_log::{LogSlice, ReadBound, ReadError, SlicePart};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 use stream_wire::fetch::{AbortedTransaction, EpochEndOffset, PartitionData};

@@ -3,8 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use stream_log::disk::{DirEntry, Disk};
-use stream_log::wait_for_descriptor;
+use stream_disk::{DirEntry, Disk, wait_for_descriptor};
 use stream_partition::dirs::known::KNOWN_DIRS;
 use stream_quorum::{LogPresence, log_presence};
 

@@ -22,9 +22,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use stream_config::{ServerConfig, Source};
+use stream_disk::{Disk, DiskLock, is_out_of_descriptors, wait_for_descriptor};
 use stream_host::Host;
-use stream_log::disk::{Disk, DiskLock};
-use stream_log::{is_out_of_descriptors, wait_for_descriptor};
 use stream_partition::KnownDir;
 use stream_partition::dirs::known;
 use stream_quorum::{LogPresence, log_presence};
@@ -473,7 +472,7 @@ fn is_blank(disk: &dyn Disk, dir: &Path) -> bool {
 
 /// Creates the directory if there is none, and takes it.
 fn make(disk: &dyn Disk, dir: &Path) -> Result<Candidate, DataDirError> {
-    stream_log::disk::create_dir_durably(disk, dir).map_err(unusable(dir, "create"))?;
+    stream_disk::create_dir_durably(disk, dir).map_err(unusable(dir, "create"))?;
     inspect(disk, dir)
 }
 

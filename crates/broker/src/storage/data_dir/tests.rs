@@ -1,6 +1,6 @@
 //! Taking possession of directories of the real disk.
 
-use stream_log::disk::file::FileDisk;
+use stream_disk::file::FileDisk;
 
 use super::*;
 

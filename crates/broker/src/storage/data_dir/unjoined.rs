@@ -1,6 +1,6 @@
 //! A node that never joined a cluster accepts another cluster id: its first one may have been a typo.
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_partition::KnownDir;
 use stream_quorum::{LogPresence, log_presence};
 

@@ -1,10 +1,10 @@
 //! Records that the disk has changed. A Fetch verifies every file range that is not both cached and trusted
-//! ([`stream_log::disk::TrustedRanges`]); `recovery` fetches what is damaged from another copy.
+//! ([`stream_disk::TrustedRanges`]); `recovery` fetches what is damaged from another copy.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::disk::DiskFile;
+use stream_disk::DiskFile;
 use stream_log::{EmptyControlBatches, EpochStart, Log, ReadError, SetAsideReason};
 use stream_partition::FollowError;
 use stream_replica::{Phase, RecoveryState};

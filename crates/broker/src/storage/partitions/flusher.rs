@@ -12,8 +12,8 @@ use std::time::Duration;
 use std::{io, mem};
 
 use parking_lot::{Condvar, Mutex};
+use stream_disk::throttle::{Bulk, Permit};
 use stream_host::{Host, spawn_thread};
-use stream_log::disk::throttle::{Bulk, Permit};
 use stream_log::journal::Journal;
 use stream_log::{ClosedSync, SyncWork};
 use stream_types::Monotonic;

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stream_disk::{Disk, is_out_of_descriptors};
 use stream_host::Host;
-use stream_log::disk::Disk;
+use stream_log::LogError;
 use stream_log::journal::JournalConfig;
-use stream_log::{LogError, is_out_of_descriptors};
 use stream_metadata::MetadataImage;
 use stream_partition::dirs::LoadedDir;
 use stream_partition::{GiveUpError, HeldDir, LogDirListener, Unsynced};

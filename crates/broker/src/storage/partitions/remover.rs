@@ -6,9 +6,9 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_disk::Disk;
 use stream_host::{Host, spawn_thread};
 use stream_log::delete;
-use stream_log::disk::Disk;
 
 /// The backoff before a directory that was still being written is removed again.
 const PAUSE: Duration = Duration::from_millis(100);

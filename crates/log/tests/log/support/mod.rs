@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, TimestampType};
 use stream_codec::compression::Compression;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::{AppendOrigin, Appended, CheckRules, CheckedBatch, Log, LogConfig, LogReader, ReadBound, Recovery};
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, ProducerEpoch, ProducerId, Sequence, Uuid, WallMillis};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchBuilder, BatchHeader, BatchIter, Marker};
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::{AppendError, AppendOrigin, CheckedBatch, Log, LogReader, ReadBound};
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence, WallMillis};
 

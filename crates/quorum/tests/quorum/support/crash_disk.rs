@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use stream_log::disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
+use stream_disk::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId};
 
 /// SplitMix64: small, and the same everywhere.
 #[derive(Clone, Debug)]

@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use stream_broker::offline::LastRestore;
 use stream_broker::offline::data_dir::{self, METADATA_DIR, RESTORING};
 use stream_config::ServerConfig;
-use stream_log::disk::file::FileDisk;
-use stream_log::disk::{DirEntry, Disk, DiskLock};
+use stream_disk::file::FileDisk;
+use stream_disk::{DirEntry, Disk, DiskLock};
 use stream_log::log_dir::{CLEAN_SHUTDOWN, LOCK, META_PROPERTIES, parse_partition_dir};
 use stream_partition::dirs::known::KNOWN_DIRS;
 use stream_partition::dirs::{EXTENTS, SPARE_SUFFIX, TOPIC_IDS};
@@ -123,7 +123,7 @@ impl Target {
         // Again, because reading the backup took a while.
         let leftovers = self.leftovers()?;
 
-        stream_log::disk::create_dir_durably(&FileDisk, first).map_err(failed(first))?;
+        stream_disk::create_dir_durably(&FileDisk, first).map_err(failed(first))?;
         let lock = FileDisk.lock(&marker).map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => {
                 OfflineError::Refused(format!("another restore is writing to {}", first.display()))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stream_broker::offline::SHARE_STATE_TOPIC;
 use stream_codec::stored::metadata::{ConfigRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_log::{checkpointed_epoch, log_dir, read_topic_id};
 use stream_metadata::image::grows_with_cluster;
 use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stream_admin::time::format_moment;
 use stream_broker::offline::data_dir::METADATA_DIR;
 use stream_broker::offline::read_image;
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_metadata::{MetadataImage, decode_entry, features};
 use stream_quorum::Salvage;
 use stream_remote::backup::{Manifest, select};

@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use stream_log::disk::Disk;
+use stream_disk::Disk;
 use stream_sim::random::Random;
 
 use super::Fault::*;

@@ -1,7 +1,7 @@
 //! Nodes go down and return. The step says what comes before, how they stop, what is damaged meanwhile, and how they
 //! start. Everything but the stop itself happens to one of them, the *victim*.
 
-use stream_log::disk::memory::Loss;
+use stream_disk::memory::Loss;
 use stream_sim::random::Random;
 
 use super::Fault::*;

@@ -1,7 +1,7 @@
 //! The replicas of a partition fail one after the other, one of them with a loss, and the first returns first.
 
 use stream_client::ConfigResource;
-use stream_log::disk::memory::Loss;
+use stream_disk::memory::Loss;
 use stream_sim::random::Random;
 
 use super::for_at_most;

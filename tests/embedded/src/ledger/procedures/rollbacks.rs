@@ -39,7 +39,7 @@ impl Run {
         let earlier = self.model.borrow().clone();
         cluster.start_all().await;
         Box::pin(self.play_round(&[])).await;
-        cluster.lose_power_on(&nodes, stream_log::disk::memory::Loss::Everything).await;
+        cluster.lose_power_on(&nodes, stream_disk::memory::Loss::Everything).await;
         nodes.iter().zip(&snapshots).for_each(|(node, snapshot)| cluster.restore_files(*node, snapshot));
         if nodes.len() == 1 {
             cluster.restore_in_place(&self.scratch).await;

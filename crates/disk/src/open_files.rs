@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::disk::DiskFile;
-use crate::error::is_out_of_descriptors;
+use crate::DiskFile;
+use crate::shortage::is_out_of_descriptors;
 use crate::thread_flag::with_flag;
 
 /// One of this many descriptors, and at least the second number of them, is for what is opened for a moment.
@@ -99,7 +99,7 @@ thread_local! {
 }
 
 /// Runs a change of several files that cannot be left half done, or reads that would take an error for a damaged file.
-/// Meanwhile, each open of this thread on a [`WatchedDisk`](crate::disk::watched::WatchedDisk) is a
+/// Meanwhile, each open of this thread on a [`WatchedDisk`](crate::watched::WatchedDisk) is a
 /// [`wait_for_descriptor`].
 pub fn awaiting_descriptors<T>(change: impl FnOnce() -> T) -> T {
     with_flag(&AWAITS_DESCRIPTORS, true, change)
@@ -112,7 +112,7 @@ pub(crate) fn open_or_await<T>(mut open: impl FnMut() -> io::Result<T>) -> io::R
 
 /// The place of a file that may be closed at any moment, because it can be opened again by its name.
 #[derive(Debug, Default)]
-pub(crate) struct KeptFile {
+pub struct KeptFile {
     slot: Mutex<Slot>,
     /// When it was used last, on the clock of [`OpenFiles::moment`].
     used: AtomicU64,
@@ -129,7 +129,7 @@ struct Slot {
 
 impl KeptFile {
     /// A file whose name is another's, or will be given to it later.
-    pub(crate) fn pinned(file: Arc<dyn DiskFile>) -> Arc<KeptFile> {
+    pub fn pinned(file: Arc<dyn DiskFile>) -> Arc<KeptFile> {
         let kept = Arc::new(KeptFile::default());
         kept.slot.lock().is_pinned = true;
         kept.keep(file);
@@ -137,7 +137,7 @@ impl KeptFile {
     }
 
     /// The file, if it is open.
-    pub(crate) fn get(&self) -> Option<Arc<dyn DiskFile>> {
+    pub fn get(&self) -> Option<Arc<dyn DiskFile>> {
         let file = self.slot.lock().file.clone();
         if file.is_some() {
             self.touch();
@@ -146,14 +146,14 @@ impl KeptFile {
     }
 
     /// Ages the trust in the file's cached ranges, which does not count as a use.
-    pub(crate) fn age_trust(&self) {
+    pub fn age_trust(&self) {
         if let Some(trusted) = self.slot.lock().file.as_ref().and_then(|file| file.trusted()) {
             trusted.tick();
         }
     }
 
     /// Says that the file is in use.
-    pub(crate) fn touch(&self) {
+    pub fn touch(&self) {
         let now = FILES.moment.load(Ordering::Relaxed);
         // Others need not be told what they know.
         if self.used.load(Ordering::Relaxed) != now {
@@ -165,10 +165,7 @@ impl KeptFile {
     }
 
     /// Opens the file and keeps it open.
-    pub(crate) fn open(
-        self: &Arc<Self>,
-        open: impl Fn() -> io::Result<Arc<dyn DiskFile>>,
-    ) -> io::Result<Arc<dyn DiskFile>> {
+    pub fn open(self: &Arc<Self>, open: impl Fn() -> io::Result<Arc<dyn DiskFile>>) -> io::Result<Arc<dyn DiskFile>> {
         for _ in 0..ATTEMPTS {
             let file = open()?;
             if !file.as_fd().is_some_and(|fd| is_among_last(fd, MOMENTARY_PART, MOMENTARY_MIN)) {
@@ -182,7 +179,7 @@ impl KeptFile {
     }
 
     /// Keeps a file open that was just opened or created.
-    pub(crate) fn keep(self: &Arc<Self>, file: Arc<dyn DiskFile>) {
+    pub fn keep(self: &Arc<Self>, file: Arc<dyn DiskFile>) {
         let has_descriptor = file.as_fd().is_some();
         let before = self.slot.lock().file.replace(file);
         if before.is_none() && has_descriptor {
@@ -191,7 +188,7 @@ impl KeptFile {
     }
 
     /// Closes the file, unless its name is not its own.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         let mut slot = self.slot.lock();
         if !slot.is_pinned {
             FILES.closed(slot.file.take());
@@ -199,7 +196,7 @@ impl KeptFile {
     }
 
     /// Closes the file if nobody has used it since the last call; whether it did.
-    pub(crate) fn close_if_idle(&self) -> bool {
+    pub fn close_if_idle(&self) -> bool {
         let is_idle = self.is_idle.swap(true, Ordering::Relaxed);
         if is_idle {
             self.close();
@@ -208,7 +205,7 @@ impl KeptFile {
     }
 
     /// The file's name is another's from now on, or its own again.
-    pub(crate) fn pin(&self, is_pinned: bool) {
+    pub fn pin(&self, is_pinned: bool) {
         self.slot.lock().is_pinned = is_pinned;
     }
 }
@@ -320,7 +317,7 @@ mod tests {
     use std::sync::mpsc::{self, Sender};
 
     use super::*;
-    use crate::disk::FileId;
+    use crate::FileId;
 
     /// Tells which thread has closed it.
     #[derive(Debug)]

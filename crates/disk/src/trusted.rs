@@ -34,7 +34,7 @@ impl TrustedRanges {
     }
 
     /// Batches with verified checksums were written here.
-    pub(crate) fn add_appended(&self, range: Range<u64>) {
+    pub fn add_appended(&self, range: Range<u64>) {
         let mut state = self.0.lock();
         if !state.hides_misses {
             state.add(range);
@@ -42,11 +42,11 @@ impl TrustedRanges {
     }
 
     /// The batches here were read and match their checksums.
-    pub(crate) fn add_verified(&self, range: Range<u64>) {
+    pub fn add_verified(&self, range: Range<u64>) {
         self.0.lock().add(range);
     }
 
-    pub(crate) fn tick(&self) {
+    pub fn tick(&self) {
         let mut state = self.0.lock();
         state.ticks = (state.ticks + 1) % TICKS_PER_GENERATION;
         if state.ticks == 0 {

@@ -138,13 +138,12 @@ fn check_locks(disk: &dyn Disk, dir: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::file::FileDisk;
-    use crate::disk::memory::{Fault, Loss, MemoryDisk};
-    use crate::scratch::Scratch;
+    use crate::file::FileDisk;
+    use crate::memory::{Fault, Loss, MemoryDisk};
 
     #[test]
     fn the_real_disk_conforms() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         check(&FileDisk, scratch.path());
     }
 

@@ -13,7 +13,10 @@
 pub mod conformance;
 pub mod file;
 pub mod memory;
+mod open_files;
 mod platform;
+mod shortage;
+mod thread_flag;
 pub mod throttle;
 mod trusted;
 mod uncached;
@@ -28,6 +31,8 @@ use std::sync::Arc;
 
 use stream_types::WallMillis;
 
+pub use self::open_files::{KeptFile, awaiting_descriptors, is_for_logs, limit_descriptors, wait_for_descriptor};
+pub use self::shortage::{is_no_space, is_out_of_descriptors};
 use self::throttle::DiskThrottle;
 pub use self::trusted::TrustedRanges;
 
@@ -257,12 +262,7 @@ pub fn read_up_to(file: &dyn DiskFile, buffer: &mut [u8], position: u64) -> io::
 }
 
 /// Writes a range of `source` to `position` of `target`.
-pub(crate) fn copy_range(
-    source: &dyn DiskFile,
-    range: Range<u64>,
-    target: &dyn DiskFile,
-    position: u64,
-) -> io::Result<()> {
+pub fn copy_range(source: &dyn DiskFile, range: Range<u64>, target: &dyn DiskFile, position: u64) -> io::Result<()> {
     let mut buffer = Vec::new();
     for start in range.clone().step_by(COPY_CHUNK_BYTES) {
         buffer.resize((range.end - start).min(COPY_CHUNK_BYTES as u64) as usize, 0);

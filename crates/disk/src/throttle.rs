@@ -174,11 +174,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::disk::Disk;
-    use crate::disk::file::FileDisk;
-    use crate::disk::memory::{Loss, MemoryDisk};
-    use crate::disk::watched::WatchedDisk;
-    use crate::scratch::Scratch;
+    use crate::Disk;
+    use crate::file::FileDisk;
+    use crate::memory::{Loss, MemoryDisk};
+    use crate::watched::WatchedDisk;
 
     const FAST: Duration = Duration::from_millis(1);
     const SLOW: Duration = Duration::from_millis(40);
@@ -274,7 +273,7 @@ mod tests {
 
     #[test]
     fn only_uncached_reads_in_the_background_need_a_permit() {
-        let scratch = Scratch::new();
+        let scratch = tempfile::tempdir().expect("a temporary directory");
         let (disk, throttle) = congested_disk(Arc::new(FileDisk), scratch.path());
         let path = scratch.path().join("file");
         disk.create(&path).unwrap().write_at(b"content", 0).unwrap();

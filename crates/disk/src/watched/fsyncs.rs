@@ -17,7 +17,7 @@ use std::io;
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::disk::{DiskFile, FileId};
+use crate::{DiskFile, FileId};
 
 /// What is synced.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -58,7 +58,7 @@ struct EarlierFailure {
 }
 
 /// Whether the error is that of another fsync. After a volume sync, that may have been of an unrelated file.
-pub(crate) fn is_earlier_failure(error: &io::Error) -> bool {
+pub fn is_earlier_failure(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|source| source.is::<EarlierFailure>())
 }
 

@@ -23,7 +23,7 @@ use super::{DirEntry, Disk, DiskDir, DiskFile, DiskLock, DiskVolume, FileId, Tru
 use crate::open_files::open_or_await;
 use fsyncs::{Fsync, Fsyncs, Target};
 
-pub(crate) use fsyncs::is_earlier_failure;
+pub use fsyncs::is_earlier_failure;
 
 /// A smaller read counts as this much, because volumes limit operations too. A smaller write is not worth a sync.
 const BULK_BYTES_MIN: usize = 256 * 1024;

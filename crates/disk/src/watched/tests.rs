@@ -1,9 +1,8 @@
 use super::*;
-use crate::disk::conformance;
-use crate::disk::file::FileDisk;
-use crate::disk::memory::{Fault, MemoryDisk};
-use crate::error::is_no_space;
-use crate::scratch::Scratch;
+use crate::conformance;
+use crate::file::FileDisk;
+use crate::memory::{Fault, MemoryDisk};
+use crate::shortage::is_no_space;
 
 const FAILED: &str = "dir/failed";
 const HEALTHY: &str = "dir/healthy";
@@ -28,7 +27,7 @@ fn sync(disk: &dyn Disk, path: &str) -> io::Result<()> {
 
 #[test]
 fn it_conforms() {
-    let scratch = Scratch::new();
+    let scratch = tempfile::tempdir().expect("a temporary directory");
     conformance::check(&*WatchedDisk::over(FileDisk), scratch.path());
 }
 

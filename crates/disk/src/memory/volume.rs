@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::{Fault, World, apply, apply_name};
-use crate::disk::DiskVolume;
+use crate::DiskVolume;
 
 #[derive(Debug)]
 pub(super) struct MemoryVolume {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{MemoryDisk, NameChange, World, apply_name};
-use crate::disk::{Disk, DiskDir, DiskFile};
+use crate::{Disk, DiskDir, DiskFile};
 
 /// Its place in `World::open_dirs`.
 #[derive(Debug)]
