@@ -16,26 +16,26 @@ use stream_types::{Now, Offset, PartitionIndex, Uuid, WallMillis};
 use crate::config::LogConfig;
 use crate::dedup::Dedup;
 use crate::derive::{ProducerHold, UnconfirmedEpoch, UnknownState};
-use crate::dir_health::DirHealth;
-use crate::empty_offsets::EmptyOffsets;
-use crate::epoch::Epochs;
 use crate::error::{AppendError, Context, DiskError, LogError};
-use crate::extent::{Continuity, Extent};
-use crate::gaps;
+use crate::files::leader_epochs::Epochs;
+use crate::files::name;
+use crate::files::offset_file::OffsetFile;
+use crate::files::partition_metadata;
+use crate::integrity::dir_health::DirHealth;
+use crate::integrity::extent::{Continuity, Extent};
+use crate::integrity::gaps;
 use crate::journal::Journal;
 use crate::memory::MemoryBudget;
-use crate::name;
-use crate::offset_file::OffsetFile;
 use crate::open::{Cut, Recovered};
-use crate::partition_metadata;
 use crate::producer::Producers;
-use crate::reader::{LogReader, Mark, Place, View};
-use crate::retain::RetentionRole;
+use crate::read::reader::{LogReader, Mark, Place, View};
+use crate::read::tail_cache::Tail;
+use crate::retention::RetentionRole;
+use crate::retention::empty_offsets::EmptyOffsets;
 use crate::segment::{MaxTimestamp, Segment};
 use crate::segment_checkpoint::CheckpointState;
 use crate::set_aside::SetAside;
 use crate::sync::Dirty;
-use crate::tail::Tail;
 use crate::tiered::RemoteTier;
 use crate::transaction::Transactions;
 
@@ -226,7 +226,7 @@ impl Log {
             transactions: parts.transactions,
             batches_synced: parts.synced,
             synced: parts.synced,
-            synced_limit: crate::name::OFFSET_MAX,
+            synced_limit: crate::files::name::OFFSET_MAX,
             generation: 0,
             compactions: 0,
             ends: VecDeque::new(),

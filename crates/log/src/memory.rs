@@ -14,7 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::producer::{ProducerBudget, ProducerLimits};
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 /// When caches have to give way, they free this part of the budget, so that it is not again each time...
 const FREED_PART: usize = 16;

@@ -13,16 +13,16 @@ use stream_types::{LeaderEpoch, Offset, WallMillis, planted};
 use crate::delete::{Cause, Deletion, remove_auxiliary};
 use crate::derive::{Derivation, Listing, Source};
 use crate::error::{Context, DiskError, LogError};
-use crate::extent::Continuity;
-use crate::gaps;
+use crate::files::name;
+use crate::files::staged_files::StagedFiles;
+use crate::integrity::extent::Continuity;
+use crate::integrity::gaps;
 use crate::log::{Active, Log};
-use crate::name;
-use crate::reader::{Mark, Place};
+use crate::read::reader::{Mark, Place};
 use crate::repair::Hole;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
-use crate::staged_files::StagedFiles;
 
 /// Where a truncation divides the log.
 struct Boundary {

@@ -7,8 +7,8 @@ use stream_types::Offset;
 use super::run::{Group, Replacement};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::error::{Context, LogError};
+use crate::files::name;
 use crate::log::Log;
-use crate::name;
 use crate::segment::Segment;
 
 /// What a compaction has done.

@@ -10,9 +10,9 @@
 use stream_types::Offset;
 
 use crate::error::LogError;
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
 use crate::log::Log;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 impl LogReader {
     /// The horizon that a leader sends to its followers. Read it after the records that it accompanies.

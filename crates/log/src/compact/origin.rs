@@ -12,8 +12,8 @@ use stream_disk::{Disk, DiskFile};
 use stream_types::Offset;
 
 use crate::error::{Context, LogError};
-use crate::name;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+use crate::files::name;
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
 /// Compares a new segment, whose batches have the offsets `range`, with the segments that it is to replace. Those that are gone
 /// were removed for its sake; each that is still there must have every batch that the new one has of its range.

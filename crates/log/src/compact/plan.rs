@@ -7,13 +7,13 @@ use stream_types::{Offset, WallMillis};
 use super::run::CompactionError;
 use super::transactions::Aborted;
 use crate::error::Context;
-use crate::gaps;
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::offset_file::OffsetFile;
+use crate::integrity::gaps;
 use crate::log::Log;
-use crate::offset_file::OffsetFile;
 use crate::producer::Producers;
-use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
 use crate::segment::Segment;
+use crate::segment::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
 
 /// Closed segments that a compaction reads, and up to where.
 #[derive(Debug)]

@@ -15,10 +15,10 @@ use super::plan::CompactionPlan;
 use super::swap::{Files, IndexBuilder};
 use super::transactions::{Aborted, Progress};
 use crate::error::{Context, DiskError};
-use crate::name;
+use crate::files::name;
 use crate::producer::is_placeholder;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::Segment;
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::transaction::IndexEntry;
 
 /// The memory for keys is reported in steps of this size (bytes).
@@ -74,7 +74,7 @@ impl CompactionPlan {
         account: &mut dyn FnMut(usize),
     ) -> Result<Replacement, CompactionError> {
         // The policy may have changed by the time that a start or a truncation has to know of this.
-        self.last_gap.raise_to(&self.dir, crate::gaps::ANYWHERE)?;
+        self.last_gap.raise_to(&self.dir, crate::integrity::gaps::ANYWHERE)?;
 
         let done = self.try_run(now, key_bytes_max, account);
         if done.is_err() {

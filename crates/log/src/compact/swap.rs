@@ -13,11 +13,11 @@ use stream_types::Offset;
 use super::origin;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::error::{Context, DiskError, LogError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
 use crate::index::{Entry as _, OffsetEntry, TimeEntry};
-use crate::name;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::MaxTimestamp;
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::transaction::{AbortedIndex, IndexEntry, encode, read_index};
 
 /// Suffixes of a new segment's files; the log is the last, so that where it has a name, all have.

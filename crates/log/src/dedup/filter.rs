@@ -9,7 +9,7 @@ use stream_types::{Now, Offset};
 
 use super::{BatchIds, Dedup, SampleAge};
 use crate::append::AppendOrigin;
-use crate::check::CheckedBatch;
+use crate::append::validate::CheckedBatch;
 use crate::error::AppendError;
 use crate::log::Log;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use siphasher::sip128::{Hasher128, SipHasher13};
 use stream_codec::batch::{BatchError, OpenedRecords, RecordView};
 
-use crate::check::CheckedBatch;
+use crate::append::validate::CheckedBatch;
 
 /// A dead letter that is replayed on purpose is no repeat of its earlier attempts.
 const REPLAYS_HEADER: &[u8] = b"dead_letter.replays";

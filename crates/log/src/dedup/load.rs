@@ -12,7 +12,7 @@ use super::samples::{interval_ms, is_expired};
 use super::{BatchIds, Dedup, SampleAge};
 use crate::error::{AppendError, ReadError};
 use crate::log::Log;
-use crate::reader::ReadBound;
+use crate::read::reader::ReadBound;
 
 /// Read at once when an append has to load the ids itself.
 pub(super) const STEP_BYTES: usize = 1024 * 1024;

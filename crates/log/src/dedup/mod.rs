@@ -25,7 +25,7 @@ use self::sample_file::SampleFile;
 use self::samples::Samples;
 use crate::log::Log;
 use crate::memory::MemoryBudget;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 pub use ids::{BatchIds, EventId, IdHasher, IdSource};
 pub use samples::SampleAge;

@@ -107,9 +107,12 @@ pub fn remove_marked(disk: &dyn Disk, log_dir: &Path, deleted: &[PathBuf]) -> Re
     Ok(left)
 }
 
-/// Removes a directory of [`crate::linked`]. Its records were uploaded, or a user has deleted them and the disk needs the space.
+/// Removes a directory of [`crate::retention::hard_links`]. Its records were uploaded, or a user has deleted them and the disk needs the space.
 pub fn remove_links(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
-    assert!(dir.parent().is_some_and(|parent| parent.ends_with(crate::linked::DIR)), "it holds only links");
+    assert!(
+        dir.parent().is_some_and(|parent| parent.ends_with(crate::retention::hard_links::DIR)),
+        "it holds only links"
+    );
     match disk.remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error).context("remove", dir),
         _ => Ok(()),

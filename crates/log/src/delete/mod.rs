@@ -13,8 +13,8 @@ use stream_disk::{Disk, DiskFile};
 use stream_types::{NodeId, Offset, Uuid};
 
 use crate::error::{Context, DiskError};
-use crate::held_dir::HeldDir;
-use crate::name;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
 
 pub use dirs::{Mark, Marked, mark, marked, marked_as, remove_links, remove_marked};
 pub(crate) use dirs::{evict, evict_file};

@@ -9,9 +9,9 @@ use std::ops::Range;
 use stream_codec::batch::BatchHeader;
 use stream_types::{LeaderEpoch, Offset};
 
-use crate::epoch::{EpochStart, Epochs};
 use crate::error::LogError;
-use crate::extent::Extent;
+use crate::files::leader_epochs::{EpochStart, Epochs};
+use crate::integrity::extent::Extent;
 use crate::log::Log;
 
 /// The epochs of the batches that were read, in the order of their offsets.

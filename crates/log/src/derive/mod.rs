@@ -22,10 +22,10 @@ use std::ops::Range;
 use stream_codec::batch::{BatchHeader, Marker};
 use stream_types::Offset;
 
-use crate::damage::SegmentFile;
 use crate::error::{Context, LogError};
-use crate::name;
-use crate::placed::{Limits, PlacedBatches};
+use crate::files::name;
+use crate::integrity::intact_batches::{Limits, PlacedBatches};
+use crate::integrity::torn_write::SegmentFile;
 use crate::producer::{Producers, Snapshot};
 use crate::repair::{Hole, LostTransaction, TransactionFate};
 use crate::transaction::Transactions;

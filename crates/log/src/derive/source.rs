@@ -8,10 +8,10 @@ use stream_disk::Disk;
 use stream_types::{Offset, ProducerId, WallMillis};
 
 use crate::error::{Context, LogError};
-use crate::name;
-use crate::placed::Limits;
+use crate::files::name;
+use crate::integrity::intact_batches::Limits;
 use crate::producer::{LOG_BYTES_MAX_DEFAULT, Producers, Snapshot};
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 use crate::repair::{Hole, LostTransaction, TransactionFate};
 use crate::segment::Segment;
 use crate::transaction::IndexEntry;

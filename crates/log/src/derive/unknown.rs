@@ -8,7 +8,7 @@ use stream_types::{Monotonic, Offset};
 
 use crate::append::Undo;
 use crate::log::Log;
-use crate::reader::{LogReader, View};
+use crate::read::reader::{LogReader, View};
 
 /// How long the producers wait that may have written in offsets whose sequences are unknown. A repair from a replica
 /// or from the store usually takes less, and a longer wait would turn a lost segment into an outage of writes.

@@ -5,13 +5,13 @@ use std::ops::Range;
 use stream_types::{Offset, WallMillis};
 
 use super::{Derivation, ProducerHold, Source};
-use crate::damage::SegmentFile;
 use crate::error::{DiskError, LogError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
+use crate::integrity::intact_batches::Limits;
+use crate::integrity::torn_write::SegmentFile;
 use crate::log::Log;
-use crate::name;
-use crate::placed::Limits;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 use crate::transaction::{AbortedIndex, encode};
 
 impl LogReader {

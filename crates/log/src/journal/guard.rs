@@ -8,7 +8,7 @@ use std::path::Path;
 use stream_disk::Disk;
 
 use crate::error::{Context, LogError};
-use crate::log_dir::{FILE_BYTES_MAX, META_PROPERTIES};
+use crate::files::log_dir::{FILE_BYTES_MAX, META_PROPERTIES};
 
 /// `version` in `meta.properties` while the directory has a journal. Kafka quotes it in its error.
 pub const GUARDED_VERSION: &str = "1-after-hanzo-stream-replay-journal";

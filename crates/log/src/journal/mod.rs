@@ -26,8 +26,8 @@ use parking_lot::Mutex;
 use stream_disk::throttle::DiskThrottle;
 use stream_disk::{Disk, DiskFile, DiskVolume};
 
-use crate::dir_health::DirHealth;
 use crate::error::{DiskError, LogError};
+use crate::integrity::dir_health::DirHealth;
 use format::{FrameBuffer, Header};
 
 pub(crate) use commit::{ENTRY_BYTES_MAX, JournalWork};

@@ -19,9 +19,9 @@ use super::format::{BLOCK_BYTES, Entry, FRAME_HEADER_BYTES, HEADER_POSITIONS, He
 use super::{DAMAGED_FILE, FILE, PLACEHOLDER, guard};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::error::{Context, LogError, is_unreadable};
-use crate::log_dir;
-use crate::name;
-use crate::partition_metadata::read_topic_id;
+use crate::files::log_dir;
+use crate::files::name;
+use crate::files::partition_metadata::read_topic_id;
 
 const MISSING: &str = "the file is missing";
 const PREFETCH_BYTES: u64 = 128 * 1024;

@@ -13,7 +13,7 @@ use stream_types::Offset;
 use super::Opening;
 use crate::delete::Cause;
 use crate::error::{Context, LogError};
-use crate::name;
+use crate::files::name;
 use crate::segment::Segment;
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
 

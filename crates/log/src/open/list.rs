@@ -11,10 +11,10 @@ use crate::dedup::sample_file;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::derive::Listing;
 use crate::error::{Context, LogError};
-use crate::gaps;
+use crate::files::name;
+use crate::files::offset_file::OffsetFile;
+use crate::integrity::gaps;
 use crate::log::Recovery;
-use crate::name;
-use crate::offset_file::OffsetFile;
 
 /// What a directory holds, by name, and in its small files.
 pub(super) struct Contents {

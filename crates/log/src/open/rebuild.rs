@@ -9,10 +9,10 @@ use super::Opening;
 use super::verify::restore;
 use crate::delete::remove_auxiliary;
 use crate::derive::{Derivation, DerivedEpochs, EpochRuns, Source};
-use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError};
-use crate::extent::Extent;
-use crate::name;
+use crate::files::leader_epochs::Epochs;
+use crate::files::name;
+use crate::integrity::extent::Extent;
 use crate::transaction::{encode, mark_unfinished};
 
 impl Opening<'_> {

@@ -3,7 +3,7 @@
 //! - Every segment that reaches to the recovery point or above is read with its checksums, and its indexes are rebuilt: one that ends
 //!   there may have been closed, and its indexes not synced. The first one is read from its checkpoint on (`resume.rs`).
 //! - Batches above the recovery point are written again. After a failed fsync they are in the page cache only, which calls them clean.
-//! - Above the recovery point the log ends at a torn batch (`damage.rs`), or where a segment does not begin at the end of the one before
+//! - Above the recovery point the log ends at a torn batch (`integrity/torn_write.rs`), or where a segment does not begin at the end of the one before
 //!   and compaction does not explain it (`gaps.rs`). The rest is truncated, last segment first, so that a crash on the way leaves it to be
 //!   truncated again. It is set aside if it has intact batches, is not torn, or begins below the high watermark.
 //! - Nothing is truncated for damage below the recovery point, or before intact batches: the log does not open until a repair has
@@ -17,14 +17,14 @@ use stream_types::{Offset, planted};
 
 use super::resume::WalkStart;
 use super::{Cut, Opening};
-use crate::damage::{Diagnosis, SegmentFile};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::derive::Derivation;
 use crate::error::{Context, DiskError, LogError};
+use crate::files::name;
+use crate::integrity::torn_write::{Diagnosis, SegmentFile};
 use crate::log::{Active, Recovery};
-use crate::name;
 use crate::repair::Hole;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 use crate::segment::{Segment, sync_segment_file};
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;

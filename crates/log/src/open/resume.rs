@@ -9,9 +9,9 @@ use crate::error::LogError;
 use crate::journal::DAMAGED_FILE;
 use crate::log::Active;
 use crate::producer::Snapshot;
-use crate::reader::Place;
-use crate::scan::{Scanner, Step};
+use crate::read::reader::Place;
 use crate::segment::Segment;
+use crate::segment::scan::{Scanner, Step};
 use crate::segment_checkpoint::{self, SegmentCheckpoint};
 use crate::transaction::decode;
 

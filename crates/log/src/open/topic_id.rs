@@ -6,10 +6,10 @@ use stream_disk::Disk;
 use stream_types::{Offset, Uuid};
 
 use crate::error::{Context, LogError};
+use crate::files::name;
+use crate::files::partition_metadata;
 use crate::journal::DAMAGED_FILE;
 use crate::log::Recovery;
-use crate::name;
-use crate::partition_metadata;
 
 /// What `partition.metadata` was like.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

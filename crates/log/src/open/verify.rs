@@ -12,14 +12,14 @@ use stream_disk::Disk;
 use stream_types::{Offset, ProducerId};
 
 use super::Opening;
-use crate::damage::SegmentFile;
 use crate::delete;
 use crate::error::{Context, DiskError, LogError};
-use crate::gaps;
+use crate::files::name;
+use crate::files::offset_file::OffsetFile;
+use crate::integrity::gaps;
+use crate::integrity::intact_batches::{Limits, PlacedBatches};
+use crate::integrity::torn_write::SegmentFile;
 use crate::log::Recovery;
-use crate::name;
-use crate::offset_file::OffsetFile;
-use crate::placed::{Limits, PlacedBatches};
 use crate::repair::{Hole, HolesFile, markers_in};
 use crate::segment::Segment;
 

@@ -23,7 +23,7 @@ use stream_types::{Monotonic, Now};
 use super::eviction_round::Rounds;
 use crate::log::Log;
 use crate::memory::{Charge, MemoryBudget, Usage};
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 /// The limit of a log that shares no budget, as in the tools for a stopped node (bytes).
 pub(crate) const LOG_BYTES_MAX_DEFAULT: usize = 32 * 1024 * 1024;

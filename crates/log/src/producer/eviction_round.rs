@@ -10,7 +10,7 @@ use stream_types::{Monotonic, Now, WallMillis};
 
 use super::evict::ANY_TIME;
 use crate::memory::{MemoryBudget, Usage};
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 /// A round goes this far below a threshold, so that the next append does not need another one (bytes).
 const STEP_BYTES_MAX: usize = 1024 * 1024;

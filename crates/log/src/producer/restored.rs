@@ -19,9 +19,9 @@ use super::{Entry, Producers};
 use crate::append::Group;
 use crate::delete::remove_auxiliary;
 use crate::error::{Context, DiskError, LogError};
+use crate::files::name;
 use crate::log::Log;
-use crate::name;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 const FILE_BYTES_MAX: usize = 64;
 

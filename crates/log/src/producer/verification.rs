@@ -9,7 +9,7 @@ use stream_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::Producers;
 use crate::error::AppendError;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 /// Lets a transactional batch into the log, unless its transaction has ended meanwhile.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -14,18 +14,18 @@ use super::Hole;
 use super::accept::{empty_batch, placed};
 use super::isolate::{staged_name, write_indexes};
 use super::room::Room;
-use crate::damage::SegmentFile;
 use crate::delete::Cause;
-use crate::epoch::Epochs;
 use crate::error::{Context, DiskError, LogError, ReadError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::leader_epochs::Epochs;
+use crate::files::name;
+use crate::integrity::torn_write::SegmentFile;
+use crate::integrity::verify_reads::check_epoch;
 use crate::log::Log;
-use crate::name;
-use crate::reader::{LogReader, ReadBound};
-use crate::scan::{Step, WALK_CHUNK_BYTES};
+use crate::read::reader::{LogReader, ReadBound};
 use crate::segment::Segment;
+use crate::segment::scan::{Step, WALK_CHUNK_BYTES};
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
-use crate::verify::check_epoch;
 
 /// Consecutive batches in a temporary file, which goes unless [`Log::install`] makes it a segment.
 #[derive(Debug)]

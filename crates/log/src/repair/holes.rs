@@ -20,9 +20,9 @@ use stream_types::{Offset, ProducerId};
 
 use crate::delete::remove_auxiliary;
 use crate::error::{Context, DiskError, LogError};
+use crate::files::name;
 use crate::log::Log;
-use crate::name;
-use crate::reader::{LogReader, View};
+use crate::read::reader::{LogReader, View};
 use crate::transaction::OpenTransaction;
 
 const FILE_BYTES_MAX: usize = 16 << 20;

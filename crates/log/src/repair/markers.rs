@@ -9,7 +9,7 @@ use stream_codec::batch::{BatchHeader, CHECKSUMMED_AT, EPOCH_AT, HEADER_BYTES, c
 use stream_disk::read_up_to;
 use stream_types::{Offset, ProducerId, Sequence};
 
-use crate::damage::SegmentFile;
+use crate::integrity::torn_write::SegmentFile;
 
 /// No transaction marker is larger.
 const MARKER_BYTES_MAX: usize = 128;

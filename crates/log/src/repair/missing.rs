@@ -10,9 +10,9 @@ use crate::append::Undo;
 use crate::delete::{Cause, remove_auxiliary};
 use crate::derive::Source;
 use crate::error::{Context, LogError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
 use crate::log::Log;
-use crate::name;
 use crate::segment::Segment;
 use crate::set_aside::{SetAsideReason, SetAsideWriter};
 

@@ -9,7 +9,7 @@ use stream_types::Offset;
 
 use crate::error::DiskError;
 use crate::log::Log;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 /// A repair of this size may use the reserve, so that a full disk does not keep a damaged batch from its consumers (bytes).
 const SMALL_BYTES: u64 = 1 << 20;

@@ -13,10 +13,10 @@ use super::FillError;
 use super::isolate::staged_name;
 use super::room::Room;
 use crate::error::{Context, DiskError, LogError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
 use crate::log::Log;
-use crate::name;
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
 /// The file is removed when this is dropped, or else when the log is opened.
 #[derive(Debug)]

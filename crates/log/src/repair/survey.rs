@@ -11,19 +11,19 @@ use stream_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::accept::LostTransaction;
 use super::{Hole, HolesFile, markers_in};
-use crate::damage::SegmentFile;
 use crate::derive::{Derivation, EpochRuns, Listing, Source};
-use crate::epoch::Epochs;
 use crate::error::{Context, LogError, is_unreadable};
-use crate::gaps;
+use crate::files::leader_epochs::Epochs;
+use crate::files::name;
+use crate::files::offset_file::OffsetFile;
+use crate::integrity::gaps;
+use crate::integrity::intact_batches::{IntactBatch, Limits, PlacedBatches};
+use crate::integrity::torn_write::SegmentFile;
+use crate::integrity::verify_reads::{RangeError, check_epoch};
 use crate::log::Recovery;
-use crate::name;
-use crate::offset_file::OffsetFile;
-use crate::placed::{IntactBatch, Limits, PlacedBatches};
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 use crate::segment::Segment;
 use crate::transaction::{AbortedIndex, load_indexes};
-use crate::verify::{RangeError, check_epoch};
 
 /// Consecutive offsets without an intact batch.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -15,9 +15,9 @@ use stream_disk::Disk;
 use stream_types::{LeaderEpoch, Offset, Uuid};
 
 use super::Installed;
-use crate::epoch::EpochStart;
+use crate::files::leader_epochs::EpochStart;
+use crate::files::name;
 use crate::index::IndexEnd;
-use crate::name;
 use crate::segment::MaxTimestamp;
 
 const VERSION: u8 = 1;

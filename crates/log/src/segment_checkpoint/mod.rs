@@ -21,9 +21,9 @@ use stream_types::Offset;
 use crate::config::LogConfig;
 use crate::delete::remove_auxiliary;
 use crate::error::{Context, DiskError, LogError};
+use crate::files::name;
 use crate::log::Log;
-use crate::name;
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 pub(crate) use format::SegmentCheckpoint;
 pub use write::{CheckpointWork, StagedCheckpoint, SyncedCheckpoint};

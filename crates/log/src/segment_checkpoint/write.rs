@@ -14,14 +14,14 @@ use stream_types::Offset;
 
 use super::{Installed, SegmentCheckpoint};
 use crate::append::Undo;
-use crate::dir_health::DirHealth;
 use crate::error::{Context, DiskError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
+use crate::integrity::dir_health::DirHealth;
+use crate::integrity::verify_reads::check_epoch;
 use crate::log::Log;
-use crate::name;
 use crate::segment::Segment;
 use crate::transaction::encode;
-use crate::verify::check_epoch;
 
 /// A checkpoint in memory.
 #[derive(Debug)]

@@ -9,13 +9,13 @@ use stream_types::{LeaderEpoch, Offset};
 
 use super::prune::files;
 use super::{Entry, SetAside, unless_removed};
-use crate::damage::SegmentFile;
 use crate::delete::remove_auxiliary;
 use crate::error::{Context, DiskError};
-use crate::name;
-use crate::placed::IntactBatches;
-use crate::reader::LogReader;
-use crate::scan::{Step, WALK_CHUNK_BYTES};
+use crate::files::name;
+use crate::integrity::intact_batches::IntactBatches;
+use crate::integrity::torn_write::SegmentFile;
+use crate::read::reader::LogReader;
+use crate::segment::scan::{Step, WALK_CHUNK_BYTES};
 
 /// The last committed offset of each leader epoch in an entry. A log that has it in that epoch has the epoch's earlier records too.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -6,8 +6,8 @@ use std::path::Path;
 use stream_codec::batch::BatchHeader;
 use stream_disk::Disk;
 
-use crate::reader::{LogReader, ReadBound};
-use crate::scan::{Scanner, Step, WALK_CHUNK_BYTES};
+use crate::read::reader::{LogReader, ReadBound};
+use crate::segment::scan::{Scanner, Step, WALK_CHUNK_BYTES};
 
 impl LogReader {
     /// Whether this log has committed every batch of the file, and reads it back intact. Whatever cannot be compared is not held: a batch

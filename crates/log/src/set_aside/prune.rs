@@ -9,7 +9,7 @@ use super::committed::committed_end;
 use super::{DIR, Entry, entries, unless_removed};
 use crate::delete::{Cause, evict, evict_file};
 use crate::error::{Context, DiskError};
-use crate::name;
+use crate::files::name;
 
 /// How much may be set aside in one log directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,8 +8,8 @@ use stream_types::{Offset, WallMillis};
 use super::SetAsideWriter;
 use crate::error::LogError;
 use crate::log::Log;
-use crate::reader::ReadBound;
-use crate::scan::WALK_CHUNK_BYTES;
+use crate::read::reader::ReadBound;
+use crate::segment::scan::WALK_CHUNK_BYTES;
 use crate::transaction::OpenTransaction;
 
 impl Log {

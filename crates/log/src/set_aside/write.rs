@@ -11,10 +11,10 @@ use super::committed::mark;
 use super::{DIR, SetAside, SetAsideReason, entries, unless_removed};
 use crate::delete::{Cause, remove_auxiliary};
 use crate::error::{Context, DiskError, LogError};
-use crate::name;
-use crate::partition_metadata::read_topic_id;
-use crate::reader::LogReader;
-use crate::scan::WALK_CHUNK_BYTES;
+use crate::files::name;
+use crate::files::partition_metadata::read_topic_id;
+use crate::read::reader::LogReader;
+use crate::segment::scan::WALK_CHUNK_BYTES;
 use crate::segment::sync_segment_file;
 
 /// Leaves room for the rest of a directory's name.

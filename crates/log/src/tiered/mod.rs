@@ -15,7 +15,7 @@ mod state;
 
 use stream_types::{LeaderEpoch, Offset, TieredRange};
 
-use crate::reader::{LogReader, View};
+use crate::read::reader::{LogReader, View};
 
 pub use retention::LocalRetention;
 pub use segments::SegmentInfo;

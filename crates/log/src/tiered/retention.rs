@@ -5,8 +5,8 @@ use std::sync::Arc;
 use stream_types::{Offset, WallMillis, planted};
 
 use crate::error::LogError;
+use crate::files::staged_files::StagedFiles;
 use crate::log::Log;
-use crate::staged_files::StagedFiles;
 
 /// How much of a tiered log stays on the disk after it is uploaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

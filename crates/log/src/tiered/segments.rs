@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stream_types::Offset;
 
 use crate::error::{Context, ReadError};
-use crate::reader::LogReader;
+use crate::read::reader::LogReader;
 
 /// A closed segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,10 +7,11 @@
 use stream_types::Offset;
 
 use crate::error::DiskError;
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::name;
+use crate::files::offset_file;
+use crate::files::staged_files::StagedFiles;
 use crate::log::Log;
-use crate::staged_files::StagedFiles;
-use crate::{name, offset_file};
 
 impl Log {
     /// Costs nothing if the file is there.

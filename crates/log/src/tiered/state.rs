@@ -9,15 +9,16 @@ use stream_types::{LeaderEpoch, Offset, Uuid, WallMillis};
 
 use crate::config::LogConfig;
 use crate::delete::Cause;
-use crate::epoch::{EpochStart, Epochs};
 use crate::error::{Context, DiskError, LogError, ReadError};
-use crate::held_dir::HeldDir;
+use crate::files::held_dir::HeldDir;
+use crate::files::leader_epochs::{EpochStart, Epochs};
+use crate::files::name;
+use crate::files::offset_file;
+use crate::files::staged_files::StagedFiles;
 use crate::log::{Active, Log};
 use crate::producer::{LOG_BYTES_MAX_DEFAULT, Producers, Snapshot};
-use crate::reader::{LogReader, Mark, Place};
+use crate::read::reader::{LogReader, Mark, Place};
 use crate::segment::Segment;
-use crate::staged_files::StagedFiles;
-use crate::{name, offset_file};
 
 /// What the batches before an offset leave behind.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -15,7 +15,7 @@ use stream_types::{Offset, ProducerId};
 
 use super::{AbortedIndex, AbortedTransaction, IndexEntry};
 use crate::error::{Context, DiskError};
-use crate::name;
+use crate::files::name;
 
 const ENTRY_BYTES: usize = 34;
 /// Largest file that is read: a segment of 2 GiB with nothing but aborted transactions has less (bytes).

@@ -6,9 +6,9 @@ use stream_types::{Offset, ProducerId};
 
 use super::{AbortedTransaction, OpenTransaction};
 use crate::error::{Context, ReadError};
+use crate::read::reader::{LogReader, ReadBound};
 use crate::read::{LogSlice, SlicePart};
-use crate::reader::{LogReader, ReadBound};
-use crate::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
+use crate::segment::scan::{LOOKUP_CHUNK_BYTES, Scanner, Step};
 
 impl LogReader {
     /// As [`LogReader::read`] up to the last stable offset, with the aborted transactions that the client has to filter out.

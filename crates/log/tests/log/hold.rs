@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stream_disk::memory::MemoryDisk;
-use stream_log::hold::{ExpiredSegment, GroupPosition, forced_end, release_oldest};
+use stream_log::group_holds::{ExpiredSegment, GroupPosition, forced_end, release_oldest};
 use stream_types::Offset;
 
 use crate::support::transactional::{end, write};

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stream_disk::Disk;
-use stream_log::checkpoint::{self, CLEANER, Checkpoint, LOG_START, RECOVERY_POINT, REPLICATION};
 use stream_log::delete::remove_auxiliary;
+use stream_log::offset_checkpoint::{self, CLEANER, Checkpoint, LOG_START, RECOVERY_POINT, REPLICATION};
 use stream_log::{DiskError, Extent, LogError, Recovery, log_dir, read_topic_id};
 use stream_types::{Offset, PartitionIndex, TopicPartition, Uuid, planted};
 
@@ -68,7 +68,7 @@ impl Notes {
         let mut kafkas = Notes::default();
         let topic_ids = unless_damaged(read_topic_ids(disk, dir), &mut damaged)?;
         for (name, offsets) in FILES.into_iter().zip(&mut kafkas.offsets) {
-            match unless_damaged(checkpoint::read(disk, dir, name), &mut damaged)? {
+            match unless_damaged(offset_checkpoint::read(disk, dir, name), &mut damaged)? {
                 Some(read) => *offsets = read,
                 None => _ = kafkas.outdated.insert(name),
             }
@@ -314,7 +314,7 @@ impl Notes {
             if before != after || self.outdated.contains(name) {
                 let mut entries = after.clone();
                 entries.extend((name == LOG_START).then(|| (sentinel(), Offset(self.generation))));
-                checkpoint::write(disk, dir, name, &entries)?;
+                offset_checkpoint::write(disk, dir, name, &entries)?;
                 before.clone_from(after);
                 self.outdated.remove(name);
             }

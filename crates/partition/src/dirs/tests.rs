@@ -5,8 +5,8 @@ use std::path::Path;
 use bytes::Bytes;
 use stream_codec::batch::BatchBuilder;
 use stream_disk::memory::{Fault, Loss, MemoryDisk};
-use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::delete::{Cause, Mark};
+use stream_log::offset_checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, log_dir};
 use stream_types::{LeaderEpoch, Now, PartitionIndex, WallMillis};
 
@@ -290,7 +290,7 @@ fn offsets_without_ids_get_them_at_the_first_start() {
     Log::create(Arc::clone(&disk), "/a/t-0".as_ref(), OLD, config(), WallMillis(0)).expect("creates");
     let noted = Checkpoint::from([(id("t"), Offset(1000)), (id("gone"), Offset(70))]);
     for name in [RECOVERY_POINT, LOG_START] {
-        checkpoint::write(&*disk, "/a".as_ref(), name, &noted).expect("writes");
+        offset_checkpoint::write(&*disk, "/a".as_ref(), name, &noted).expect("writes");
     }
     for _ in 0..2 {
         let dirs = load(&disk).expect("loads");
@@ -298,7 +298,7 @@ fn offsets_without_ids_get_them_at_the_first_start() {
         assert_eq!(dirs.place(&id("t"), NEW).expect("nothing is missing").recovery.log_start, Offset::ZERO);
         assert_eq!(dirs.place(&id("gone"), NEW).expect("nothing is missing").recovery.recovery_point, Offset::ZERO);
     }
-    let left = checkpoint::read(&*disk, "/a".as_ref(), RECOVERY_POINT).expect("reads");
+    let left = offset_checkpoint::read(&*disk, "/a".as_ref(), RECOVERY_POINT).expect("reads");
     assert_eq!(left, Checkpoint::from([(id("t"), Offset(1000))]));
 }
 

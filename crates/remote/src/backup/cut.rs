@@ -13,7 +13,7 @@ use bytes::Bytes;
 use stream_codec::batch::BatchHeader;
 use stream_disk::Disk;
 use stream_log::LogReader;
-use stream_log::linked::LinkedLog;
+use stream_log::hard_links::LinkedLog;
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, TopicPartition, WallMillis, planted};
 
 use super::manifest::{AppendTimes, Entry, PartitionId};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use stream_disk::Disk;
 use stream_log::EpochStart;
-use stream_log::linked::{BatchPosition, Linked, LinkedLog};
+use stream_log::hard_links::{BatchPosition, Linked, LinkedLog};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TieredRange, Uuid, WallMillis};
 
 use super::cut::LogCut;

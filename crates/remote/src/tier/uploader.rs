@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use stream_log::hold::ExpiredSegment;
+use stream_log::group_holds::ExpiredSegment;
 use stream_types::{LeaderEpoch, ManifestId, Now, Offset, TieredRange, WallMillis, planted};
 
 use super::key::naming_epoch;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_disk::Disk;
-use stream_log::{RetentionLimits, checkpoint, forecast_retention};
+use stream_log::{RetentionLimits, forecast_retention, offset_checkpoint};
 use stream_metadata::config_def::{ConfigEntry, ConfigSource, StaticConfig, describe_topic, effective_topic_config};
 use stream_metadata::{MetadataImage, suspended_deletion};
 use stream_quorum::NodeConfig;
@@ -51,9 +51,9 @@ impl Forecast {
         let configured = StaticConfig::new(config.node_id, config.static_config());
         let (now, mut forecast) = (clock::wall_millis(), Forecast::default());
         for dir in dirs {
-            let starts = checkpoint::read(disk, &dir.path, checkpoint::LOG_START)?;
+            let starts = offset_checkpoint::read(disk, &dir.path, offset_checkpoint::LOG_START)?;
             // If this file is damaged, Kafka may have compacted any log.
-            let compacted = checkpoint::read(disk, &dir.path, checkpoint::CLEANER).ok();
+            let compacted = offset_checkpoint::read(disk, &dir.path, offset_checkpoint::CLEANER).ok();
             for (partition, path) in dir.partitions.iter().filter(|(it, _)| image.topic(&it.topic).is_some()) {
                 let topic = effective_topic_config(image, &configured, &partition.topic);
                 if !topic.cleanup_policy.delete {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use stream_disk::{Disk, DiskLock};
-use stream_log::{LogError, check_epochs, checkpoint, log_dir, read_topic_id};
+use stream_log::{LogError, check_epochs, log_dir, offset_checkpoint, read_topic_id};
 use stream_metadata::adoption::{Adoption, HeldPartition, Holdings};
 use stream_types::{NodeId, TopicPartition, Uuid, WallMillis};
 
@@ -172,8 +172,8 @@ fn look_into(disk: &dyn Disk, path: &Path) -> Result<(String, NodeId, KafkaDir),
         Err(error) => return Err(error.into()),
     };
     // As the server will read them: what is adopted has to open.
-    for name in checkpoint::ALL {
-        checkpoint::read(disk, path, name)?;
+    for name in offset_checkpoint::ALL {
+        offset_checkpoint::read(disk, path, name)?;
     }
     let moves = entries.iter().filter(|entry| entry.is_dir && entry.name.ends_with("-future"));
     let dir = KafkaDir {

@@ -147,7 +147,7 @@ impl Undo {
             }
         }
         for (dir, own) in
-            self.dirs.iter().flat_map(|dir| [set_aside::DIR, stream_log::linked::DIR].map(|own| (&dir.path, own)))
+            self.dirs.iter().flat_map(|dir| [set_aside::DIR, stream_log::hard_links::DIR].map(|own| (&dir.path, own)))
         {
             if disk.list(&dir.join(own)).is_ok() {
                 // Kafka refuses to start with a directory that is not named like a partition.

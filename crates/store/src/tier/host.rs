@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_log::LogReader;
-use stream_log::hold::ExpiredSegment;
+use stream_log::group_holds::ExpiredSegment;
 use stream_remote::tier::{PartitionKey, TierPolicy};
 use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition, Uuid};
 

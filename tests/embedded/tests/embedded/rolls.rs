@@ -4,7 +4,7 @@ use std::path::Path;
 
 use stream_disk::memory::Loss;
 use stream_embedded::{Cluster, Operation, eventually, never, on_virtual_host};
-use stream_log::checkpoint::{self, RECOVERY_POINT};
+use stream_log::offset_checkpoint::{self, RECOVERY_POINT};
 use stream_types::{Offset, PartitionIndex, TopicPartition};
 
 const INDEX: &str = "orders-0/00000000000000000000.index";
@@ -26,7 +26,7 @@ async fn roll(cluster: &Cluster) {
 async fn wait_for_recovery_point_above(cluster: &Cluster, offset: i64) {
     let log_dir = cluster.partition_dir(1, "orders-0").with_file_name("");
     eventually("the recovery point moves", async || {
-        let points = checkpoint::read(&cluster.disk(1), &log_dir, RECOVERY_POINT).expect("readable");
+        let points = offset_checkpoint::read(&cluster.disk(1), &log_dir, RECOVERY_POINT).expect("readable");
         points.get(&TopicPartition::new("orders", PartitionIndex(0))).is_some_and(|point| *point > Offset(offset))
     })
     .await;

@@ -24,9 +24,12 @@ const EXEMPT: [(&str, &str); 14] = [
     ("crates/broker/src/features/share/handover/file.rs", "that file"),
     ("crates/log/src/delete/", "the module itself"),
     ("crates/log/src/journal/", "the journal's own file"),
-    ("crates/log/src/sync.rs", "renames the epoch checkpoint"),
-    ("crates/log/src/staged_files.rs", "temporary files; one becomes the empty segment of a log that has none left"),
-    ("crates/log/src/copy.rs", "gives a complete copy the partition's name"),
+    ("crates/log/src/sync/mod.rs", "renames the epoch checkpoint"),
+    (
+        "crates/log/src/files/staged_files.rs",
+        "temporary files; one becomes the empty segment of a log that has none left",
+    ),
+    ("crates/log/src/files/move_log.rs", "gives a complete copy the partition's name"),
     ("crates/partition/src/dirs/notes.rs", "renames a damaged checkpoint"),
     ("crates/partition/src/dirs/spare.rs", "the spare files of hanzo-extents and hanzo-broker-starts"),
     ("crates/server/src/adopt/", "metadata logs and checkpoints"),
@@ -43,20 +46,20 @@ const WRITES: [&str; 5] = [".write_at(", ".write_vectored_at(", "disk.create(", 
 /// Where these may stand too.
 const WRITERS: [(&str, &str); 15] = [
     ("crates/broker/src/storage/data_dir/boot_id.rs", "that file"),
-    ("crates/log/src/write.rs", "appends at the end of the active segment"),
-    ("crates/log/src/segment.rs", "begins a segment"),
+    ("crates/log/src/append/write.rs", "appends at the end of the active segment"),
+    ("crates/log/src/segment/mod.rs", "begins a segment"),
     ("crates/log/src/compact/run.rs", "a .cleaned file"),
     ("crates/log/src/compact/swap.rs", "its indexes"),
     ("crates/log/src/repair/", "temporary files"),
-    ("crates/log/src/held_dir.rs", "a temporary file"),
+    ("crates/log/src/files/held_dir.rs", "a temporary file"),
     ("crates/log/src/segment_checkpoint/write.rs", "a temporary file"),
     ("crates/log/src/set_aside/write.rs", "the copy"),
     ("crates/log/src/dedup/sample_file.rs", "that file"),
     ("crates/log/src/index/", "indexes"),
     ("crates/log/src/transaction/index_file.rs", "indexes"),
-    ("crates/log/src/roll.rs", "producer snapshots"),
+    ("crates/log/src/append/roll.rs", "producer snapshots"),
     ("crates/log/src/open/recover.rs", "producer snapshots"),
-    ("crates/log/src/partition_metadata.rs", "that file"),
+    ("crates/log/src/files/partition_metadata.rs", "that file"),
 ];
 
 /// Calls in production code that could delete records without a cause.
@@ -84,7 +87,7 @@ mod tests {
     #[test]
     fn a_removal_or_an_overwrite_fails_outside_the_module() {
         let text = "fn f() {\n    self.disk.remove(&path);\n    file.write_at(b, 0);\n}";
-        let files = [("crates/log/src/retain.rs", text), ("crates/log/src/delete/mod.rs", text)];
+        let files = [("crates/log/src/retention/mod.rs", text), ("crates/log/src/delete/mod.rs", text)];
         let offences = check(&Repository::of(&files));
         assert_eq!(offences.iter().map(|offence| offence.line).collect::<Vec<_>>(), [2, 3]);
     }

@@ -39,6 +39,6 @@ mod tests {
         ] {
             assert_eq!(check(&Repository::of(&[(path, "")])).len(), 1, "{path}");
         }
-        assert_eq!(check(&Repository::of(&[("crates/log/src/segment.rs", "")])), []);
+        assert_eq!(check(&Repository::of(&[("crates/log/src/segment/mod.rs", "")])), []);
     }
 }

@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn comments_and_tests_may_name_it() {
         let text = "// tokio would call Instant::now\n#[cfg(test)]\nmod tests { fn f() { std::fs::read(x); } }";
-        assert_eq!(offences("crates/log/src/segment.rs", text), 0);
+        assert_eq!(offences("crates/log/src/segment/mod.rs", text), 0);
         assert_eq!(offences("crates/log/tests/disk.rs", "use std::fs;"), 0);
         let files =
             [("crates/log/src/lib.rs", "#[cfg(test)]\nmod scratch;"), ("crates/log/src/scratch.rs", "use std::fs;")];

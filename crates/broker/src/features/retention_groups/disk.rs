@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use stream_host::Space;
-use stream_log::hold::{ExpiredSegment, release_oldest};
+use stream_log::group_holds::{ExpiredSegment, release_oldest};
 use stream_rpc::{NodeRequest, json_content};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Offset};
 use stream_wire::node_message::MessageKind;

@@ -1,7 +1,7 @@
 //! Retention that waits for named groups (`hanzo.retention.groups`; docs/contributors/adr/2026-12-27-retention-waits-for-groups.md).
 //!
 //! Only a leader advances the log start, so only it has to decide. It reads the groups' positions before each deletion, and keeps them
-//! only for reports. The rules are in `stream_log::hold`. Checks block: they are not for tasks.
+//! only for reports. The rules are in `stream_log::group_holds`. Checks block: they are not for tasks.
 
 mod disk;
 mod positions;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::LogReader;
-use stream_log::hold::{ExpiredSegment, GroupPosition, forced_end};
+use stream_log::group_holds::{ExpiredSegment, GroupPosition, forced_end};
 use stream_types::{Monotonic, Offset, PartitionIndex, Uuid};
 use tokio::runtime::Handle;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use stream_coordinator::{FetchOffsets, FetchTopic, GroupCommand, GroupReply, GroupType};
-use stream_log::hold::GroupPosition;
+use stream_log::group_holds::GroupPosition;
 use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
 use stream_types::share::ShareKey;
 use stream_types::{ErrorCode, Offset, TopicPartition, planted};

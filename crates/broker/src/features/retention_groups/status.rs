@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_admin::holds::GroupHold;
-use stream_log::hold::{GroupPosition, held_bytes};
+use stream_log::group_holds::{GroupPosition, held_bytes};
 
 use super::{Hold, RetentionGroups, key_of};
 use crate::storage::partitions::Partition;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_log::hold::ExpiredSegment;
+use stream_log::group_holds::ExpiredSegment;
 use stream_log::{LogReader, Unknown};
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::controller::{CommitManifest, CompleteTieredRemoval};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
 use stream_disk::{Disk, wait_for_descriptor};
-use stream_log::{LogReader, delete, linked};
+use stream_log::{LogReader, delete, hard_links};
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicImage};
 use stream_remote::backup::{Contents, Cut, Manifest, PartitionId, PendingUndo, TopicState, Undo, UndoCause};
@@ -190,7 +190,7 @@ impl StoreState {
         if self.undos.state.lock().pending.len() >= PENDING_MAX {
             return self.report_loss(&undo.undo, "too many changes wait for the object store");
         }
-        let dir = log_dir.join(linked::DIR).join(format!("{}.{:016x}", undo.undo.time.0, clock::random_u64()));
+        let dir = log_dir.join(hard_links::DIR).join(format!("{}.{:016x}", undo.undo.time.0, clock::random_u64()));
         let disk = &*self.disk;
         let mut failure = match has_records {
             true if self.is_short_of_space(log_dir, MARGIN_BYTES_MAX) => Some("the disk is nearly full".to_owned()),
@@ -208,7 +208,7 @@ impl StoreState {
         if has_links {
             // Durable before the change removes the segments' own names.
             let parents =
-                || [log_dir.join(linked::DIR), log_dir.to_owned()].iter().try_for_each(|dir| disk.sync_dir(dir));
+                || [log_dir.join(hard_links::DIR), log_dir.to_owned()].iter().try_for_each(|dir| disk.sync_dir(dir));
             let written = disk.replace(&dir.join(DESCRIPTION), &undo.encode()).and_then(|()| parents());
             failure = failure.or(written.err().map(|error| format!("cannot write to {}: {error}", dir.display())));
         }
@@ -225,7 +225,7 @@ impl StoreState {
             config.backup_interval.is_some() && !config.backup_retention.is_zero() && !self.context.image().is_clone();
 
         let mut found = Vec::new();
-        for root in self.context.disk_space.known().map(|(log_dir, ..)| log_dir.join(linked::DIR)) {
+        for root in self.context.disk_space.known().map(|(log_dir, ..)| log_dir.join(hard_links::DIR)) {
             let entries = wait_for_descriptor(|| self.disk.list(&root)).unwrap_or_default();
             for dir in entries.into_iter().filter(|entry| entry.is_dir).map(|entry| root.join(entry.name)) {
                 match if is_active { read_description(&*self.disk, &dir) } else { Ok(None) } {

@@ -18,7 +18,7 @@ use stream_codec::stored::transaction::TransactionLogValue;
 use stream_config::ServerConfig;
 use stream_coordinator::transaction::TxnState;
 use stream_disk::Disk;
-use stream_log::checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
+use stream_log::offset_checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
 use stream_remote::backup::{BackupTimes, LastTransaction, Outcome};
@@ -101,8 +101,8 @@ pub(super) fn write_all(
     }
 
     for (dir, written) in data_dir.log_dirs.iter().zip(&written) {
-        checkpoint::write(&**disk, &dir.path, LOG_START, &written.starts)?;
-        checkpoint::write(&**disk, &dir.path, RECOVERY_POINT, &written.ends)?;
+        offset_checkpoint::write(&**disk, &dir.path, LOG_START, &written.starts)?;
+        offset_checkpoint::write(&**disk, &dir.path, RECOVERY_POINT, &written.ends)?;
     }
 
     let committed = transactions.ended.iter().filter(|(_, is_commit)| *is_commit).count();

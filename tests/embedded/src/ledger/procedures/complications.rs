@@ -1,6 +1,6 @@
 //! Faults that belong to a procedure, because only a restore shows their effect, or because the topic does not survive them.
 
-use stream_log::checkpoint::{self, REPLICATION};
+use stream_log::offset_checkpoint::{self, REPLICATION};
 use stream_sim::random::Random;
 use stream_types::Offset;
 
@@ -144,10 +144,10 @@ impl Run {
         for partition in PARTITIONS {
             let dir = self.cluster.partition_dir(broker, &log_name(partition));
             let log_dir = dir.parent().expect("it is in a log directory");
-            let mut offsets = checkpoint::read(&disk, log_dir, REPLICATION).expect("a crash does not damage it");
+            let mut offsets = offset_checkpoint::read(&disk, log_dir, REPLICATION).expect("a crash does not damage it");
             offsets.values_mut().for_each(|offset| *offset = Offset(offset.get() / 2));
             if !offsets.is_empty() {
-                checkpoint::write(&disk, log_dir, REPLICATION, &offsets).expect("the disk has power");
+                offset_checkpoint::write(&disk, log_dir, REPLICATION, &offsets).expect("the disk has power");
             }
         }
     }

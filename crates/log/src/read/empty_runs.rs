@@ -1,0 +1,34 @@
+//! Runs of batches that had only repeats or dead letters. A consumer that is not sent them stays before them,
+//! and must not have them read again each time.
+
+use std::ops::Range;
+
+use stream_types::Offset;
+
+use crate::read::reader::LogReader;
+
+const RUNS_MAX: usize = 16;
+
+impl LogReader {
+    /// Whether this replica deduplicates, or once did.
+    pub fn has_deduplicated(&self) -> bool {
+        self.dedup.get().is_some()
+    }
+
+    /// Remembers committed offsets that had no record in this [`LogReader::generation`].
+    pub fn note_empty_run(&self, generation: u64, offsets: Range<Offset>) {
+        let mut runs = self.empty_runs.lock();
+        runs.retain(|(_, run)| run.start != offsets.start);
+        runs.insert(0, (generation, offsets));
+        runs.truncate(RUNS_MAX);
+    }
+
+    /// The end of the remembered run that has `offset`, or else `offset`.
+    pub fn end_of_empty_run(&self, offset: Offset) -> Offset {
+        let generation = self.generation();
+        let runs = self.empty_runs.lock();
+        runs.iter()
+            .find(|(noted, run)| *noted == generation && run.contains(&offset))
+            .map_or(offset, |(_, run)| run.end)
+    }
+}
