@@ -7,10 +7,10 @@ mod fetch_sessions;
 mod handlers;
 mod net;
 
-mod controller;
 mod coordinators;
 mod cordon;
 mod maintenance;
+mod quorum_driver;
 mod recovery;
 mod replication;
 mod storage;

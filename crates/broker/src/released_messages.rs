@@ -43,7 +43,7 @@ fn every_released_message_is_decoded_and_encoded_as_before() {
         let (kind, json) = line.split_once(' ').expect("a line is a kind and a message");
         match kind {
             "command" => check::<Command>(json),
-            "reply" => check::<crate::controller::Decided>(json),
+            "reply" => check::<crate::quorum_driver::Decided>(json),
             "quorum-status" => check::<QuorumStatus>(json),
             "member-change" => check::<MemberChange>(json),
             "registry-request" => check::<stream_schema::registry::Request>(json),
@@ -124,7 +124,7 @@ fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
         MessageKind::Quorum => assert!(!request.is_empty() && response.is_empty()),
         MessageKind::Command => {
             check::<Command>(request);
-            check::<crate::controller::Decided>(response);
+            check::<crate::quorum_driver::Decided>(response);
         }
         MessageKind::QuorumStatus => check::<QuorumStatus>(response),
         MessageKind::ChangeVoters => check::<MemberChange>(request),
@@ -255,7 +255,7 @@ fn check_exchange_of_10e1386(kind: MessageKind, request: &Bytes, response: &Byte
 
 fn check_exchange_of_c69edbb(kind: MessageKind, response: &Bytes) {
     match kind {
-        MessageKind::DeclaredAcls => check::<Vec<stream_metadata::controller::DeclaredAcl>>(response),
+        MessageKind::DeclaredAcls => check::<Vec<stream_metadata::commands::DeclaredAcl>>(response),
         MessageKind::JaasUsers => check::<Vec<String>>(response),
         _ => panic!("no release sends {kind:?}"),
     }

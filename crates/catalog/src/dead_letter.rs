@@ -87,7 +87,7 @@ impl DeadLetter {
             }
         };
         // Any name of a topic fits every pattern if one does.
-        if let Err(error) = stream_metadata::controller::check_topic_name(&topic.of("topic")) {
+        if let Err(error) = stream_metadata::commands::check_topic_name(&topic.of("topic")) {
             return Err(CatalogError::new(place("topic"), error.message));
         }
         let writers_authenticated = match fields.text("writers")? {

@@ -84,7 +84,7 @@ impl NamingPolicy {
 
     /// Whether a topic may have this name; the error is one sentence.
     pub fn check_topic(&self, name: &str) -> Result<(), String> {
-        stream_metadata::controller::check_topic_name(name).map_err(|error| error.message)?;
+        stream_metadata::commands::check_topic_name(name).map_err(|error| error.message)?;
         if self.is_exception(name) {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::{env, fs};
 
 use stream_capture::{CaptureConfig, StaticSource};
 use stream_catalog::dead_letter_retention_ms;
-use stream_metadata::controller::check_topic_name;
+use stream_metadata::commands::check_topic_name;
 use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
 
 use super::declared::{self, Outside};

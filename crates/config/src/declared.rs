@@ -15,7 +15,7 @@ use std::sync::Arc;
 use stream_catalog::{
     AccessResource, Catalog, CatalogWarning, Credential, DeclaredOperation, NameRules, PasswordSource,
 };
-use stream_metadata::controller::DeclaredAcl;
+use stream_metadata::commands::DeclaredAcl;
 use stream_security::Secret;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::CATALOG_BYTES_MAX;

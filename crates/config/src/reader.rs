@@ -1,7 +1,7 @@
 //! Reads typed values out of the settings, with the key's default and range.
 
+use stream_metadata::commands::check_topic_name;
 use stream_metadata::config_def::{self, ConfigKey};
-use stream_metadata::controller::check_topic_name;
 
 use super::error::ConfigError;
 use super::keys;

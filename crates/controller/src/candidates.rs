@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_metadata::Command;
-use stream_metadata::controller::{Candidates, Obstacle, StepAside};
+use stream_metadata::commands::{Candidates, Obstacle, StepAside};
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 
 use crate::QuorumController;

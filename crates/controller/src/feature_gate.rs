@@ -3,7 +3,7 @@
 //! Brokers register their features, and `metadata` checks those. Controller-only nodes do not, and a registration would outlive a
 //! rollback. So each node reports its `hanzo.version` with every heartbeat response, and a controller-only node has to be running.
 
-use stream_metadata::controller::FeatureUpdate;
+use stream_metadata::commands::FeatureUpdate;
 use stream_metadata::features::required_hanzo_version;
 use stream_metadata::{ApiError, Command, Decision, Reply};
 use stream_types::ErrorCode;

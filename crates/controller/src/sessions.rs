@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::{FenceBroker, UnfenceBroker};
+use stream_metadata::commands::{FenceBroker, UnfenceBroker};
 use stream_metadata::{Command, Controller};
 use stream_types::{Monotonic, NodeId, planted};
 

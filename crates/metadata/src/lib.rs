@@ -7,8 +7,8 @@
 
 pub mod acl;
 pub mod adoption;
+pub mod commands;
 pub mod config_def;
-pub mod controller;
 pub mod image;
 pub mod partition_events;
 pub mod recovery;
@@ -20,7 +20,7 @@ mod record;
 pub mod restore;
 pub mod suspended_deletion;
 
-pub use controller::{ApiError, Command, Controller, Decision, RandomSource, Reply};
+pub use commands::{ApiError, Command, Controller, Decision, RandomSource, Reply};
 pub use error::MetadataError;
 pub use image::{
     Acls, BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint,

@@ -10,8 +10,8 @@ use stream_types::{
     ArchiveProgress, LeaderEpoch, NodeId, Offset, PartitionIndex, TieredRange, TopicPartition, Uuid, WallMillis,
 };
 
+use crate::commands::{Controller, UnregisterBroker};
 use crate::config_def::StaticConfig;
-use crate::controller::{Controller, UnregisterBroker};
 use crate::error::MetadataError;
 use crate::features::{has_version_3, version_3_record};
 use crate::image::{MetadataImage, archive_record, manifest_record};

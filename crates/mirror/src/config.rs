@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use stream_metadata::commands::ConfigValue;
 use stream_metadata::config_def::{StaticConfig, describe_topic_values, normalize, topic_key, validate_value};
-use stream_metadata::controller::ConfigValue;
 use stream_metadata::image::{SCHEMAS_TOPIC, is_local_topic_key};
 use stream_metadata::{ConfigResource, MetadataImage};
 

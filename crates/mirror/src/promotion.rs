@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use stream_metadata::controller::mirror::{TopicTransition, Transition};
+use stream_metadata::commands::mirror::{TopicTransition, Transition};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::mirror::MirrorState;
 use stream_types::{Monotonic, Offset, TopicPartition, Uuid, WallMillis};

@@ -1,7 +1,7 @@
 //! A former primary becomes the mirror of the cluster that was promoted in its place.
 
 use serde::{Deserialize, Serialize};
-use stream_metadata::controller::mirror::{RejoinPoint, TopicTransition, Transition};
+use stream_metadata::commands::mirror::{RejoinPoint, TopicTransition, Transition};
 use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
 use stream_types::mirror::{GroupOffset, LocalGroup, OffsetChange, OffsetCopy};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};

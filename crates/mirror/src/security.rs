@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, LITERAL, NewAcl, PREFIXED, TOPIC, WILDCARD};
-use stream_metadata::controller::QuotaChange;
-use stream_metadata::controller::mirror::SecurityCopy;
+use stream_metadata::commands::QuotaChange;
+use stream_metadata::commands::mirror::SecurityCopy;
 use stream_metadata::features::has_version_3;
 use stream_metadata::image::{ConfigResource, ConfigResourceType, MarkKey, MirrorMark, QuotaEntity};
 

@@ -1,7 +1,7 @@
 //! What replicas do after an election by log comparison, whose winner may differ from the others at both ends of its log.
 
 use stream_log::{EpochStart, Log, LogError};
-use stream_replica::FetchPosition;
+use stream_replication::FetchPosition;
 use stream_types::{LeaderEpoch, NodeId, Offset};
 
 use crate::replica::Writer;

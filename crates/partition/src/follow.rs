@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, HEADER_BYTES};
 use stream_log::{AppendError, Log, LogError, LogReader, RetentionRole, SampleAge, SetAsideReason};
-use stream_replica::{ClockCheck, EpochEnd, FetchPosition, FetchResult, FollowerAction};
+use stream_replication::{ClockCheck, EpochEnd, FetchPosition, FetchResult, FollowerAction};
 use stream_types::{LeaderEpoch, Now, Offset};
 
 use crate::replica::{Effects, Replica, Writer};

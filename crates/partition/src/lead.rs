@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use stream_replica::{EpochEnd, FetchOrigin, FetchPosition, IsrDecision, NotAReplica, diverging};
+use stream_replication::{EpochEnd, FetchOrigin, FetchPosition, IsrDecision, NotAReplica, diverging};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
 
 use crate::replica::{Effects, Replica};
@@ -83,7 +83,7 @@ impl<Token> Replica<Token> {
         reader.epoch_end_offset(epoch).or(Some((latest.unwrap_or(epoch), log_end)))
     }
 
-    /// Decides whether to shrink or expand the ISR (see [`stream_replica::Leader::review_isr`]).
+    /// Decides whether to shrink or expand the ISR (see [`stream_replication::Leader::review_isr`]).
     pub fn review_isr(
         &self,
         now: Monotonic,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stream_disk::Disk;
 use stream_log::journal::Journal;
 use stream_log::{Cut, DirHealth, EpochStart, Log, LogConfig, LogError, MemoryBudget, Recovery, SyncWork};
-use stream_replica::FlushPolicy;
+use stream_replication::FlushPolicy;
 use stream_types::{Monotonic, NodeId, Now, Offset};
 
 use crate::replica::Replica;

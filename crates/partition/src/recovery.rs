@@ -1,7 +1,7 @@
 //! What the phase of a recovery means for a replica's role, and when a follower may truncate committed records.
 
 use stream_log::{LogError, LogReader, SetAsideReason};
-use stream_replica::{Phase, RecoveryState};
+use stream_replication::{Phase, RecoveryState};
 use stream_types::recovery::AcceptedLoss;
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset};
 

@@ -4,7 +4,7 @@
 //! follower's log end is that of records which may be gone. So it sends no Fetch until a reset has succeeded.
 
 use stream_log::{Log, LogError};
-use stream_replica::Phase;
+use stream_replication::Phase;
 use stream_types::planted;
 
 use crate::replica::{Replica, Writer};
@@ -53,7 +53,7 @@ mod tests {
     use stream_codec::batch::BatchBuilder;
     use stream_disk::memory::MemoryDisk;
     use stream_log::LogState;
-    use stream_replica::{FetchResult, FlushPolicy};
+    use stream_replication::{FetchResult, FlushPolicy};
     use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 
     use super::*;

@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering as Memory;
 
 use stream_log::{LogReader, RemoteRange};
-use stream_replica::{EpochEnd, FlushPolicy, Follower, Leader, RecoveryState, SyncNeed};
+use stream_replication::{EpochEnd, FlushPolicy, Follower, Leader, RecoveryState, SyncNeed};
 use stream_types::mirror::MirrorRole;
 use stream_types::recovery::{AcceptedLoss, Election, RestorePoint, TruncationCauses};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, Offset, PartitionEpoch};

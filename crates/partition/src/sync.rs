@@ -3,7 +3,7 @@
 use std::io;
 
 use stream_log::{ClosedSync, Log, LogReader, SyncWork};
-use stream_replica::SyncNeed;
+use stream_replication::SyncNeed;
 use stream_types::{Offset, planted};
 
 use crate::replica::{Effects, Replica, Writer};

@@ -4,7 +4,7 @@
 //! producers at the end of a remote segment, and the follower restarts its log there. It copies no remote batch.
 
 use stream_log::{Log, LogError, LogState, RemoteRange};
-use stream_replica::FetchPosition;
+use stream_replication::FetchPosition;
 use stream_types::{NodeId, Now, Offset};
 
 use crate::replica::{Replica, Writer};

@@ -1,10 +1,10 @@
-//! Performs the steps of `stream_remote::claim`, and takeovers.
+//! Performs the steps of `stream_store_logic::claim`, and takeovers.
 
 use std::fmt::Debug;
 use std::pin::Pin;
 
-use stream_remote::backup::{Key, MANIFESTS};
-use stream_remote::claim::{CLAIMS, Outcome, Proof, Step, foreign_claim, generation_of};
+use stream_store_logic::backup::{Key, MANIFESTS};
+use stream_store_logic::claim::{CLAIMS, Outcome, Proof, Step, foreign_claim, generation_of};
 use stream_types::StoreClaim;
 
 use crate::error::StoreError;

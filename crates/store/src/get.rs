@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use object_store::{GetOptions, GetRange, GetResult, GetResultPayload};
-use stream_remote::backup::Key;
+use stream_store_logic::backup::Key;
 
 use crate::error::StoreError;
 use crate::link::SMALL_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! The object store client, and the tasks that run the state machines of `stream-remote` against it.
+//! The object store client, and the tasks that run the state machines of `stream-store-logic` against it.
 
 pub mod archive;
 pub mod backup;

@@ -1,7 +1,7 @@
 //! The `cluster` object names the one cluster that may write to a store, and the generation of its latest restore or takeover.
 //!
 //! A broker writes or deletes only after [`Store::check_owner`]. It changes nothing in a store that another cluster owns. A copy of a cluster
-//! has its id and generation, so the check includes the claim (`stream_remote::claim`).
+//! has its id and generation, so the check includes the claim (`stream_store_logic::claim`).
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use object_store::PutMode;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use stream_remote::claim::publishes;
+use stream_store_logic::claim::publishes;
 use stream_types::ProblemKind;
 use tokio::time::Instant;
 

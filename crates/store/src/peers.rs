@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stream_remote::claim::{CLAIMS, sequence_of};
+use stream_store_logic::claim::{CLAIMS, sequence_of};
 use stream_types::NodeId;
 
 use crate::claim::{Cluster, ClusterState};

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
 use parking_lot::Mutex;
-use stream_remote::buffers::BufferPool;
-use stream_remote::tier::{Manifest, PartitionKey};
+use stream_store_logic::buffers::BufferPool;
+use stream_store_logic::tier::{Manifest, PartitionKey};
 use stream_types::WallMillis;
 use tokio::task::JoinHandle;
 

@@ -10,10 +10,12 @@ use futures_util::future::{BoxFuture, err, ok, pending};
 use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_disk::memory::MemoryDisk;
 use stream_log::{Log, LogConfig, LogReader};
-use stream_remote::backup::{self, Backup, Contents, Cut, Leader, Limits, Metadata, PartitionId, Request, Response};
-use stream_remote::tier::{Action, Outcome, PartitionKey, PartitionView, SegmentCopy, TierPolicy, Uploader};
 use stream_store::read::{Charge, ReadMemory, RemoteReader, Stored, StoredIn};
 use stream_store::{Claim, Cluster, ClusterState, Inspection, Owner, PeerViews, Store, StoreConfig, StoreError};
+use stream_store_logic::backup::{
+    self, Backup, Contents, Cut, Leader, Limits, Metadata, PartitionId, Request, Response,
+};
+use stream_store_logic::tier::{Action, Outcome, PartitionKey, PartitionView, SegmentCopy, TierPolicy, Uploader};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, StoreClaim, TieredRange, TopicPartition, Uuid};
 
 const KEY: PartitionKey = PartitionKey { topic_id: Uuid([7; 16]), partition: PartitionIndex(0) };

@@ -1,4 +1,4 @@
-//! What proves that a cluster is the writer of its object store. `stream_remote::claim` has the protocol.
+//! What proves that a cluster is the writer of its object store. `stream_store_logic::claim` has the protocol.
 
 use serde::{Deserialize, Serialize};
 

@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stream_metadata::controller::{LogReport, ReportLogs};
+use stream_metadata::commands::{LogReport, ReportLogs};
 use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::{Command, MetadataImage, PartitionImage, Reply};
 use stream_partition::GiveUpError;

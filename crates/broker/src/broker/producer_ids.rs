@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stream_metadata::controller::AllocateProducerIds;
+use stream_metadata::commands::AllocateProducerIds;
 use stream_metadata::{Command, Reply};
 use stream_types::{ErrorCode, ProducerId};
 use tokio::sync::Mutex;
 
 use super::Broker;
-use crate::controller::LEADERLESS_MAX;
+use crate::quorum_driver::LEADERLESS_MAX;
 use crate::tasks;
 
 /// This broker's producer ids.

@@ -1,7 +1,7 @@
 //! Hands partitions over to their other replicas.
 
 use stream_metadata::Command;
-use stream_metadata::controller::StepAside;
+use stream_metadata::commands::StepAside;
 use stream_types::{PartitionIndex, Uuid};
 
 use super::Broker;

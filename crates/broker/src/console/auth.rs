@@ -8,7 +8,7 @@ use stream_http::Caller;
 use stream_http::console::{
     Authenticator, Authorization, Callback, Console, Later, Mode, Refusal, Route, Settings, SignOnError, Visit, Visitor,
 };
-use stream_metadata::controller::ConsoleSession;
+use stream_metadata::commands::ConsoleSession;
 use stream_metadata::features::are_console_sessions_enabled;
 use stream_security::oidc::LoginAttempt;
 use stream_security::sasl::Mechanism;

@@ -8,7 +8,7 @@ use stream_admin::error::short_reason;
 use stream_admin::reassign::UNDO_LOG_KEY;
 use stream_http::console::{DrainedBroker, Missing, Reassignments, ReplicaMove};
 use stream_metadata::ConfigResource;
-use stream_metadata::controller::undrained_brokers;
+use stream_metadata::commands::undrained_brokers;
 use stream_types::NodeId;
 use tokio::runtime::Handle;
 

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_metadata::controller::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
+use stream_metadata::commands::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
 use stream_metadata::features::are_console_sessions_enabled;
 use stream_metadata::{Command, Reply};
 use stream_types::Monotonic;
@@ -21,7 +21,7 @@ use stream_types::panics::isolated;
 use tokio::time::timeout;
 
 use crate::broker::Broker;
-use crate::controller::LEADERLESS_MAX;
+use crate::quorum_driver::LEADERLESS_MAX;
 
 /// A session expires when it has not been used for this long.
 pub(super) const IDLE_MAX_MS: i64 = 2 * 60 * 60 * 1000;

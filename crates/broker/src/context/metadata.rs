@@ -7,7 +7,7 @@ use stream_metadata::MetadataImage;
 use stream_types::ErrorCode;
 use tokio::sync::watch;
 
-use crate::controller::ControllerHandle;
+use crate::quorum_driver::ControllerHandle;
 
 /// Only the metadata publisher changes it.
 #[derive(Debug)]

@@ -10,7 +10,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use stream_metadata::controller::{AlterClientQuotas, QuotaChange};
+use stream_metadata::commands::{AlterClientQuotas, QuotaChange};
 use stream_metadata::image::QuotaEntity;
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;

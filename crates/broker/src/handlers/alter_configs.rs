@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{AlterConfigs, AlterConfigsReply, ConfigValue};
+use stream_metadata::commands::{AlterConfigs, AlterConfigsReply, ConfigValue};
 use stream_metadata::{Command, ConfigResource, ConfigResourceType, Reply};
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;

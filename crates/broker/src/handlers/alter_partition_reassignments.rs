@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::{AlterPartitionReassignments, ApiError, PartitionReassignment};
+use stream_metadata::commands::{AlterPartitionReassignments, ApiError, PartitionReassignment};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition};

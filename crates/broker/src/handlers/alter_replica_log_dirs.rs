@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use stream_metadata::controller::check_topic_name;
+use stream_metadata::commands::check_topic_name;
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
 use stream_wire::alter_replica_log_dirs::{

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{AlterUserScramCredentials, ScramUpsertion};
+use stream_metadata::commands::{AlterUserScramCredentials, ScramUpsertion};
 use stream_metadata::{Command, Reply};
 use stream_security::Secret;
 use stream_security::acl::Operation;

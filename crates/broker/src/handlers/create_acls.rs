@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use stream_metadata::acl::NewAcl;
-use stream_metadata::controller::CreateAcls;
+use stream_metadata::commands::CreateAcls;
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;

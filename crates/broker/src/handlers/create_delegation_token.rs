@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::CreateDelegationToken;
+use stream_metadata::commands::CreateDelegationToken;
 use stream_metadata::{Command, Reply};
 use stream_security::Principal;
 use stream_security::acl::{Operation, ResourceType};

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{ApiError, CreatePartitions, NewPartitions};
+use stream_metadata::commands::{ApiError, CreatePartitions, NewPartitions};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;

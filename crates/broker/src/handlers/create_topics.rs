@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use stream_codec::Str;
+use stream_metadata::commands::{ApiError, CreateTopics, CreatedTopic, NewTopic};
 use stream_metadata::config_def::{self, ConfigEntry};
-use stream_metadata::controller::{ApiError, CreateTopics, CreatedTopic, NewTopic};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;

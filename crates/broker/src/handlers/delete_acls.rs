@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use stream_metadata::acl::{AclBinding, AclFilter};
-use stream_metadata::controller::DeleteAcls;
+use stream_metadata::commands::DeleteAcls;
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;

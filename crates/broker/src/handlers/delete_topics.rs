@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::{DeleteTopics, DeletedTopic, TopicSelector};
+use stream_metadata::commands::{DeleteTopics, DeletedTopic, TopicSelector};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, Uuid};

@@ -90,7 +90,7 @@ fn find<'a>(
     let invalid = |text: String| Err((ErrorCode::InvalidRequest, text));
     match kind {
         ConfigResourceType::Topic if image.topic(name).is_none() => {
-            stream_metadata::controller::check_topic_name(name).map_err(|error| (error.code, error.message))?;
+            stream_metadata::commands::check_topic_name(name).map_err(|error| (error.code, error.message))?;
             let error = ApiError::unknown_topic(name);
             return Err((error.code, error.message));
         }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stream_log::ActiveProducer;
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::check_topic_name;
+use stream_metadata::commands::check_topic_name;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, PartitionIndex, limits, planted};
 use stream_wire::describe_producers::{

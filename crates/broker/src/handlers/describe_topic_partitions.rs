@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::check_topic_name;
+use stream_metadata::commands::check_topic_name;
 use stream_metadata::{MetadataImage, PartitionImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, NodeId, PartitionIndex, Uuid};

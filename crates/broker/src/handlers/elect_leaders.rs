@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::{ElectLeaders, ElectionType, PartitionElection};
+use stream_metadata::commands::{ElectLeaders, ElectionType, PartitionElection};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition};

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::ExpireDelegationToken;
+use stream_metadata::commands::ExpireDelegationToken;
 use stream_metadata::{Command, Reply};
 use stream_types::ErrorCode;
 use stream_wire::expire_delegation_token::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::controller::{ConfigChange, ConfigOperation, IncrementalAlterConfigs};
+use stream_metadata::commands::{ConfigChange, ConfigOperation, IncrementalAlterConfigs};
 use stream_metadata::{Command, ConfigResource, ConfigResourceType, Reply};
 use stream_partition::GiveUpError;
 use stream_security::acl::Operation;

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_metadata::controller::{CreateTopics, NewTopic, check_topic_name};
+use stream_metadata::commands::{CreateTopics, NewTopic, check_topic_name};
 use stream_metadata::{Command, MetadataImage, PartitionImage, Reply, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::limits::TOPICS_MADE_BY_ASKING_MAX;

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::RenewDelegationToken;
+use stream_metadata::commands::RenewDelegationToken;
 use stream_metadata::{Command, Reply};
 use stream_types::ErrorCode;
 use stream_wire::renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};

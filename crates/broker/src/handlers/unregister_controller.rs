@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::{ApiError, UnregisterController};
+use stream_metadata::commands::{ApiError, UnregisterController};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::{ErrorCode, NodeId};

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::controller::{ApiError, FeatureUpdate, UpdateFeatures};
+use stream_metadata::commands::{ApiError, FeatureUpdate, UpdateFeatures};
 use stream_metadata::{Command, Reply};
 use stream_security::acl::Operation;
 use stream_types::ErrorCode;

@@ -16,7 +16,7 @@ use stream_disk::throttle::in_background;
 use stream_host::spawn_thread;
 use stream_log::{Compacted, CompactionError, CompactionPlan, LogError};
 use stream_metadata::config_def::{self, TopicConfig};
-use stream_remote::backup::PartitionId;
+use stream_store_logic::backup::PartitionId;
 use stream_types::{Monotonic, Now, Offset, PartitionIndex, Uuid, WallMillis, planted};
 
 use super::maintainer::StopSignal;

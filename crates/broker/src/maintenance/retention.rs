@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use stream_log::{Expiry, Log, LogError, Removal, RetentionHold};
 use stream_metadata::MetadataImage;
-use stream_remote::tier;
-use stream_replica::ClockCheck;
+use stream_replication::ClockCheck;
 use stream_store::scrub::Scrub;
+use stream_store_logic::tier;
 use stream_types::{Now, Offset};
 
 use super::rounds::{on_each_log, on_log};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::{AlterPartition, InSyncReplicas};
+use stream_metadata::commands::{AlterPartition, InSyncReplicas};
 use stream_metadata::{Command, Reply};
-use stream_replica::{IsrDecision, IsrEffects, IsrProposal, IsrProposer, PartitionKey};
+use stream_replication::{IsrDecision, IsrEffects, IsrProposal, IsrProposer, PartitionKey};
 use tokio::sync::mpsc;
 
 use crate::broker::Broker;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
 use stream_config::ServerConfig;
-use stream_metadata::controller::RegisterBroker;
+use stream_metadata::commands::RegisterBroker;
 use stream_rpc::RouterSettings;
 use stream_rpc::quorum::PeerSettings;
 use stream_types::NodeId;

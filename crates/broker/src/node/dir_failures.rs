@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use stream_host::Exit;
 use stream_metadata::Command;
-use stream_metadata::controller::OfflineLogDirs;
+use stream_metadata::commands::OfflineLogDirs;
 use stream_partition::FailedDir;
 use stream_types::{PartitionIndex, Uuid};
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::FenceBroker;
+use stream_metadata::commands::FenceBroker;
 use stream_metadata::{Command, Reply};
 
 use crate::broker::Broker;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::InternalTopicGrowth;
+use stream_metadata::commands::InternalTopicGrowth;
 use stream_metadata::{Command, Reply};
 
 use crate::broker::Broker;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_config::ServerConfig;
-use stream_metadata::controller::{ElectLeaders, ElectionType};
+use stream_metadata::commands::{ElectLeaders, ElectionType};
 use stream_metadata::{Command, SecurityProtocol};
 use stream_security::Principal;
 

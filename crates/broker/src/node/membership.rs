@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_host::Exit;
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     ElectLeaders, ElectionType, FenceBroker, RegisterBroker, ReportReplicaLimit, ShutDownBroker, UnfenceBroker,
 };
 use stream_metadata::features::has_version_6;

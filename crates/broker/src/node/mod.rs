@@ -40,7 +40,7 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 use stream_config::ServerConfig;
-use stream_metadata::controller::RegisterBroker;
+use stream_metadata::commands::RegisterBroker;
 use tokio::task::JoinHandle;
 
 use crate::broker::Broker;

@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 
 use super::remote_ranges;
 use crate::broker::Broker;
-use crate::controller::Published;
+use crate::quorum_driver::Published;
 use crate::storage::partitions::{TopicSettings, WorkerEvent};
 use crate::telemetry::partition_changes::Roles;
 use crate::telemetry::partition_log;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::AlterUserScramCredentials;
+use stream_metadata::commands::AlterUserScramCredentials;
 use stream_metadata::{Command, MetadataImage, Reply};
 use tokio::task::spawn_blocking;
 

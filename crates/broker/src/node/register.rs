@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stream_config::FlushPolicy;
-use stream_metadata::controller::{DeclareAcls, DeclareAclsReply, FenceBroker, RegisterBroker};
+use stream_metadata::commands::{DeclareAcls, DeclareAclsReply, FenceBroker, RegisterBroker};
 use stream_metadata::{Command, Endpoint, Reply, features};
 use stream_partition::RunFacts;
 use stream_types::ErrorCode;

@@ -10,7 +10,7 @@ use stream_codec::Str;
 use stream_coordinator::{GroupCommand, GroupReply, TruncatedLog};
 use stream_metadata::Command;
 use stream_metadata::recovery::LogReporter;
-use stream_replica::Phase;
+use stream_replication::Phase;
 use tokio::sync::watch;
 
 use crate::broker::Broker;

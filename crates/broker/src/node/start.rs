@@ -29,7 +29,6 @@ use super::{cluster, founding, load_acls, owned_store};
 use crate::broker::{Broker, ProducerIds};
 use crate::clock::{self, Clock};
 use crate::context::{Context, Metadata, Permits};
-use crate::controller::{self, ControllerStart};
 use crate::coordinators::shards::{GroupCoordinator, GroupMetadata};
 use crate::coordinators::share_state::ShareState;
 use crate::coordinators::transactions::Transactions;
@@ -46,6 +45,7 @@ use crate::features::validation::Validation;
 use crate::fetch_sessions::FetchSessions;
 use crate::http::{capture, registry, rest};
 use crate::net::{self, BoundListener, ConnectionQuotas, ListenerInfo, ListenerTls, Memory};
+use crate::quorum_driver::{self, ControllerStart};
 use crate::security::audit::AuditTrail;
 use crate::security::bearer_keys::BearerKeys;
 use crate::security::credentials::Credentials;
@@ -237,7 +237,7 @@ fn assemble(
 }
 
 /// Has the broker do what the controller decides, and notice disks that fail.
-fn follow(broker: &Arc<Broker>, images: mpsc::Receiver<controller::Published>) -> JoinHandle<Publisher> {
+fn follow(broker: &Arc<Broker>, images: mpsc::Receiver<quorum_driver::Published>) -> JoinHandle<Publisher> {
     tasks::spawn_draining("log directory failures", super::dir_failures::watch(Arc::clone(broker)));
     tasks::spawn_draining("metadata publisher", Publisher::new(Arc::clone(broker)).run(images))
 }
@@ -274,11 +274,11 @@ fn memory(config: &ServerConfig) -> Arc<Memory> {
     Memory::new(budget, config.network.queued_request_bytes_max.unwrap_or(limits::IN_FLIGHT_REQUEST_BYTES_MAX))
 }
 
-fn flush_policy(config: &ServerConfig) -> stream_replica::FlushPolicy {
+fn flush_policy(config: &ServerConfig) -> stream_replication::FlushPolicy {
     match config.flush_policy {
-        FlushPolicy::Auto => stream_replica::FlushPolicy::Auto,
-        FlushPolicy::Always => stream_replica::FlushPolicy::Always,
-        FlushPolicy::Never => stream_replica::FlushPolicy::Never,
+        FlushPolicy::Auto => stream_replication::FlushPolicy::Auto,
+        FlushPolicy::Always => stream_replication::FlushPolicy::Always,
+        FlushPolicy::Never => stream_replication::FlushPolicy::Never,
     }
 }
 
@@ -388,7 +388,7 @@ fn start_controller(
     static_config: &Arc<StaticConfig>,
     disk: &Arc<dyn Disk>,
     clock: Clock,
-) -> Result<(controller::ControllerHandle, mpsc::Receiver<controller::Published>), NodeError> {
+) -> Result<(quorum_driver::ControllerHandle, mpsc::Receiver<quorum_driver::Published>), NodeError> {
     let (published, images) = mpsc::channel(PUBLISHED_MAX);
     let image = MetadataImage::empty(&data_dir.cluster_id);
     let node = NodeConfig {
@@ -398,7 +398,7 @@ fn start_controller(
         new_cluster_id: data_dir.cluster_id.clone(),
         voters: config.quorum_voters.iter().map(|voter| voter.node_id).collect(),
     };
-    let started = controller::start(ControllerStart {
+    let started = quorum_driver::start(ControllerStart {
         host: Arc::clone(host),
         disk: Arc::clone(disk),
         dir: data_dir.metadata_dir(),

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_metadata::controller::{Obstacle, StepAside, Unserved};
+use stream_metadata::commands::{Obstacle, StepAside, Unserved};
 use stream_metadata::features::has_version_4;
 use stream_metadata::{Command, MetadataImage};
-use stream_replica::{FetchWatch, PartitionKey, Unfetched};
+use stream_replication::{FetchWatch, PartitionKey, Unfetched};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, planted};
 
 use crate::broker::Broker;

@@ -1,10 +1,10 @@
-//! Reads the voters' clocks, so that a broker whose own is far ahead expires nothing by time (`stream_replica::VoterClocks`).
+//! Reads the voters' clocks, so that a broker whose own is far ahead expires nothing by time (`stream_replication::VoterClocks`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_replica::ClockCheck;
+use stream_replication::ClockCheck;
 use stream_types::{ErrorCode, NodeId, WallMillis};
 use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use stream_client::{AcceptLoss, LossReport, LostOffsets};
 use stream_log::{Log, LogError, TransactionFate};
-use stream_metadata::controller::ReplicaReport;
+use stream_metadata::commands::ReplicaReport;
 use stream_metadata::features::has_version_4;
 use stream_metadata::image::grows_with_cluster;
-use stream_replica::{Absent, Phase, Search, Verdict};
+use stream_replication::{Absent, Phase, Search, Verdict};
 use stream_types::panics::Scope;
 use stream_types::{ErrorCode, NodeId, Offset, PartitionIndex};
 

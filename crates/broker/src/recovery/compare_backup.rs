@@ -9,12 +9,12 @@ use std::sync::Arc;
 use stream_log::{Log, LogError};
 use stream_metadata::MetadataImage;
 use stream_metadata::restore::end_of_earlier_history;
-use stream_remote::backup::{Comparison, RestorePlan, Writer};
-use stream_remote::tier::PartitionKey;
-use stream_replica::Phase;
+use stream_replication::Phase;
 use stream_store::backup::Backups;
 use stream_store::read::{Stored, StoredBatches};
 use stream_store::tier::Manifests;
+use stream_store_logic::backup::{Comparison, RestorePlan, Writer};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::Offset;
 
 use super::{advance, has_lost_disk, key_of, write_held};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_log::{Log, LogError, OpenTransaction, TransactionFate};
-use stream_remote::backup::{AppendTimes, BackupTimes, LastTransaction, Outcome};
-use stream_replica::Phase;
+use stream_replication::Phase;
 use stream_store::tier::Manifests;
+use stream_store_logic::backup::{AppendTimes, BackupTimes, LastTransaction, Outcome};
 use stream_types::{Now, ProducerId, WallMillis};
 
 use super::{LossCause, advance, has_lost_disk, key_of, undeleted, write_held};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use stream_codec::batch::BatchIter;
 use stream_log::{Fill, FillError, Isolation, Log, LogError, LogReader, RepairPlan};
 use stream_metadata::PartitionImage;
-use stream_replica::{Observation, Phase, RecoveryState, Search, Source};
+use stream_replication::{Observation, Phase, RecoveryState, Search, Source};
 use stream_rpc::CallError;
 use stream_store::read::{Stored, StoredBatches};
 use stream_types::{NodeId, Offset};

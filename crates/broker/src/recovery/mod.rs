@@ -1,4 +1,4 @@
-//! Gets records back that a log has lost. `stream_replica::Phase` says how far each replica is.
+//! Gets records back that a log has lost. `stream_replication::Phase` says how far each replica is.
 //!
 //! Whatever is lost becomes a hole of the log, and one repair fills holes from any copy: another replica, the tier or a backup.
 //!
@@ -9,7 +9,7 @@
 //! | A leader lacks committed records of its follower | `report_replica` has it replaced |
 //! | A reassignment keeps one replica | `report_replica` says when that is verified |
 //! | A tiered log has lost its snapshots | `tiered_producers` |
-//! | No copy has the records: `stream_replica::Absent` | `accept_loss` |
+//! | No copy has the records: `stream_replication::Absent` | `accept_loss` |
 
 mod accept_loss;
 mod compare_backup;
@@ -28,8 +28,8 @@ use std::time::Duration;
 
 use stream_log::{Hole, Log, LogReader};
 use stream_metadata::PartitionImage;
-use stream_remote::tier::PartitionKey;
-use stream_replica::{Absent, Phase, Search, Verdict};
+use stream_replication::{Absent, Phase, Search, Verdict};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::Offset;
 
 use crate::broker::Broker;

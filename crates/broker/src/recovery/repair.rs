@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::LogError;
-use stream_metadata::controller::ReplicaReport;
+use stream_metadata::commands::ReplicaReport;
 use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::{PartitionImage, TopicChanges};
-use stream_replica::{Absent, Observation, PartitionKey, Phase, Repair, RepairStep, Search, Verdict};
+use stream_replication::{Absent, Observation, PartitionKey, Phase, Repair, RepairStep, Search, Verdict};
 use stream_rpc::CallError;
 use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;

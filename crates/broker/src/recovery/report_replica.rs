@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_log::LogError;
-use stream_metadata::controller::{ReplicaReport, ReportReplica};
+use stream_metadata::commands::{ReplicaReport, ReportReplica};
 use stream_metadata::{Command, PartitionImage, Reply};
 use stream_types::recovery::AcceptedLoss;
 use stream_types::{LeaderEpoch, Offset};

@@ -9,10 +9,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_remote::backup::{Comparison, Contents};
-use stream_replica::Phase;
+use stream_replication::Phase;
 use stream_store::backup::Backups;
 use stream_store::{Task, backoff};
+use stream_store_logic::backup::{Comparison, Contents};
 use stream_types::ProblemKind;
 use tokio::sync::oneshot;
 use tokio::time::timeout;

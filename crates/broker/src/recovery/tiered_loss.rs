@@ -10,11 +10,11 @@ use std::sync::Arc;
 use stream_client::{LossReport, LostOffsets};
 use stream_codec::batch::{Batch, BatchHeader};
 use stream_mirror::placeholder;
-use stream_remote::tier::{Gap, Manifest};
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::read::Source;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError, Task};
+use stream_store_logic::tier::{Gap, Manifest};
 use stream_types::{LeaderEpoch, ManifestId, Offset, TopicPartition};
 
 use crate::broker::Broker;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use stream_replica::FetchPosition;
+use stream_replication::FetchPosition;
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid};
 use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use stream_client::{ClientError, Connection};
 use stream_log::{LogError, SampleAge};
 use stream_partition::{FetchedPartition, FollowError, NextFetch};
-use stream_replica::{EpochEnd, FetchPosition, FetchResult};
+use stream_replication::{EpochEnd, FetchPosition, FetchResult};
 use stream_rpc::{ClientId, NodeIdentity};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, planted};
 use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState};

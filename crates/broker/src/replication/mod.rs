@@ -20,7 +20,7 @@ use stream_client::Security;
 use stream_metadata::config_def::StaticConfig;
 use stream_metadata::features::has_version_6;
 use stream_metadata::{MetadataImage, TopicChanges};
-use stream_replica::FetchWatch;
+use stream_replication::FetchWatch;
 use stream_rpc::address_of;
 use stream_types::{Monotonic, NodeId, PartitionIndex, Uuid, limits};
 use tokio::sync::{Notify, mpsc};

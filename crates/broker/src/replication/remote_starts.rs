@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use stream_replica::FetchPosition;
+use stream_replication::FetchPosition;
 use stream_types::Offset;
 use tokio::sync::mpsc;
 

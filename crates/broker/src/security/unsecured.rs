@@ -3,7 +3,7 @@
 
 use stream_config::{Listener, ServerConfig};
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::are_users_staged;
+use stream_metadata::commands::are_users_staged;
 
 /// The key that accepts it.
 const ALLOW: &str = "hanzo.allow.unsecured";

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use stream_metadata::controller::check_topic_name;
+use stream_metadata::commands::check_topic_name;
 use stream_metadata::image::is_internal_topic;
 use stream_security::Secret;
 use stream_security::quota::QuotaWindow;

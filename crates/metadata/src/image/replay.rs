@@ -20,7 +20,7 @@ use super::{
     BrokerRegistration, ConfigResource, ConfigResourceType, ControllerRegistration, Endpoint, LeaderRecoveryState,
     MetadataImage, PartitionImage, PartitionRecovery, SecurityProtocol, SupportedVersions, TopicImage,
 };
-use crate::controller::ConsoleSession;
+use crate::commands::ConsoleSession;
 use crate::error::MetadataError;
 use crate::record::{MetadataRecord, decode_entry};
 

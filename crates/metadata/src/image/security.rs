@@ -8,7 +8,7 @@ use stream_types::Uuid;
 use stream_types::cow_map::CowMap;
 
 use super::Acls;
-use crate::controller::ConsoleSession;
+use crate::commands::ConsoleSession;
 
 /// Who a quota is for: pairs of entity type and name, None for the default of the type.
 pub type QuotaEntity = Vec<(String, Option<String>)>;

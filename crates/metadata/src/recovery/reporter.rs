@@ -9,7 +9,7 @@ use stream_types::recovery::LocalLog;
 use stream_types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use crate::Command;
-use crate::controller::{LogReport, ReportLogs};
+use crate::commands::{LogReport, ReportLogs};
 use crate::features::{has_version_6, is_recovery_enabled};
 use crate::image::{DiskState, MetadataImage, PartitionImage, RecordLoss, TopicImage};
 

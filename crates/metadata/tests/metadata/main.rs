@@ -1,6 +1,6 @@
 //! The integration tests of `stream-metadata`, linked as one program.
 
-mod controller;
+mod commands;
 mod kafka;
 mod kafka_keys;
 mod replay_errors;

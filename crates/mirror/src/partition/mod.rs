@@ -22,7 +22,7 @@ use std::sync::Arc;
 use stream_codec::batch::Batch;
 use stream_log::LogReader;
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::mirror::LeaderEvent;
+use stream_metadata::commands::mirror::LeaderEvent;
 use stream_metadata::image::{MirrorPartition, SourceObservation};
 use stream_partition::MirrorAppend;
 use stream_types::mirror::MirrorState;

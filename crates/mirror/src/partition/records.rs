@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchError, BatchIter};
-use stream_metadata::controller::mirror::LeaderEvent;
+use stream_metadata::commands::mirror::LeaderEvent;
 use stream_partition::MirrorAppend;
 use stream_types::mirror::COPY_WINDOW_MILLIS_MIN;
 use stream_types::{Monotonic, Now, Offset, WallMillis, planted};

@@ -1,6 +1,6 @@
 //! What a leader does without the source: reports to the controller, and its part in a promotion.
 
-use stream_metadata::controller::mirror::{LeaderEvent, LeaderReport, NEEDS_NEW_COPY};
+use stream_metadata::commands::mirror::{LeaderEvent, LeaderReport, NEEDS_NEW_COPY};
 use stream_metadata::image::SourceObservation;
 use stream_partition::MirrorAppend;
 use stream_types::mirror::{MirrorState, Promotion};

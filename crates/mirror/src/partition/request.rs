@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_metadata::controller::mirror::LeaderEvent;
+use stream_metadata::commands::mirror::LeaderEvent;
 use stream_partition::MirrorAppend;
 use stream_types::{LeaderEpoch, Monotonic, Now, Offset, WallMillis};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stream_codec::batch::BatchBuilder;
 use stream_disk::memory::MemoryDisk;
 use stream_log::{AppendError, AppendOrigin, Appended, CheckedBatch, Log};
-use stream_replica::FlushPolicy;
+use stream_replication::FlushPolicy;
 use stream_types::{
     NodeId, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition, Uuid, WallMillis,
 };

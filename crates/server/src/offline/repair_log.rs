@@ -9,7 +9,7 @@ use stream_log::journal::needs_replay;
 use stream_log::{Loss, Repaired, TransactionFate, log_dir, read_topic_id};
 use stream_metadata::config_def::StaticConfig;
 use stream_partition::dirs;
-use stream_remote::backup::Contents;
+use stream_store_logic::backup::Contents;
 use stream_types::{NodeId, Offset, TopicPartition, Uuid};
 
 use super::error::OfflineError;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ring::digest::{Context, SHA256};
 use stream_admin::AdminError;
-use stream_remote::archive::{ArchiveError, ArchivedPartition, read_lines};
 use stream_store::{Store, StoreError};
+use stream_store_logic::archive::{ArchiveError, ArchivedPartition, read_lines};
 use stream_types::Offset;
 
 use super::VerifyError;

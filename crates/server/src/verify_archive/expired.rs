@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stream_admin::AdminError;
 use stream_admin::error::Tried;
 use stream_client::{Client, OffsetSpec};
-use stream_remote::archive::ArchivedPartition;
+use stream_store_logic::archive::ArchivedPartition;
 
 use super::PartitionKey;
 use super::digests::Digest;

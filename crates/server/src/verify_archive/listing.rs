@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stream_admin::time::parse_moment;
-use stream_remote::archive::ArchivedPartition;
 use stream_store::{Store, StoreError};
+use stream_store_logic::archive::ArchivedPartition;
 
 use super::PartitionKey;
 

@@ -6,7 +6,7 @@ use stream_admin::AdminError;
 use stream_admin::error::Tried;
 use stream_admin::record::{offsets, records};
 use stream_client::{Client, FetchedBatch, OffsetSpec, ReadBatch};
-use stream_remote::archive::{ArchivedPartition, LineFormat};
+use stream_store_logic::archive::{ArchivedPartition, LineFormat};
 
 use super::topic_state::PartitionState;
 

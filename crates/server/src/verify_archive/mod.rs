@@ -23,8 +23,8 @@ use stream_admin::time::parse_moment;
 use stream_cli::{ConnectionArguments, key_and_value};
 use stream_client::{Client, wall_millis};
 use stream_config::ServerConfig;
-use stream_remote::archive::ArchivedPartition;
 use stream_store::{Store, StoreError};
+use stream_store_logic::archive::ArchivedPartition;
 use stream_types::{PartitionIndex, Uuid};
 
 use comparison::Comparison;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_remote::archive::{ArchivedPartition, Contents};
+use stream_store_logic::archive::{ArchivedPartition, Contents};
 use stream_types::{Offset, PartitionIndex, Uuid};
 
 use crate::{Store, StoreError};

@@ -1,4 +1,4 @@
-//! Runs the archive of the partitions that a broker leads. `stream_remote::archive` makes the decisions.
+//! Runs the archive of the partitions that a broker leads. `stream_store_logic::archive` makes the decisions.
 
 mod ends;
 mod task;
@@ -6,7 +6,7 @@ mod upload;
 
 use std::time::Duration;
 
-use stream_remote::archive::{ArchivedPartition, Backlog, Batches, Uploaded};
+use stream_store_logic::archive::{ArchivedPartition, Backlog, Batches, Uploaded};
 use stream_types::{ArchiveProgress, LeaderEpoch, Now, Offset};
 
 pub use ends::{ArchivedEnd, archived_ends};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use stream_remote::archive::{ArchiveError, Schedule, Uploaded};
+use stream_store_logic::archive::{ArchiveError, Schedule, Uploaded};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use tokio::sync::Semaphore;
 use tokio::time::{MissedTickBehavior, interval};

@@ -1,6 +1,6 @@
 //! Performs the steps of one upload.
 
-use stream_remote::archive::{ArchiveError, ObjectLimits, Step, Upload, Uploaded};
+use stream_store_logic::archive::{ArchiveError, ObjectLimits, Step, Upload, Uploaded};
 use stream_types::Offset;
 use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use stream_remote::backup::{PartitionId, Piece, Writer};
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::backup::{PartitionId, Piece, Writer};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::Offset;
 use tokio::sync::Mutex;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_remote::backup::{AmbiguousTime, BackupId, Blob, Key, Manifest, UndoCause, Writer, backup_at};
+use stream_store_logic::backup::{AmbiguousTime, BackupId, Blob, Key, Manifest, UndoCause, Writer, backup_at};
 use stream_types::{NodeId, Uuid, WallMillis};
 
 use super::find::{manifest_keys, read_latest, read_manifest};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, Blob, Entry, Key, Latest, MANIFESTS, Manifest, PartitionId, Writer};
+use stream_store_logic::backup::{BackupId, Blob, Entry, Key, Latest, MANIFESTS, Manifest, PartitionId, Writer};
 use stream_types::WallMillis;
 
 use super::catalog::PointInTime;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stream_remote::backup::{Entry, Writer};
+use stream_store_logic::backup::{Entry, Writer};
 use stream_types::{Uuid, WallMillis};
 
 use super::catalog::{Catalog, Summary};

@@ -1,4 +1,4 @@
-//! Runs the backup machine of `stream_remote::backup` against the store, and reads backups for `restore` and for the repair of a log.
+//! Runs the backup machine of `stream_store_logic::backup` against the store, and reads backups for `restore` and for the repair of a log.
 
 mod batches;
 mod catalog;

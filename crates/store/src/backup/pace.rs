@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use stream_remote::backup::Request;
+use stream_store_logic::backup::Request;
 use tokio::time::{Instant, sleep_until};
 
 use super::BackupStatus;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use stream_codec::batch::{Batch, BatchIter};
-use stream_remote::backup::{BackupId, Entry, Key, Manifest, PartitionId, Piece, Writer};
+use stream_store_logic::backup::{BackupId, Entry, Key, Manifest, PartitionId, Piece, Writer};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 use tokio::sync::OnceCell;
 

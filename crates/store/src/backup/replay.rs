@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_remote::backup::{
+use stream_store_logic::backup::{
     Blob, ChainWindow, Heartbeat, Key, Manifest, Piece, SEAL, TailObject, TailRange, TailStart, Writer,
 };
 use stream_types::WallMillis;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use stream_remote::backup::{Key, KeySet, Request, Response, Writer};
+use stream_store_logic::backup::{Key, KeySet, Request, Response, Writer};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 

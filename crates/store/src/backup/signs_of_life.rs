@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use stream_remote::backup::{BackupId, ChainWindow, Heartbeat, Key, Latest, SEAL, Writer};
+use stream_store_logic::backup::{BackupId, ChainWindow, Heartbeat, Key, Latest, SEAL, Writer};
 
 use super::find::{manifest_keys, read_latest, read_manifest};
 use super::replay::{is_lost, read_heartbeat};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stream_remote::backup::{Blob, Key};
+use stream_store_logic::backup::{Blob, Key};
 
 /// Clones share it. The default keeps nothing.
 #[derive(Clone, Debug, Default)]

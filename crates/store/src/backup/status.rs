@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_remote::backup::{Key, Manifest, PartitionId};
+use stream_store_logic::backup::{Key, Manifest, PartitionId};
 use stream_types::WallMillis;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
-use stream_remote::backup::{BackupId, ChainWindow, Coverage, Heartbeat, Key, Tail, TailUpload, Writer};
+use stream_store_logic::backup::{BackupId, ChainWindow, Coverage, Heartbeat, Key, Tail, TailUpload, Writer};
 use stream_types::WallMillis;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};

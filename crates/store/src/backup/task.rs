@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_disk::throttle::in_background;
-use stream_remote::backup::{
+use stream_store_logic::backup::{
     Action, Backup, BackupId, Blob, Cut, Limits, LogDamage, Manifest, PartitionId, Response, Tail, Writer,
 };
 use stream_types::WallMillis;

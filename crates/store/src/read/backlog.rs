@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use stream_codec::batch::{Batch, BatchHeader, TimestampType};
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::{ManifestId, Offset};
 use tokio::time::Instant;

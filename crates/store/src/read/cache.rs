@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::{LeaderEpoch, Offset};
 use tokio::time::Instant;
 

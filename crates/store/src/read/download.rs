@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use stream_remote::tier::{Manifest, PartitionKey, RemoteSegment, SegmentIndex};
+use stream_store_logic::tier::{Manifest, PartitionKey, RemoteSegment, SegmentIndex};
 use stream_types::Offset;
 use tokio::time::Instant;
 

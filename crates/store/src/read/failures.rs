@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use stream_log::{ReadBound, ReadError};
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::Offset;
 use tokio::time::Instant;
 

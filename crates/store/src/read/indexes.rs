@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_remote::tier::{PartitionKey, SegmentId, SegmentIndex};
+use stream_store_logic::tier::{PartitionKey, SegmentId, SegmentIndex};
 use tokio::time::Instant;
 
 use super::Charge;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use stream_codec::batch::Batch;
 use stream_log::TimestampOffset;
-use stream_remote::tier::RemoteSegment;
+use stream_store_logic::tier::RemoteSegment;
 use stream_types::Offset;
 use stream_types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use stream_types::panics::isolated_fn;

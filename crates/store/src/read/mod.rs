@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_log::LogReader;
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::TieredRange;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;

@@ -7,8 +7,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
-use stream_remote::backup::{PartitionId, RestorePlan};
-use stream_remote::tier::{PartitionKey, RemoteSegment, SegmentIndex};
+use stream_store_logic::backup::{PartitionId, RestorePlan};
+use stream_store_logic::tier::{PartitionKey, RemoteSegment, SegmentIndex};
 use stream_types::{Offset, TieredRange};
 
 use super::RemoteReader;

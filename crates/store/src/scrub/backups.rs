@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_remote::backup::{Blob, Key, Manifest};
+use stream_store_logic::backup::{Blob, Key, Manifest};
 
 use super::Scrubber;
 use super::passes::Budget;

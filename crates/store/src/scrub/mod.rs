@@ -20,7 +20,7 @@ mod segments;
 
 use std::sync::Arc;
 
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::WallMillis;
 use tokio::sync::Semaphore;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use tokio::time::{Instant, sleep};
 
 use super::segments::{SAMPLE_BYTES, Sample};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchIter};
 use stream_log::ReadBound;
-use stream_remote::tier::{CopyError, IndexRebuild, Manifest, RemoteSegment, SegmentCopy};
+use stream_store_logic::tier::{CopyError, IndexRebuild, Manifest, RemoteSegment, SegmentCopy};
 use stream_types::Offset;
 
 use super::Scrubber;

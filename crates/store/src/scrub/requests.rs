@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::iter;
 use parking_lot::Mutex;
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::Offset;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::stream::iter;
 use futures_util::{StreamExt, TryStreamExt};
-use stream_remote::tier::{FormatError, Manifest, PartitionKey, RemoteSegment, SegmentIndex, SegmentState};
+use stream_store_logic::tier::{FormatError, Manifest, PartitionKey, RemoteSegment, SegmentIndex, SegmentState};
 use stream_types::{Offset, TieredRange};
 
 use super::Scrubber;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stream_log::LogReader;
 use stream_log::group_holds::ExpiredSegment;
-use stream_remote::tier::{PartitionKey, TierPolicy};
+use stream_store_logic::tier::{PartitionKey, TierPolicy};
 use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition, Uuid};
 
 /// A partition that this broker leads, and that is tiered or was.

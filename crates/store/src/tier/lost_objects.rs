@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
 use stream_log::LogReader;
-use stream_remote::tier::{
+use stream_store_logic::tier::{
     LostObject, Manifest, ManifestLoader, ManifestParts, PAGE_SEGMENTS, PartitionKey, RemoteSegment, SegmentId,
     StoredObjects,
 };

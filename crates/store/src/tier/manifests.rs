@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_remote::tier::{Manifest, ManifestLoader, PartitionKey, SegmentId, SegmentIndex, SegmentState};
+use stream_store_logic::tier::{Manifest, ManifestLoader, PartitionKey, SegmentId, SegmentIndex, SegmentState};
 use stream_types::TieredRange;
 use tokio::time::Instant;
 

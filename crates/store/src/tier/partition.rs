@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use stream_log::LogReader;
-use stream_remote::tier::{Action, Outcome, PAGE_SEGMENTS, PartitionView, TierProblem, Uploader};
+use stream_store_logic::tier::{Action, Outcome, PAGE_SEGMENTS, PartitionView, TierProblem, Uploader};
 
 use super::perform::{Context, blocking};
 use super::{LedPartition, Manifests, TierHost};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stream_disk::throttle::in_background;
 use stream_log::LogReader;
-use stream_remote::tier::{Action, CopyError, Outcome, PartitionKey, SegmentCopy, SegmentId};
+use stream_store_logic::tier::{Action, CopyError, Outcome, PartitionKey, SegmentCopy, SegmentId};
 use tokio::sync::Semaphore;
 
 use super::throttle::{Throttle, upload_rate};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use stream_remote::tier::Backlog;
+use stream_store_logic::tier::Backlog;
 
 use super::LedPartition;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use stream_remote::tier::{Outcome, TopicRemoval};
+use stream_store_logic::tier::{Outcome, TopicRemoval};
 use stream_types::Uuid;
 use tokio::task::{AbortHandle, JoinSet};
 

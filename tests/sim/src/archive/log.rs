@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stream_codec::batch::{Batch, BatchBuilder};
 use stream_log::AbortedTransaction;
-use stream_remote::archive::Batches;
+use stream_store_logic::archive::Batches;
 use stream_types::{Offset, ProducerEpoch, ProducerId, Sequence};
 
 use crate::random::Random;

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::stored::metadata::{PartitionChangeRecord, PartitionRecord, TopicRecord};
+use stream_metadata::commands::CommitArchive;
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::controller::CommitArchive;
 use stream_metadata::{Controller, MetadataImage, MetadataRecord, features};
-use stream_remote::archive::{ArchiveError, ArchivedPartition, Backlog, ObjectLimits, Schedule, Step, Upload};
+use stream_store_logic::archive::{ArchiveError, ArchivedPartition, Backlog, ObjectLimits, Schedule, Step, Upload};
 use stream_types::{ArchiveProgress, LeaderEpoch, Monotonic, NodeId, Now, PartitionIndex, Uuid, WallMillis};
 
 use self::log::{CommittedLog, ReplicaLog};

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use stream_remote::archive::Contents;
-use stream_remote::claim::CLAIMS;
+use stream_store_logic::archive::Contents;
+use stream_store_logic::claim::CLAIMS;
 use stream_types::Offset;
 
 use super::log::CommittedLog;

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use stream_remote::backup::{
+use stream_store_logic::backup::{
     Action, Backup, BackupId, Coverage, Cut, Entry, Key, Leader, Manifest, Metadata, PartitionId, Request, Response,
     Tail, TailObject, TailRange, TailUpload, decompress_image, select,
 };

@@ -9,7 +9,7 @@ mod partition;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use stream_remote::backup::{self, Action, Backup, Cut, Key, Limits, Metadata, Writer};
+use stream_store_logic::backup::{self, Action, Backup, Cut, Key, Limits, Metadata, Writer};
 use stream_types::{NodeId, WallMillis};
 
 use crate::random::{Random, Stream};

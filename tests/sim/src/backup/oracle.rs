@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use stream_codec::batch::BatchIter;
-use stream_remote::backup::{Blob, Entry, Key, Manifest, PartitionId, Writer, decompress_image, select};
+use stream_store_logic::backup::{Blob, Entry, Key, Manifest, PartitionId, Writer, decompress_image, select};
 use stream_types::{LeaderEpoch, Offset, WallMillis};
 
 use super::partition::{Kind, Partition, Record};

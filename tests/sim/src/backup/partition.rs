@@ -7,7 +7,7 @@ use stream_codec::batch::BatchBuilder;
 use stream_disk::Disk;
 use stream_disk::memory::MemoryDisk;
 use stream_log::{Log, LogConfig, LogError};
-use stream_remote::backup::{Contents, Leader, PartitionId, Source};
+use stream_store_logic::backup::{Contents, Leader, PartitionId, Source};
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid, WallMillis};
 
 use crate::random::Random;

@@ -12,7 +12,7 @@ use stream_log::{
     AppendError, AppendOrigin, CompactionError, CompactionPlan, LogError, MemoryBudget, Replacement, log_dir,
 };
 use stream_partition::{HeldDir, LogDirListener, LogDirs, Relocation, Shared};
-use stream_replica::FlushPolicy;
+use stream_replication::FlushPolicy;
 use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionIndex, TopicPartition, Uuid};
 
 use super::groups::Coordinator;

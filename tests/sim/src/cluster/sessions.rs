@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stream_metadata::controller::{RegisterBroker, UnfenceBroker};
+use stream_metadata::commands::{RegisterBroker, UnfenceBroker};
 use stream_metadata::{Command, Endpoint, SecurityProtocol, features};
 use stream_types::{Monotonic, NodeId, Now, Uuid, WallMillis};
 

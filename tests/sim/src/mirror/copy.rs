@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stream_coordinator::{GroupCommand, GroupReply};
 use stream_log::ReadBound;
-use stream_metadata::controller::mirror::{AlterMirrors, LeaderEvent};
+use stream_metadata::commands::mirror::{AlterMirrors, LeaderEvent};
 use stream_mirror::{
     BatchSummary, ClusterProgress, Fetched, GroupCopier, PromotionGate, Query, Request, Response, SourceEnd,
     SourceGroup, Step, Survey, group_scope, rejoin,

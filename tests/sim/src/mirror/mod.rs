@@ -9,8 +9,8 @@ mod oracle;
 mod site;
 mod workload;
 
-use stream_metadata::controller::NewTopic;
-use stream_metadata::controller::mirror::{AlterMirrors, NewMirror, NewMirrorPartition, StartMirrors, Transition};
+use stream_metadata::commands::NewTopic;
+use stream_metadata::commands::mirror::{AlterMirrors, NewMirror, NewMirrorPartition, StartMirrors, Transition};
 use stream_metadata::image::SourceObservation;
 use stream_mirror::BatchSummary;
 use stream_mirror::rejoin::PromotedTopic;

@@ -11,7 +11,7 @@ use stream_log::{Appended, DirHealth, LogConfig, LogReader, MemoryBudget, ReadBo
 use stream_metadata::MetadataImage;
 use stream_mirror::PartitionMirror;
 use stream_partition::{Appender, Assignment, Effects, FetchedPartition, MirrorAppend, OpenPlan, Replica, Shared};
-use stream_replica::{FetchOrigin, FetchResult, FlushPolicy};
+use stream_replication::{FetchOrigin, FetchResult, FlushPolicy};
 use stream_types::{NodeId, Now, Offset, PartitionIndex, TopicPartition, WallMillis};
 
 use super::TOPIC;

@@ -16,7 +16,7 @@ use stream_log::{
 };
 use stream_partition::dirs::plan_repair;
 use stream_partition::{Assignment, HeldDir, LogDirListener, LogDirs, OpenPlan, Replica, Shared};
-use stream_replica::FlushPolicy;
+use stream_replication::FlushPolicy;
 use stream_types::{
     LeaderEpoch, NodeId, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicPartition, Uuid,
 };

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use stream_remote::claim::{Outcome, Proof, Step, publishes};
+use stream_store_logic::claim::{Outcome, Proof, Step, publishes};
 use stream_types::StoreClaim;
 
 use super::Request;

@@ -6,7 +6,7 @@ use stream_codec::batch::BatchBuilder;
 use stream_codec::stored::metadata::{ConfigRecord, PartitionChangeRecord, PartitionRecord, TopicRecord};
 use stream_log::{LogState, ReadBound, RemoteRange};
 use stream_metadata::{MetadataImage, MetadataRecord, features};
-use stream_remote::tier::SegmentState;
+use stream_store_logic::tier::SegmentState;
 use stream_types::{LeaderEpoch, Offset, Uuid};
 
 use super::replica::failed;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use stream_metadata::MetadataImage;
-use stream_remote::tier::PartitionKey;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::{Monotonic, Now, Offset, PartitionIndex, TieredRange, Uuid, WallMillis};
 
 use crate::random::{Random, Stream};

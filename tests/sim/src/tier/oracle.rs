@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use stream_codec::batch::{BatchHeader, BatchIter};
-use stream_remote::tier::{Manifest, ManifestLoader, PartitionView, SegmentIndex, SegmentState};
+use stream_store_logic::tier::{Manifest, ManifestLoader, PartitionView, SegmentIndex, SegmentState};
 use stream_types::{Offset, TieredRange};
 
 use super::cluster::leader_of;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::RemoveTopicRecord;
+use stream_metadata::commands::{CommitManifest, Controller};
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::controller::{CommitManifest, Controller};
-use stream_remote::tier::{
+use stream_store_logic::tier::{
     Action, CopiedSegment, CopyError, OldestBackup, Outcome, PartitionView, SegmentCopy, SegmentId, TierPolicy,
     TopicRemoval, Uploader,
 };

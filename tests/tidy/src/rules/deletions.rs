@@ -5,7 +5,7 @@ use crate::source::line_of;
 
 /// The crates that work in log directories.
 const CRATES: [&str; 6] =
-    ["crates/broker/", "crates/log/", "crates/partition/", "crates/remote/", "crates/server/", "crates/store/"];
+    ["crates/broker/", "crates/log/", "crates/partition/", "crates/store-logic/", "crates/server/", "crates/store/"];
 
 const CALLS: [&str; 9] = [
     ".set_len(",

@@ -7,7 +7,7 @@ const BROKER: &str = "crates/broker/src/";
 const REQUEST_CODE: &[&str] = &["console/", "handlers/", "http/", "features/registry/"];
 const EXEMPT: &[&str] = &[
     // The requests of other nodes, which have ClusterAction.
-    "handlers/node_message/controller.rs",
+    "handlers/node_message/quorum.rs",
     "handlers/node_message/poll_quorum.rs",
     // The broker stores the session of a login, for which no ACL is needed.
     "console/sessions.rs",

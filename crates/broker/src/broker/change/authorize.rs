@@ -1,6 +1,6 @@
 //! The permissions that each command of the controller needs.
 
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     CreateDelegationToken, DeletedTopic, ExpireDelegationToken, RenewDelegationToken, RestoreTopic,
 };
 use stream_metadata::{ApiError, Command, ConfigResource, Reply};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_metadata::controller::{ConfigChange, ConfigOperation, ConfigValue};
+use stream_metadata::commands::{ConfigChange, ConfigOperation, ConfigValue};
 use stream_metadata::{ConfigResource, MetadataImage};
 
 #[derive(Debug)]

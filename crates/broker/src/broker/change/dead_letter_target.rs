@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use stream_admin::dead_letters::DEFAULT_TOPIC;
+use stream_metadata::commands::{ConfigChange, ConfigOperation, IncrementalAlterConfigs};
 use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
-use stream_metadata::controller::{ConfigChange, ConfigOperation, IncrementalAlterConfigs};
 use stream_metadata::{ApiError, ConfigResourceType};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;

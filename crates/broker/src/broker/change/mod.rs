@@ -20,8 +20,8 @@ use stream_metadata::{Command, Reply};
 use stream_types::ErrorCode;
 
 use super::Broker;
-use crate::controller::LEADERLESS_MAX;
 use crate::net::Session;
+use crate::quorum_driver::LEADERLESS_MAX;
 use crate::security::audit::{ChangeError, request_bytes};
 use authorize::Rejected;
 
@@ -31,7 +31,7 @@ impl Broker {
     /// Once the command is submitted, it is completed and audited even if this future is dropped.
     ///
     /// # Errors
-    /// If the whole command is denied, or not admitted; otherwise as [`crate::controller::ControllerHandle::submit`].
+    /// If the whole command is denied, or not admitted; otherwise as [`crate::quorum_driver::ControllerHandle::submit`].
     pub(crate) async fn change(&self, session: &Session, command: Command) -> Result<Reply, ErrorCode> {
         self.change_with_detail(session, command, String::new()).await
     }

@@ -7,8 +7,8 @@ use stream_security::acl::Operation;
 use stream_types::{NodeId, Uuid};
 
 use crate::broker::Broker;
-use crate::controller::MemberOutcome;
 use crate::net::Session;
+use crate::quorum_driver::MemberOutcome;
 
 impl Broker {
     /// Gives a node a vote.

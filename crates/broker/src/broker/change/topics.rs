@@ -1,6 +1,6 @@
 //! The checks of creating, growing and deleting a topic. As in Kafka, a plain denial has no message.
 
-use stream_metadata::controller::{DeletedTopic, NewPartitions, NewTopic, TopicSelector};
+use stream_metadata::commands::{DeletedTopic, NewPartitions, NewTopic, TopicSelector};
 use stream_metadata::{ApiError, ConfigResource};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Uuid};
@@ -9,8 +9,8 @@ use super::archive_keys::COORDINATOR_WAIT_MAX;
 use super::authorize::Rejected;
 use super::config_edit::ConfigEdit;
 use crate::broker::Broker;
-use crate::controller::LEADERLESS_MAX;
 use crate::net::Session;
+use crate::quorum_driver::LEADERLESS_MAX;
 
 impl Broker {
     /// Whether the client may create this topic: by its ACLs, by the naming rules, and with this configuration.

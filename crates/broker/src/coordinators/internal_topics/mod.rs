@@ -4,14 +4,14 @@ mod append;
 mod append_on_leader;
 mod settings;
 
-use stream_metadata::controller::{CreateTopics, NewTopic};
+use stream_metadata::commands::{CreateTopics, NewTopic};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{ApiError, Command, Reply};
 use stream_types::ErrorCode;
 
 use crate::context::Context;
-use crate::controller::LEADERLESS_MAX;
 use crate::coordinators::shards::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::quorum_driver::LEADERLESS_MAX;
 
 pub(crate) use append::{append, submit};
 pub(crate) use append_on_leader::{AppendRequest, PriorityAppend, append_checked, append_on_leader};

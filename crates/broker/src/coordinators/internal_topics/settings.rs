@@ -2,8 +2,8 @@
 
 use stream_catalog::dead_letter_retention_ms;
 use stream_metadata::ConfigResource;
+use stream_metadata::commands::{NewTopic, SCHEMAS_REPLICATION_FACTOR, undrained_brokers};
 use stream_metadata::config_def::DEAD_LETTER_ENABLE_KEY;
-use stream_metadata::controller::{NewTopic, SCHEMAS_REPLICATION_FACTOR, undrained_brokers};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_types::PartitionIndex;
 

@@ -13,7 +13,7 @@ use stream_disk::Disk;
 use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::{CheckRules, LogConfig, MemoryBudget, Recovery};
 use stream_partition::{Assignment, OpenPlan, Shared};
-use stream_replica::FlushPolicy;
+use stream_replication::FlushPolicy;
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicPartition, Uuid};
 use tokio::sync::oneshot;
 

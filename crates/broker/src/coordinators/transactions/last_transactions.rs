@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use stream_coordinator::transaction::{DescribedTransaction, ListTransactions, TxnCommand, TxnReply, TxnState};
-use stream_remote::backup::{LastTransaction, Outcome};
 use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
+use stream_store_logic::backup::{LastTransaction, Outcome};
 use stream_types::{ErrorCode, NodeId, ProducerId};
 use stream_wire::node_message::MessageKind;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_client::Target;
-use stream_metadata::controller::mirror::AlterMirrors;
-use stream_metadata::controller::mirror::{TopicTransition, Transition, check_mirrors_enabled};
+use stream_metadata::commands::mirror::AlterMirrors;
+use stream_metadata::commands::mirror::{TopicTransition, Transition, check_mirrors_enabled};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};

@@ -5,7 +5,7 @@
 
 use stream_client::{Target, Topic};
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::mirror::AlterMirrors;
+use stream_metadata::commands::mirror::AlterMirrors;
 use stream_metadata::features::has_version_4;
 use stream_metadata::image::HistoryPosition;
 use stream_mirror::api::{RESTORED, Refusal};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stream_metadata::commands::mirror::{AlterMirrors, LeaderEvent};
 use stream_metadata::config_def::effective_topic_config;
-use stream_metadata::controller::mirror::{AlterMirrors, LeaderEvent};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::tombstones::advice;
 use stream_mirror::{PartitionMirror, Progress, Step};

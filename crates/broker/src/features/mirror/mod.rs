@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition};
+use stream_metadata::commands::mirror::{AlterMirrors, TopicTransition};
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_mirror::api::{Refusal, Status};
 use stream_mirror::rejoin::PromotedTopic;
@@ -44,13 +44,13 @@ use tokio::sync::{Notify, watch};
 pub(crate) use peers::PeerRequest;
 
 use crate::context::Context;
-use crate::controller::LEADERLESS_MAX;
 use crate::coordinators::shards::GroupCoordinator;
 use crate::coordinators::share_state::ShareState;
 use crate::coordinators::transactions::Transactions;
 use crate::features::registry::Schemas;
 use crate::features::retention_groups::RetentionGroups;
 use crate::features::store::StoreState;
+use crate::quorum_driver::LEADERLESS_MAX;
 use crate::replication::Throttle;
 use crate::security::audit::AuditTrail;
 use crate::security::credentials::Credentials;

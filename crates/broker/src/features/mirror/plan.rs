@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_client::{OffsetSpec, Topic};
-use stream_metadata::controller::NewTopic;
-use stream_metadata::controller::mirror::{NewMirror, NewMirrorPartition};
+use stream_metadata::commands::NewTopic;
+use stream_metadata::commands::mirror::{NewMirror, NewMirrorPartition};
 use stream_metadata::features::require_version_3;
 use stream_metadata::image::{SCHEMAS_TOPIC, SourceObservation};
 use stream_metadata::{ConfigResource, MetadataImage, TopicImage};

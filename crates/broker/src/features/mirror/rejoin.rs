@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use stream_client::Topic;
 use stream_metadata::TopicImage;
+use stream_metadata::commands::mirror::NewMirrorPartition;
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
-use stream_metadata::controller::mirror::NewMirrorPartition;
 use stream_metadata::features::{has_version_3, has_version_4};
 use stream_mirror::api::{Divergence, PlannedTopic, Refusal};
 use stream_mirror::history::{self, Evidence};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stream_client::{OffsetSpec, Target, Topic};
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::mirror::{AlterMirrors, TopicTransition, Transition};
+use stream_metadata::commands::mirror::{AlterMirrors, TopicTransition, Transition};
 use stream_metadata::features::has_version_3;
 use stream_mirror::api::{RESTORED, Refusal};
 use stream_mirror::peer::{Peer, Role};

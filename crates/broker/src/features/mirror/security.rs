@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use stream_client::{AclFilter, ResourceType};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, CLUSTER, CLUSTER_NAME, NewAcl};
-use stream_metadata::controller::mirror::{AlterMirrors, SecurityCopy};
+use stream_metadata::commands::mirror::{AlterMirrors, SecurityCopy};
 use stream_metadata::features::{has_version_3, has_version_5};
 use stream_mirror::api::Refusal;
 use stream_mirror::security::{Quotas, SourceSecurity};

@@ -9,7 +9,7 @@ use stream_client::{ConfigResource, Target, Topic};
 use stream_codec::batch::{BatchError, BatchHeader};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::CLUSTER;
-use stream_metadata::controller::mirror::{AlterMirrors, NewMirror, SecurityCopy, StartMirrors};
+use stream_metadata::commands::mirror::{AlterMirrors, NewMirror, SecurityCopy, StartMirrors};
 use stream_metadata::features::has_version_4;
 use stream_metadata::image::{MarkKey, MirrorMark, SCHEMAS_TOPIC};
 use stream_mirror::api::{ChangeRequest, Changed, Plan, RESTORED, Refusal, StartOptions};

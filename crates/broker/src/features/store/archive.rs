@@ -6,13 +6,13 @@ use parking_lot::Mutex;
 use stream_codec::batch::BatchIter;
 use stream_disk::throttle::in_background;
 use stream_log::{LogReader, ReadError};
-use stream_metadata::controller::CommitArchive;
+use stream_metadata::commands::CommitArchive;
 use stream_metadata::image::ArchiveSettings;
 use stream_metadata::{Command, MetadataImage, Reply, TopicImage};
-use stream_remote::archive::{ArchivedPartition, Backlog, Batches, Uploaded};
 use stream_store::Store;
 use stream_store::archive::{ArchiveHost, Led};
 use stream_store::read::{RemoteRead, RemoteRecords};
+use stream_store_logic::archive::{ArchivedPartition, Backlog, Batches, Uploaded};
 use stream_types::{ArchiveProgress, LeaderEpoch, Now, Offset};
 use tokio::task::spawn_blocking;
 

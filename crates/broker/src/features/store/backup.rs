@@ -10,11 +10,11 @@ use stream_metadata::config_def::{BACKUP_KEY, StaticConfig, effective_topic_conf
 use stream_metadata::features::{has_version_4, has_version_5, has_version_6};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord, PartitionImage, encode_entry};
-use stream_remote::backup::{
-    AmbiguousTime, Contents, Cut, Leader, LogDamage, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
-};
 use stream_store::backup::{Host, Schedule, Scope, read_blob, run};
 use stream_store::{Store, StoreError};
+use stream_store_logic::backup::{
+    AmbiguousTime, Contents, Cut, Leader, LogDamage, Manifest, Metadata, PartitionId, Source, Writer, decompress_image,
+};
 use stream_types::{Offset, TopicPartition, WallMillis};
 
 use super::StoreState;

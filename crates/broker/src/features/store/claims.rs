@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use stream_metadata::controller::ClaimStore;
+use stream_metadata::commands::ClaimStore;
 use stream_metadata::features::are_identity_checks_enabled;
 use stream_metadata::{Command, MetadataImage};
-use stream_remote::backup::select;
-use stream_replica::Phase;
+use stream_replication::Phase;
 use stream_store::backup::Backups;
 use stream_store::{Claim, Cluster, ClusterState, Inspection, Owner, PeerViews, Store, StoreError, Task};
+use stream_store_logic::backup::select;
 use stream_types::{ErrorCode, StoreClaim};
 
 use super::StoreState;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use stream_log::{LogError, LogState};
 use stream_partition::{FollowError, RemoteStart};
-use stream_remote::tier::PartitionKey;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError, Task};
+use stream_store_logic::tier::PartitionKey;
 
 use crate::context::Context;
 use crate::replication::{RemoteStarts, StartRequest};

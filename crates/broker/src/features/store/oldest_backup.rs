@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use stream_metadata::MetadataImage;
-use stream_remote::tier::{OldestBackup, PartitionKey};
+use stream_store_logic::tier::{OldestBackup, PartitionKey};
 use stream_types::Uuid;
 
 /// Keeps everything until it is set, and again after a takeover.

@@ -9,10 +9,10 @@ use std::time::Duration;
 use stream_log::LogReader;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::tier::PartitionKey;
 use stream_store::Store;
 use stream_store::read::{Charge, ReadMemory, ReadStats, RemoteReader, Source};
 use stream_store::scrub::Scrub;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::PartitionIndex;
 
 use crate::net::Memory;

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use stream_codec::batch::{Batch, BatchBuilder, BatchHeader, BatchIter, Marker};
 use stream_log::{AbortedTransaction, EpochStart, Log, LogError, LogState, OpenTransaction};
-use stream_remote::backup::{Outcome, raise_epochs};
-use stream_remote::tier::{self, PartitionKey};
 use stream_store::StoreError;
 use stream_store::backup::StoredPiece;
 use stream_store::tier::Manifests;
+use stream_store_logic::backup::{Outcome, raise_epochs};
+use stream_store_logic::tier::{self, PartitionKey};
 use stream_types::{LeaderEpoch, Now, Offset, TieredRange, TopicPartition};
 
 /// Why a log could not be restored.

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use stream_remote::tier::PartitionKey;
 use stream_store::Store;
 use stream_store::read::Source;
 use stream_store::scrub::{self, Pace, ScrubHost};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::WallMillis;
 
 use super::StoreState;

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use stream_remote::backup::{PartitionId, RestorePlan};
-use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, JOINED_PIECES_MAX, SharedBackups};
 use stream_store::read::{RemoteReader, Stored};
 use stream_store::{Store, StoreError};
+use stream_store_logic::backup::{PartitionId, RestorePlan};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::{Offset, WallMillis};
 
 use super::{StoreState, claims};

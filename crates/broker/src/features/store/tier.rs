@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use stream_log::group_holds::ExpiredSegment;
 use stream_log::{LogReader, Unknown};
+use stream_metadata::commands::{CommitManifest, CompleteTieredRemoval};
 use stream_metadata::config_def::effective_topic_config;
-use stream_metadata::controller::{CommitManifest, CompleteTieredRemoval};
 use stream_metadata::{Command, Reply};
-use stream_remote::tier::{OldestBackup, PartitionKey, TierPolicy};
-use stream_replica::ClockCheck;
+use stream_replication::ClockCheck;
 use stream_store::Store;
 use stream_store::read::RemoteBacklog;
 use stream_store::tier::{self, CommitError, LedPartition, TierHost};
+use stream_store_logic::tier::{OldestBackup, PartitionKey, TierPolicy};
 use stream_types::{Now, Offset, TieredRange, TopicPartition, Uuid};
 
 use super::StoreState;

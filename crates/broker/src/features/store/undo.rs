@@ -16,7 +16,7 @@ use stream_disk::{Disk, wait_for_descriptor};
 use stream_log::{LogReader, delete, hard_links};
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
 use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicImage};
-use stream_remote::backup::{Contents, Cut, Manifest, PartitionId, PendingUndo, TopicState, Undo, UndoCause};
+use stream_store_logic::backup::{Contents, Cut, Manifest, PartitionId, PendingUndo, TopicState, Undo, UndoCause};
 use stream_types::{LeaderEpoch, Offset};
 
 use super::StoreState;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_client::{RestoreRefusal, RestoreReport, RestoreTopic, RestoredPartition};
+use stream_metadata::commands::{self, NewTopic, REPLICAS_MAX_KEY, check_topic_name, has_room};
 use stream_metadata::config_def::effective_topic_config;
-use stream_metadata::controller::{self, NewTopic, REPLICAS_MAX_KEY, check_topic_name, has_room};
 use stream_metadata::features::require_version_3;
 use stream_metadata::{Command, MetadataImage};
-use stream_remote::backup::{self, BackupId, Key, Writer};
+use stream_store_logic::backup::{self, BackupId, Key, Writer};
 use stream_types::PartitionIndex;
 
 use super::plan::Plan;
@@ -60,7 +60,7 @@ impl TopicRestores {
             store.check_owner().await.map_err(refusal)?;
             store.put(&key, backup::encode(&plan)).await.map_err(refusal)?;
         }
-        let begin = controller::RestoreTopic::Begin { topic, plan: key, archived, validate_only: request.dry_run };
+        let begin = commands::RestoreTopic::Begin { topic, plan: key, archived, validate_only: request.dry_run };
         Ok((plan.report, Some(Command::RestoreTopic(begin))))
     }
 

@@ -11,8 +11,8 @@ use stream_codec::stored::GroupRecord;
 use stream_coordinator::Machine;
 use stream_coordinator::share_state::ShareStates;
 use stream_metadata::MetadataImage;
-use stream_remote::backup::{PartitionId, Piece, Writer};
 use stream_store::{Concurrent, StoreError};
+use stream_store_logic::backup::{PartitionId, Piece, Writer};
 use stream_types::mirror::{GroupOffset, OffsetChange, OffsetCopy};
 use stream_types::{Offset, PartitionIndex, ProducerId, TopicPartition, WallMillis, limits};
 

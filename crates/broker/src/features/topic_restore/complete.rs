@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_client::{RestoreProgress, RestoreRefusal};
-use stream_metadata::controller::RestoreTopic;
+use stream_metadata::commands::RestoreTopic;
 use stream_metadata::{Command, MetadataImage, TopicImage};
 use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 

@@ -9,10 +9,10 @@ use stream_codec::batch::{Batch, BatchIter};
 use stream_log::LogReader;
 use stream_mirror::{abort_markers, placeholder};
 use stream_partition::MirrorAppend;
-use stream_remote::backup::RestorePlan;
-use stream_remote::tier::PartitionKey;
 use stream_store::backoff;
 use stream_store::read::{Stored, StoredBatches};
+use stream_store_logic::backup::RestorePlan;
+use stream_store_logic::tier::PartitionKey;
 use stream_types::{LeaderEpoch, Offset};
 
 use super::{TopicRestores, refusal};

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use stream_client::RestoreReport;
-use stream_remote::backup::{self, RestorePlan};
 use stream_store::{Store, StoreError};
+use stream_store_logic::backup::{self, RestorePlan};
 use stream_types::Uuid;
 use stream_types::mirror::OffsetCopy;
 

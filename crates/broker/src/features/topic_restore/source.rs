@@ -9,11 +9,11 @@ use stream_admin::time::format_moment;
 use stream_client::{RestoreRefusal, RestoreTopic};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::backup::{
-    AmbiguousTime, Contents, Manifest, PartitionId, RestorePlan, TopicState, UndoCause, UndoPartition, Writer, select,
-};
 use stream_store::Store;
 use stream_store::backup::{Backups, Catalog, Change, PieceReader, Summary, read_manifest, stored_since};
+use stream_store_logic::backup::{
+    AmbiguousTime, Contents, Manifest, PartitionId, RestorePlan, TopicState, UndoCause, UndoPartition, Writer, select,
+};
 use stream_types::{PartitionIndex, WallMillis};
 
 use super::refusal;

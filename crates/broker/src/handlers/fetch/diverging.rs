@@ -1,6 +1,6 @@
 //! A consumer that names the epoch of its last record learns whether the log has diverged from what it read (KIP-595).
 
-use stream_replica::{EpochEnd, diverging};
+use stream_replication::{EpochEnd, diverging};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
 
 use super::PartitionFetch;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::MetadataImage;
-use stream_replica::{EpochEnd, FetchOrigin, FetchPosition};
+use stream_replication::{EpochEnd, FetchOrigin, FetchPosition};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, NodeId, Offset};
 use stream_wire::fetch::{AppendTime, FetchPartition, FetchRequest};
 

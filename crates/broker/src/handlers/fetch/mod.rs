@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use stream_codec::Str;
 use stream_log::{LogReader, ReadBound};
-use stream_replica::EpochEnd;
+use stream_replication::EpochEnd;
 use stream_types::{ErrorCode, NodeId, Offset, limits};
 use stream_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 

@@ -8,11 +8,11 @@
 
 mod backup;
 mod command_line;
-mod controller;
 mod holds;
 mod mirror;
 mod poll_quorum;
 mod queues;
+mod quorum;
 mod record_access;
 mod repair;
 mod restore_topic;
@@ -91,10 +91,10 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
     let context = || Arc::clone(&broker.context);
     let ready = |result| request.ready(&response(result));
     match kind {
-        MessageKind::Quorum => ready(Ok(controller::raft_message(&broker, sender, &body.sender_address, content))),
-        MessageKind::Command => respond_later(request, controller::command(context(), sender, content)),
-        MessageKind::QuorumStatus => ready(controller::quorum_status(&broker)),
-        MessageKind::ChangeVoters => respond_later(request, controller::change_voters(context(), sender, content)),
+        MessageKind::Quorum => ready(Ok(quorum::raft_message(&broker, sender, &body.sender_address, content))),
+        MessageKind::Command => respond_later(request, quorum::command(context(), sender, content)),
+        MessageKind::QuorumStatus => ready(quorum::quorum_status(&broker)),
+        MessageKind::ChangeVoters => respond_later(request, quorum::change_voters(context(), sender, content)),
         MessageKind::PollQuorum => {
             let messages = poll_quorum::serve(context(), sender);
             respond_later(request, async { Ok(messages.await) })
@@ -102,7 +102,7 @@ fn dispatch(broker: Arc<Broker>, request: &Request, kind: MessageKind, body: Nod
         MessageKind::Registry => serve(request, content, |forwarded: ForwardedRequest| async move {
             Ok(broker.schemas.serve_forwarded(forwarded).await)
         }),
-        MessageKind::Voters => ready(controller::voters(&broker, &content)),
+        MessageKind::Voters => ready(quorum::voters(&broker, &content)),
         MessageKind::Clock => ready(Ok(broker.clock.wall().0.to_be_bytes().to_vec().into())),
         MessageKind::Findings => command_line::findings(&broker, request, &content),
         MessageKind::Symptoms => command_line::symptoms(broker, request, &content),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::stored::streams_group::TopicInfo;
-use stream_metadata::controller::{CreateTopics, NewTopic};
+use stream_metadata::commands::{CreateTopics, NewTopic};
 use stream_metadata::{ApiError, Command, Reply};
 use stream_types::ErrorCode;
 

@@ -15,7 +15,7 @@ use stream_coordinator::group::streams::{
     self, Accepted, Status, StreamsCommand, StreamsHeartbeat, StreamsReply, Topology, topic_names,
 };
 use stream_coordinator::{GroupCommand, GroupReply, Rejection};
-use stream_metadata::controller::check_topic_name;
+use stream_metadata::commands::check_topic_name;
 use stream_metadata::image::is_internal_topic;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;

@@ -6,7 +6,7 @@ use stream_admin::figure::{rate, size};
 use stream_admin::time::format_moment;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_remote::backup::Contents;
+use stream_store_logic::backup::Contents;
 use stream_types::ProblemKind;
 
 use crate::broker::Broker;

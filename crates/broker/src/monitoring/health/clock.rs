@@ -2,7 +2,7 @@
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_replica::ClockCheck;
+use stream_replication::ClockCheck;
 use stream_types::ProblemKind;
 
 use crate::broker::Broker;

@@ -3,7 +3,7 @@
 use stream_client::Finding;
 use stream_log::{LogError, Unknown};
 use stream_metadata::MetadataImage;
-use stream_replica::Phase;
+use stream_replication::Phase;
 use stream_types::ProblemKind;
 
 use crate::broker::Broker;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_metadata::controller::{REPLICAS_MAX_KEY, open_brokers, replica_counts};
+use stream_metadata::commands::{REPLICAS_MAX_KEY, open_brokers, replica_counts};
 use stream_types::{NodeId, ProblemKind};
 
 use crate::broker::Broker;

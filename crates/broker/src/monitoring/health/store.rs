@@ -5,8 +5,8 @@ use std::time::Duration;
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::min_insync_replicas;
-use stream_remote::tier::{ObjectName, PartitionKey};
 use stream_store::{StoreError, Task};
+use stream_store_logic::tier::{ObjectName, PartitionKey};
 use stream_types::ProblemKind;
 
 use super::backup::slow_link;

@@ -4,11 +4,11 @@ use std::collections::{HashMap, HashSet};
 
 use stream_codec::stored::metadata::DelegationTokenRecord;
 use stream_metadata::acl::AclBinding;
-use stream_metadata::config_def;
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     AlterConfigsReply, AlterUserScramCredentials, ApiError, ConfigChange, ConfigOperation, CreateTopics,
     CreateTopicsReply, ElectionType, FeatureUpdate, NewTopic, QuotaChange, RestoreTopic,
 };
+use stream_metadata::config_def;
 use stream_metadata::image::QuotaEntity;
 use stream_metadata::{Command, ConfigResource, ConfigResourceType, Reply};
 use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
@@ -236,9 +236,7 @@ fn kind_name(kind: ConfigResourceType) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use stream_metadata::controller::{
-        CreatePartitions, CreatePartitionsReply, IncrementalAlterConfigs, NewPartitions,
-    };
+    use stream_metadata::commands::{CreatePartitions, CreatePartitionsReply, IncrementalAlterConfigs, NewPartitions};
     use stream_types::ErrorCode;
 
     use super::*;

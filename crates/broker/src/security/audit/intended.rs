@@ -2,7 +2,7 @@
 //! as its reply, the text is that of `changes`.
 
 use stream_metadata::acl::AclFilter;
-use stream_metadata::controller::{ElectLeaders, NewTopic, RestoreTopic, TopicSelector};
+use stream_metadata::commands::{ElectLeaders, NewTopic, RestoreTopic, TopicSelector};
 use stream_metadata::{Command, MetadataImage};
 use stream_security::acl::{Operation, PatternType, Permission, ResourceType};
 

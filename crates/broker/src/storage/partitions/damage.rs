@@ -7,7 +7,7 @@ use std::time::Duration;
 use stream_disk::DiskFile;
 use stream_log::{EmptyControlBatches, EpochStart, Log, ReadError, SetAsideReason};
 use stream_partition::FollowError;
-use stream_replica::{Phase, RecoveryState};
+use stream_replication::{Phase, RecoveryState};
 use stream_types::{LeaderEpoch, Monotonic, Offset};
 use tokio::sync::SemaphorePermit;
 

@@ -11,7 +11,7 @@ use stream_log::{CheckRules, ClosedSync, Cut, Log, LogError, LogReader, SyncWork
 use stream_partition::{
     Assignment, Effects, FetchedPartition, FollowError, NextFetch, OpenPlan, Relocation, RemoteStart, Replica, Unsynced,
 };
-use stream_replica::{EpochEnd, FetchOrigin, FetchPosition, FetchResult};
+use stream_replication::{EpochEnd, FetchOrigin, FetchPosition, FetchResult};
 use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, TopicPartition, Uuid};
 use tokio::sync::Semaphore;
 

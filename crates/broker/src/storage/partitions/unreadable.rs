@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use stream_log::{DiskError, ReadError};
-use stream_replica::PartitionKey;
+use stream_replication::PartitionKey;
 use tokio::sync::Notify;
 
 use super::{Partition, PartitionTable};

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use stream_host::{Host, spawn_thread};
 use stream_log::{AppendOrigin, CheckedBatch, Log, LogError};
 use stream_partition::{Assignment, FetchedPartition, NextFetch, OpenPlan, Shared, Unsynced};
-use stream_replica::FlushPolicy;
+use stream_replication::FlushPolicy;
 use stream_types::{ErrorCode, Monotonic, Offset, limits};
 use tokio::sync::oneshot;
 

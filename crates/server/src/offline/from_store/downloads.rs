@@ -5,9 +5,9 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use stream_client::clock::Clock;
-use stream_remote::backup::{PartitionId, Piece, Writer};
 use stream_store::backup::{PieceReader, StoredPiece};
 use stream_store::{Concurrent, StoreError};
+use stream_store_logic::backup::{PartitionId, Piece, Writer};
 use tokio::time::Instant;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);

@@ -8,9 +8,9 @@ use stream_codec::stored::metadata::ConfigRecord;
 use stream_log::LogState;
 use stream_metadata::restore::set_remote_segments;
 use stream_metadata::{ConfigResourceType, MetadataImage};
-use stream_remote::tier::{ManifestLoader, PartitionKey, StoredObjects, topic_directory};
 use stream_store::tier::Manifests;
 use stream_store::{PART_BYTES, Store, StoreError};
+use stream_store_logic::tier::{ManifestLoader, PartitionKey, StoredObjects, topic_directory};
 use stream_types::{LeaderEpoch, Offset, TieredRange, TopicPartition, Uuid};
 
 use super::plan::Plan;

@@ -21,10 +21,10 @@ use stream_disk::Disk;
 use stream_log::offset_checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
 use stream_log::{Log, LogConfig, OpenTransaction, log_dir};
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::backup::{BackupTimes, LastTransaction, Outcome};
-use stream_remote::tier::PartitionKey;
 use stream_store::Store;
 use stream_store::tier::Manifests;
+use stream_store_logic::backup::{BackupTimes, LastTransaction, Outcome};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::{Now, PartitionIndex, ProducerEpoch, ProducerId, TopicPartition, Uuid, WallMillis};
 
 use super::downloads::Downloads;

@@ -31,10 +31,10 @@ use stream_metadata::features::has_version_4;
 use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
 use stream_metadata::{MetadataImage, encode_entry};
 use stream_quorum::NodeConfig;
-use stream_remote::backup::{Metadata, Restored, Writer};
 use stream_store::archive::archived_ends;
 use stream_store::backup::{Spool, period, seal_tails, signs_of_life};
 use stream_store::{Owner, Store, StoreError};
+use stream_store_logic::backup::{Metadata, Restored, Writer};
 use stream_types::WallMillis;
 
 use super::error::OfflineError;

@@ -11,13 +11,13 @@ use stream_broker::offline::{ambiguity, read_image, shortfall};
 use stream_client::clock;
 use stream_log::LogState;
 use stream_metadata::MetadataImage;
-use stream_remote::backup::{
-    Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Selection, Writer, raise_epochs, select,
-};
-use stream_remote::tier::PartitionKey;
 use stream_store::backup::{Backups, Catalog, Found, PieceReader, Spool, signs_of_life};
 use stream_store::tier::Manifests;
 use stream_store::{Concurrent, Store, StoreError};
+use stream_store_logic::backup::{
+    Entry, Key, Manifest, PartitionId, Piece, RestorePlan, Selection, Writer, raise_epochs, select,
+};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::{LeaderEpoch, NodeId, Offset, TopicPartition, WallMillis};
 
 use super::RestoreOptions;

@@ -7,7 +7,7 @@ use stream_broker::offline::{age_text, contents};
 use stream_client::clock;
 use stream_config::ServerConfig;
 use stream_metadata::config_def::StaticConfig;
-use stream_remote::backup::Contents;
+use stream_store_logic::backup::Contents;
 use stream_types::WallMillis;
 
 use super::partial;

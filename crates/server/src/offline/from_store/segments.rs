@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use stream_remote::tier::PartitionKey;
 use stream_store::tier::Manifests;
 use stream_store::{Store, StoreError};
+use stream_store_logic::tier::PartitionKey;
 use stream_types::TieredRange;
 
 use super::plan::{PartitionPlan, Plan};

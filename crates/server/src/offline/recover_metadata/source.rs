@@ -9,9 +9,9 @@ use stream_broker::offline::read_image;
 use stream_disk::Disk;
 use stream_metadata::{MetadataImage, decode_entry, features};
 use stream_quorum::Salvage;
-use stream_remote::backup::{Manifest, select};
 use stream_store::backup::Backups;
 use stream_store::{Store, StoreError};
+use stream_store_logic::backup::{Manifest, select};
 
 use crate::offline::error::OfflineError;
 use crate::offline::stopped_node::{print_fact, print_line};

@@ -1,7 +1,7 @@
 //! Outcomes: allocated, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 
 use stream_metadata::Command;
-use stream_metadata::controller::{AllocateProducerIds, ProducerIdBlock};
+use stream_metadata::commands::{AllocateProducerIds, ProducerIdBlock};
 use stream_types::{ErrorCode, NodeId};
 
 use super::fence_broker::any_broker;

@@ -1,7 +1,7 @@
 //! AlterConfigs and IncrementalAlterConfigs. Outcomes: altered, INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION,
 //! INVALID_REQUEST, BROKER_ID_NOT_REGISTERED.
 
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     AlterConfigs, AlterConfigsReply, ConfigChange, ConfigOperation, IncrementalAlterConfigs,
 };
 use stream_metadata::{Command, ConfigResource};

@@ -1,6 +1,6 @@
 //! Leaders ask for other in-sync replicas. Outcomes: done, INVALID_UPDATE_VERSION, FENCED_LEADER_EPOCH, INELIGIBLE_REPLICA.
 
-use stream_metadata::controller::{AlterPartition, AlterPartitionReply, InSyncReplicas};
+use stream_metadata::commands::{AlterPartition, AlterPartitionReply, InSyncReplicas};
 use stream_metadata::{Command, MetadataImage, PartitionImage};
 use stream_types::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch};
 

@@ -1,8 +1,6 @@
 //! Partitions get other replicas. Outcomes: done, NO_REASSIGNMENT_IN_PROGRESS, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR.
 
-use stream_metadata::controller::{
-    AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment,
-};
+use stream_metadata::commands::{AlterPartitionReassignments, AlterPartitionReassignmentsReply, PartitionReassignment};
 use stream_metadata::{Command, MetadataImage, PartitionImage};
 use stream_types::{ErrorCode, TopicPartition};
 

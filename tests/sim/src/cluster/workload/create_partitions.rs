@@ -1,7 +1,7 @@
 //! Outcomes: grown, INVALID_PARTITIONS, UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT.
 
 use stream_metadata::Command;
-use stream_metadata::controller::{CreatePartitions, CreatePartitionsReply, NewPartitions};
+use stream_metadata::commands::{CreatePartitions, CreatePartitionsReply, NewPartitions};
 use stream_types::ErrorCode;
 
 use super::{Table, any_topic, free_name, live_count, unexpected};

@@ -1,7 +1,7 @@
 //! Outcomes: created, validated, TOPIC_ALREADY_EXISTS, INVALID_REPLICATION_FACTOR, INVALID_PARTITIONS,
 //! INVALID_TOPIC_EXCEPTION, INVALID_CONFIG, INVALID_REQUEST, INVALID_REPLICA_ASSIGNMENT.
 
-use stream_metadata::controller::{CreateTopics, CreateTopicsReply, NewTopic};
+use stream_metadata::commands::{CreateTopics, CreateTopicsReply, NewTopic};
 use stream_metadata::{Command, MetadataImage};
 use stream_types::ErrorCode;
 

@@ -1,7 +1,7 @@
 //! Outcomes: deleted, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_REQUEST.
 
 use stream_metadata::Command;
-use stream_metadata::controller::{DeleteTopics, DeleteTopicsReply, TopicSelector};
+use stream_metadata::commands::{DeleteTopics, DeleteTopicsReply, TopicSelector};
 use stream_types::{ErrorCode, Uuid};
 
 use super::{Table, any_topic, free_name, unexpected};

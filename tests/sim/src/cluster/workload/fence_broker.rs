@@ -1,6 +1,6 @@
 //! Fencing and unfencing. Outcomes: done, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 
-use stream_metadata::controller::{BrokerReply, FenceBroker, UnfenceBroker};
+use stream_metadata::commands::{BrokerReply, FenceBroker, UnfenceBroker};
 use stream_metadata::{Command, MetadataImage};
 use stream_types::{ErrorCode, NodeId};
 

@@ -1,6 +1,6 @@
 //! Outcomes: registered, INCONSISTENT_CLUSTER_ID, INVALID_REGISTRATION.
 
-use stream_metadata::controller::{BrokerReply, RegisterBroker};
+use stream_metadata::commands::{BrokerReply, RegisterBroker};
 use stream_metadata::{Command, Endpoint, MetadataImage, SecurityProtocol};
 use stream_types::{ErrorCode, NodeId, Uuid};
 

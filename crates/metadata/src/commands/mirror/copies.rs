@@ -8,8 +8,8 @@ use stream_types::{PartitionIndex, Uuid};
 
 use super::Draft;
 use crate::acl::NewAcl;
-use crate::controller::create_topics::Allowance;
-use crate::controller::{AlterClientQuotas, ConfigValue, CreateAcls, NewPartitions, QuotaChange};
+use crate::commands::create_topics::Allowance;
+use crate::commands::{AlterClientQuotas, ConfigValue, CreateAcls, NewPartitions, QuotaChange};
 use crate::features::{has_version_3, has_version_4};
 use crate::image::{ConfigResourceType, MirrorMark, MirrorSource, QuotaEntity};
 use crate::{ConfigResource, MetadataRecord, TopicImage};

@@ -1,6 +1,6 @@
 //! `hanzo.replicas.max`: its registration, placement by room, and what is refused.
 
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     FeatureUpdate, NewPartitions, NewTopic, RegisterBroker, ReportReplicaLimit, RestoreTopic, ShutDownBroker,
     UpdateFeatures, has_room, replica_counts,
 };

@@ -7,7 +7,7 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, planted
 
 use super::copies::copied_keys;
 use super::{Draft, next_epoch};
-use crate::controller::{ApiError, CreateTopics, NewTopic};
+use crate::commands::{ApiError, CreateTopics, NewTopic};
 use crate::features::{has_version_4, require_version_3};
 use crate::image::{
     HistoryPosition, MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation,

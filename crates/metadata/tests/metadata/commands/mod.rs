@@ -1,4 +1,4 @@
-//! The controller by example: the scripts in testdata/controller.
+//! The controller by example: the scripts in testdata/commands.
 //!
 //! A line that begins with `> ` is a command; the lines below it are what must come of it: `+` a
 //! record, `=` a part of the reply. After every command the image is checked against its invariants,
@@ -15,7 +15,7 @@ use std::fs;
 use std::path::Path;
 
 fn check(name: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/controller").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/commands").join(name);
     let expected = fs::read_to_string(&path).expect("the script can be read");
     let actual = script::run(&expected);
     if std::env::var_os("UPDATE_TESTDATA").is_some() {

@@ -7,7 +7,7 @@ use stream_codec::stored::metadata::RemoveTopicRecord;
 use stream_types::{ArchiveProgress, Offset, Uuid};
 
 use super::{Draft, NewMirror};
-use crate::controller::NewTopic;
+use crate::commands::NewTopic;
 use crate::features::require_version_3;
 use crate::image::{MirrorMark, archive_record};
 use crate::{ConfigResource, TopicImage, deletion_protection};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stream_metadata::acl::{AclFilter, NewAcl};
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     AllocateProducerIds, AlterClientQuotas, AlterConfigs, AlterPartition, AlterPartitionReassignments, CommitManifest,
     CompleteTieredRemoval, ConfigChange, ConfigOperation, CreateAcls, CreatePartitions, CreateTopics, DeleteAcls,
     DeleteTopics, ElectLeaders, ElectionType, FeatureUpdate, FenceBroker, GrowInternalTopics, InSyncReplicas,

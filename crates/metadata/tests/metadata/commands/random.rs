@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOperation, CreatePartitions, CreateTopics, DeleteTopics,
     ElectLeaders, ElectionType, FenceBroker, IncrementalAlterConfigs, NewPartitions, NewTopic, RegisterBroker,
     TopicSelector, UnfenceBroker, UnregisterBroker,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_metadata::controller::ApiError;
+use stream_metadata::commands::ApiError;
 use stream_quorum::{MemberChange, ProposeError, QuorumStatus, Replica, ReplicaStatus};
 use stream_types::{ErrorCode, Monotonic, NodeId, Uuid};
 use stream_wire::node_message::MessageKind;

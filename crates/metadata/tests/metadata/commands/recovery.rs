@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_codec::stored::metadata::FeatureLevelRecord;
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     CreateTopics, ElectLeaders, ElectionType, FenceBroker, NewTopic, RegisterBroker, UnfenceBroker,
 };
 use stream_metadata::recovery::{LogReporter, compare_logs};

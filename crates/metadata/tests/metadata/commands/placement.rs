@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stream_metadata::controller::{
+use stream_metadata::commands::{
     ConfigChange, ConfigOperation, CreatePartitions, CreateTopics, FenceBroker, GrowInternalTopics,
     IncrementalAlterConfigs, NewPartitions, NewTopic, RegisterBroker,
 };

@@ -8,7 +8,7 @@ use stream_types::{Offset, Uuid, WallMillis};
 use super::copies::copied_keys;
 use super::{Draft, next_epoch, same_epoch};
 use crate::TopicImage;
-use crate::controller::ConfigValue;
+use crate::commands::ConfigValue;
 use crate::image::MirrorTopic;
 
 /// A member that left just before a rejoin must not count as a later one by another broker's clock.
