@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use stream_console::parse_path_prefix;
 use stream_http::Network;
-use stream_http::console::parse_path_prefix;
 use stream_metadata::SecurityProtocol;
 
 use super::error::ConfigError;

@@ -1,7 +1,7 @@
 //! `hanzo.console.oidc.*`: single sign-on to the console. Signing keys and the user claim are those of OAUTHBEARER.
 
 use stream_client::http::check_confidential;
-use stream_http::console::CALLBACK_PATH;
+use stream_console::CALLBACK_PATH;
 use stream_security::Secret;
 use stream_security::oidc::{OidcPolicy, PrincipalToken};
 

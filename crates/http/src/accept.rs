@@ -101,14 +101,14 @@ impl axum::serve::Listener for Acceptor {
 
 /// What a connection says about who is at its other end.
 #[derive(Clone, Debug)]
-pub(crate) struct Peer {
-    pub(crate) address: SocketAddr,
+pub struct Peer {
+    pub address: SocketAddr,
     /// The address of this machine that the client connected to.
-    pub(crate) local_ip: Option<IpAddr>,
-    pub(crate) encrypted: bool,
-    pub(crate) certificate: Option<CertificateDer<'static>>,
+    pub local_ip: Option<IpAddr>,
+    pub encrypted: bool,
+    pub certificate: Option<CertificateDer<'static>>,
     /// The connection's place.
-    pub(crate) ticket: Ticket,
+    pub ticket: Ticket,
 }
 
 impl Connected<IncomingStream<'_, Acceptor>> for Peer {

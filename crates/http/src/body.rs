@@ -19,14 +19,14 @@ pub trait BodyCharge: Send + Sync {
 
 /// How large a body may be, and how long it may take.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BodyLimits {
-    pub(crate) bytes_max: usize,
-    pub(crate) wait_max: Duration,
+pub struct BodyLimits {
+    pub bytes_max: usize,
+    pub wait_max: Duration,
 }
 
 /// Why a body was not read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BodyError {
+pub enum BodyError {
     #[error("the body has more than {bytes_max} bytes")]
     TooLarge { bytes_max: usize },
     #[error("the body did not arrive in time")]
@@ -38,7 +38,7 @@ pub(crate) enum BodyError {
 }
 
 impl BodyError {
-    pub(crate) fn status(&self) -> StatusCode {
+    pub fn status(&self) -> StatusCode {
         match self {
             BodyError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             BodyError::TimedOut => StatusCode::REQUEST_TIMEOUT,
@@ -56,7 +56,7 @@ impl IntoResponse for BodyError {
 
 impl BodyLimits {
     /// Reads a whole body. The caller keeps `charge` until its response is ready.
-    pub(crate) async fn read(self, mut body: Body, charge: &mut dyn BodyCharge) -> Result<Vec<u8>, BodyError> {
+    pub async fn read(self, mut body: Body, charge: &mut dyn BodyCharge) -> Result<Vec<u8>, BodyError> {
         let deadline = Instant::now() + self.wait_max;
         let mut bytes: Vec<u8> = Vec::new();
         while let Some(frame) = timeout_at(deadline, body.frame()).await.map_err(|_| BodyError::TimedOut)? {
@@ -81,7 +81,7 @@ impl BodyLimits {
 
     /// Skips the body of a rejected request in the background. Closing the socket with unread data would reset the connection, and
     /// a client that is still sending would never see the response.
-    pub(crate) fn discard(self, mut body: Body) {
+    pub fn discard(self, mut body: Body) {
         if body.is_end_stream() {
             return;
         }

@@ -44,7 +44,7 @@ pub(crate) async fn guard(
 }
 
 /// Gives a response the status 503, and tells the client to retry.
-pub(crate) fn retry_later(response: impl IntoResponse) -> Response {
+pub fn retry_later(response: impl IntoResponse) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, [(header::RETRY_AFTER, "1")], response).into_response()
 }
 

@@ -26,7 +26,7 @@ pub enum Route {
 }
 
 impl Route {
-    pub(crate) fn of(headers: &HeaderMap, peer: IpAddr, listens_on_loopback: bool, hosts: &[String]) -> Route {
+    pub fn of(headers: &HeaderMap, peer: IpAddr, listens_on_loopback: bool, hosts: &[String]) -> Route {
         let name = host_name(headers);
         let is_local = if listens_on_loopback {
             name.is_none_or(cannot_be_rebound)
@@ -42,7 +42,7 @@ impl Route {
 
     /// For a request from a trusted proxy, which the browser sent to `host`. The Host header must be safe too: a rebound page can
     /// set `X-Forwarded-Host`, and a proxy may pass that on.
-    pub(crate) fn through_proxy(headers: &HeaderMap, host: Option<&str>, hosts: &[String]) -> Route {
+    pub fn through_proxy(headers: &HeaderMap, host: Option<&str>, hosts: &[String]) -> Route {
         let is_safe = host_name(headers).is_none_or(|name| cannot_be_rebound(name) || is_listed(name, hosts));
         if is_safe && host.is_some_and(|host| is_listed(without_port(host), hosts)) {
             Route::ListedHost
@@ -66,7 +66,7 @@ fn host_name(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// The name in `name`, `name:port` or `[IPv6 address]:port`.
-pub(crate) fn without_port(host: &str) -> &str {
+pub fn without_port(host: &str) -> &str {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next(),
         None => host.split(':').next(),

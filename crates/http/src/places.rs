@@ -51,7 +51,7 @@ pub(crate) struct Place {
 
 /// Names the place of a connection to those who read its requests.
 #[derive(Clone, Debug)]
-pub(crate) struct Ticket {
+pub struct Ticket {
     places: Arc<Places>,
     number: u64,
 }
@@ -91,7 +91,7 @@ fn make_room(taken: &mut HashMap<u64, Taken>, asked: Option<Resource>) {
 
 impl Ticket {
     /// A request for this was read: from now on the connection has one of the places that are for the same.
-    pub(crate) fn asks_for(&self, resource: Resource) {
+    pub fn asks_for(&self, resource: Resource) {
         let mut taken = self.places.taken();
         // None if the place was lost meanwhile.
         let Some(mut place) = taken.remove(&self.number) else { return };
@@ -102,7 +102,7 @@ impl Ticket {
     }
 
     /// The answer takes its time, and the connection counts as one on which something is sent.
-    pub(crate) fn works(&self) {
+    pub fn works(&self) {
         if let Some(place) = self.places.taken().get(&self.number) {
             place.last.store(self.places.next_moment(), Ordering::Relaxed);
         }

@@ -45,11 +45,11 @@ impl FromStr for Network {
 
 /// The request as the proxy received it; none where it sent no such header.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Forwarded {
-    pub(crate) client: Option<SocketAddr>,
-    pub(crate) encrypted: Option<bool>,
+pub struct Forwarded {
+    pub client: Option<SocketAddr>,
+    pub encrypted: Option<bool>,
     /// With its port, if it has one.
-    pub(crate) host: Option<String>,
+    pub host: Option<String>,
 }
 
 impl Forwarded {
@@ -57,7 +57,7 @@ impl Forwarded {
     ///
     /// # Errors
     /// A header of a trusted proxy is malformed. Ignoring it would give the client the proxy's address.
-    pub(crate) fn of(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) -> Result<Option<Self>, &'static str> {
+    pub fn of(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) -> Result<Option<Self>, &'static str> {
         let is_trusted = |address| trusted.iter().any(|network| network.contains(address));
         if !is_trusted(peer) {
             return Ok(None);

@@ -9,6 +9,7 @@
 
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::accept::{Acceptor, Peer};
-use crate::console::{self, Authenticator};
 use crate::guard::{guard, harden};
 use crate::host::only_loopback;
 use crate::metrics::MetricsText;
@@ -41,9 +41,18 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 #[allow(missing_debug_implementations)]
 pub enum Site {
     /// Metrics and health, and the console.
-    Broker(Arc<dyn Backend>, Arc<dyn Authenticator>),
+    Broker(Arc<dyn Backend>, Pages),
     /// The schema registry.
     Registry(Arc<dyn SchemaRegistry>),
+}
+
+/// What serves the paths that are not the broker's own. The crate `console` provides it.
+#[allow(missing_debug_implementations)]
+pub struct Pages {
+    /// The names that a loopback listener serves, beside `localhost` and IP addresses.
+    pub hosts: Arc<[String]>,
+    /// Makes the routes of the socket with this address.
+    pub router: Box<dyn Fn(SocketAddr) -> Router + Send + Sync>,
 }
 
 /// Serves until `shutdown` completes, over TLS where there is one; requests that have begun are then answered, within a
@@ -55,11 +64,10 @@ pub async fn serve(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let (router, pages) = match site {
-        Site::Broker(backend, authenticator) => (router(Arc::clone(&backend)), Some((authenticator, backend))),
+        Site::Broker(backend, pages) => (router(backend), Some(pages)),
         Site::Registry(registry) => (registry::router(registry), None),
     };
-    let hosts: Arc<[String]> =
-        pages.iter().flat_map(|(authenticator, _)| &authenticator.settings().hosts).cloned().collect();
+    let hosts = pages.as_ref().map(|pages| Arc::clone(&pages.hosts)).unwrap_or_default();
     let (stop, stopped) = watch::channel(());
     let places = Arc::new(Places::default());
     let mut servers = JoinSet::new();
@@ -68,8 +76,8 @@ pub async fn serve(
         let address = listener.local_addr()?;
         let is_loopback = address.ip().is_loopback();
         let listener = Acceptor::new(listener, Arc::clone(&places), tls.clone());
-        let router = match pages.clone() {
-            Some((authenticator, backend)) => router.clone().merge(console::router(authenticator, backend, address)),
+        let router = match &pages {
+            Some(pages) => router.clone().merge((pages.router)(address)),
             None => router.clone(),
         };
         let check_host = middleware::from_fn_with_state(Arc::clone(&hosts), only_loopback);

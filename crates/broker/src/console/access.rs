@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_http::console::{Access, Acl, DEFAULT_ENTITY, Question, Quota, Rights, User, Verdict};
+use stream_console::{Access, Acl, DEFAULT_ENTITY, Question, Quota, Rights, User, Verdict};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{self, AclBinding, AclFilter};
 use stream_metadata::features::has_version_5;

@@ -1,6 +1,6 @@
 //! A topic's archive: its progress in the metadata, compared with the logs that the leaders report.
 
-use stream_http::console::TopicArchive;
+use stream_console::TopicArchive;
 use stream_metadata::TopicImage;
 use stream_security::acl::{Operation, ResourceType};
 

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use stream_config::{ConsoleMode, HTTP_LISTENER, ServerConfig};
-use stream_http::Caller;
-use stream_http::console::{
-    Authenticator, Authorization, Callback, Console, Later, Mode, Refusal, Route, Settings, SignOnError, Visit, Visitor,
+use stream_console::{
+    Authenticator, Authorization, Callback, Console, Later, Mode, Refusal, Settings, SignOnError, Visit, Visitor,
 };
+use stream_http::{Caller, Route};
 use stream_metadata::commands::ConsoleSession;
 use stream_metadata::features::are_console_sessions_enabled;
 use stream_security::oidc::LoginAttempt;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::Finding;
-use stream_http::console::{BackupCheckpoint, Backups, BrokerBackup, Missing, UndoableChange};
+use stream_console::{BackupCheckpoint, Backups, BrokerBackup, Missing, UndoableChange};
 
 use super::Pages;
 use super::remote::block_on;

@@ -1,7 +1,7 @@
 //! One broker: what the metadata says about it, and what it reports if it is up.
 
 use stream_client::Finding;
-use stream_http::console::{BrokerDetails, BrokerPartition, ReplicaState, Setting};
+use stream_console::{BrokerDetails, BrokerPartition, ReplicaState, Setting};
 use stream_metadata::config_def::{self, ConfigSource};
 use stream_metadata::{MetadataImage, PartitionImage};
 use stream_types::NodeId;

@@ -1,7 +1,7 @@
 //! The items of `cluster check` on which the brokers give their verdicts.
 
 use stream_admin::checklist::{Item, Verdict};
-use stream_http::console::{Checklist, ChecklistFinding};
+use stream_console::{Checklist, ChecklistFinding};
 
 use super::Pages;
 use crate::monitoring::reports::symptoms::collect_checklists;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use stream_config::{ClientAuth, Endpoint, Listener, ServerConfig};
-use stream_http::console::ClientAddress;
+use stream_console::ClientAddress;
 use stream_metadata::{MetadataImage, SecurityProtocol};
 
 /// Three bootstrap servers are enough for any cluster.

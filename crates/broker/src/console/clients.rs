@@ -1,6 +1,6 @@
 //! The clients of all brokers.
 
-use stream_http::console::{ClientList, Clients, Missing};
+use stream_console::{ClientList, Clients, Missing};
 
 use super::Pages;
 use crate::monitoring::reports::Query;

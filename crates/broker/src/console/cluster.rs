@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use stream_client::ClientError;
-use stream_http::console::{BrokerRow, Cluster, LogDir, Missing, Quorum, QuorumMember};
+use stream_console::{BrokerRow, Cluster, LogDir, Missing, Quorum, QuorumMember};
 use stream_rpc::join_address;
 use stream_types::panics::isolated;
 use stream_types::{ErrorCode, NodeId};

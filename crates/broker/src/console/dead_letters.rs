@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use stream_admin::dead_letters::{Counted, LetterCount, LettersToReplay, REPLAY_GROUP, Replayed, replay_letters};
-use stream_http::console::{DeadLetters, Effect, LetterTopic, Letters, Missing, Partial, Reason, Refused};
+use stream_console::{DeadLetters, Effect, LetterTopic, Letters, Missing, Partial, Reason, Refused};
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::{DEAD_LETTER_ENABLE_KEY, DEAD_LETTER_TOPIC_KEY};
 use stream_security::acl::{Operation, ResourceType};

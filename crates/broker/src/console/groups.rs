@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_admin::problems::{AtRisk, Unread};
 use stream_admin::queues::QueueActivity;
-use stream_http::console::{Action, Group, GroupRow, InFlightRow, Partial, Permissions, Position};
+use stream_console::{Action, Group, GroupRow, InFlightRow, Partial, Permissions, Position};
 use stream_types::lag::GroupOffsets;
 use stream_types::{InFlight, Offset, PartitionIndex, Uuid};
 

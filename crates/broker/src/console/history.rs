@@ -1,6 +1,6 @@
 //! The last hours: of the cluster or one broker, of a topic on all its leaders, or of a group on its coordinator.
 
-use stream_http::console::{History, Missing, Past, PastOf, Track};
+use stream_console::{History, Missing, Past, PastOf, Track};
 use stream_types::NodeId;
 
 use super::Pages;

@@ -16,7 +16,7 @@ mod window;
 
 use std::collections::BTreeMap;
 
-use stream_http::console::{Cursor, Fault, MessageQuery, Messages, Missing};
+use stream_console::{Cursor, Fault, MessageQuery, Messages, Missing};
 
 use super::Pages;
 use super::decoder::Decoder;

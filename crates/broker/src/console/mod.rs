@@ -29,7 +29,7 @@ mod topics;
 mod transactions;
 
 use stream_admin::holds::GroupHold;
-use stream_http::console::{
+use stream_console::{
     Access, Backups, BrokerDetails, BrokerPartition, Change, Checklist, ClientAddress, Cluster, Console, Effect, Group,
     GroupRow, MessageQuery, Messages, Overview, Partial, Question, Reassignments, Refused, Right, Rights, Schema, Step,
     StoredRecord, Subject, Topic, TopicRow, Transaction,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use stream_client::http::{self, check_confidential, encode_form};
 use stream_config::OidcSettings;
-use stream_http::console::{CALLBACK_PATH, Callback, SignOnError};
+use stream_console::{CALLBACK_PATH, Callback, SignOnError};
 use stream_security::oidc::{LoginAttempt, Tokens};
 use stream_security::same_secret;
 use stream_security::sasl::server::BearerLogin;

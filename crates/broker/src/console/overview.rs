@@ -2,7 +2,7 @@
 
 use stream_admin::problems::{AtRisk, ClusterFacts, LogDirFacts, PartitionFacts, Problem};
 use stream_client::Finding;
-use stream_http::console::{DirState, Overview};
+use stream_console::{DirState, Overview};
 use stream_types::{ErrorCode, NodeId, ProblemKind};
 
 use super::cluster::{self, DescribedQuorum};

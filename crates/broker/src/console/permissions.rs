@@ -2,7 +2,7 @@
 
 use stream_admin::purge::holds_cluster_state;
 use stream_config::ConsoleMode;
-use stream_http::console::{Action, Permissions};
+use stream_console::{Action, Permissions};
 use stream_metadata::image::is_internal_topic;
 use stream_schema::registry::Subject;
 use stream_security::acl::{Operation, ResourceType};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use stream_admin::error::short_reason;
 use stream_admin::reassign::UNDO_LOG_KEY;
-use stream_http::console::{DrainedBroker, Missing, Reassignments, ReplicaMove};
+use stream_console::{DrainedBroker, Missing, Reassignments, ReplicaMove};
 use stream_metadata::ConfigResource;
 use stream_metadata::commands::undrained_brokers;
 use stream_types::NodeId;

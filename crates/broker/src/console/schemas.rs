@@ -1,7 +1,7 @@
 //! The schema registry, with the user's permissions.
 
 use serde_json::Value;
-use stream_http::console::{Effect, Failure, Refused, Schema, Subject};
+use stream_console::{Effect, Failure, Refused, Schema, Subject};
 use stream_metadata::MetadataImage;
 use stream_schema::Named;
 use stream_schema::registry::{self, Format, NewSchema, Reference, RegistryError, Request, VersionChoice};

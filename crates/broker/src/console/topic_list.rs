@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use stream_http::console::{Partial, Reader, Retention, TopicRow};
+use stream_console::{Partial, Reader, Retention, TopicRow};
 use stream_metadata::MetadataImage;
 use stream_metadata::config_def::effective_topic_config;
 use stream_metadata::image::ConfigResource;

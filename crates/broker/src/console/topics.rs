@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use stream_http::console::{
+use stream_console::{
     InvalidRecord, Log, Missing, Partial, Partition, Reader, Setting, Topic, TopicDedup, TopicKey, TopicMirror,
     TopicRow,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use stream_http::console::{Missing, Partial, Transaction};
+use stream_console::{Missing, Partial, Transaction};
 
 use super::Pages;
 use crate::coordinators::shards::TRANSACTIONS_TOPIC;

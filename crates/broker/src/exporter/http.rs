@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use stream_config::{HTTP_LISTENER, HttpListener, ServerConfig};
-use stream_http::{Access, Backend, BindError, BodyCharge, Caller, Readiness, Resource, Site, Sockets, Tls};
+use stream_http::{Access, Backend, BindError, BodyCharge, Caller, Readiness, Resource, Sockets, Tls};
 use stream_types::planted;
 
 use super::families::Families;
@@ -85,7 +85,7 @@ pub(crate) fn start(sockets: Option<Sockets>, broker: &Arc<Broker>, registry: Op
         let noting = Arc::clone(broker);
         broker.spawn("history", async move { keep_history(&noting).await });
         let (backend, stopping) = (Arc::clone(&health), Arc::clone(broker));
-        let site = Site::Broker(backend, Arc::new(ConsoleAuthenticator::new(broker, tls.clone(), registry)));
+        let site = stream_console::site(backend, Arc::new(ConsoleAuthenticator::new(broker, tls.clone(), registry)));
         let tls = tls.map(|tls| tls as Arc<dyn Tls>);
         tasks::spawn_draining("HTTP listener", async move {
             let shutdown = async move { stopping.stopping.requested().await };

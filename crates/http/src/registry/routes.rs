@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use stream_schema::registry::{Format, RegistryError, Request, Subject, VersionChoice};
 
-use super::query::{Page, Query, decode};
+use super::query::{Page, Query, percent_decode};
 
 /// What a request comes to.
 #[derive(Debug, PartialEq)]
@@ -49,7 +49,7 @@ pub(super) fn association(cluster: &str, topic: &str, subject: Option<String>) -
 /// # Errors
 /// 404 for paths that there are not, 405 for methods that a path does not have, 400 and 422 for what cannot be read.
 pub(super) fn find(method: &Method, path: &str, query: &Query, body: &[u8]) -> Result<Route, RegistryError> {
-    let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(decode).collect();
+    let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(percent_decode).collect();
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let whole = |request| Ok(Route::Ask(request, Shape::Whole));
     match (method.as_str(), parts.as_slice()) {

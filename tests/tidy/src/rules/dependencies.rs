@@ -22,7 +22,8 @@ pub const TABLE: &[(&str, &[&str])] = &[
     ("client", &["types", "codec", "wire", "security"]),
     ("rpc", &["types", "wire", "metadata", "client"]),
     ("admin", &["types", "codec", "client", "catalog"]),
-    ("http", &["types", "admin", "metadata", "security", "schema", "catalog"]),
+    ("http", &["types", "schema"]),
+    ("console", &["types", "admin", "schema", "http"]),
     ("cli", &["types", "codec", "wire", "client", "admin", "catalog", "schema", "security", "log", "mirror"]),
     ("capture", &["types", "codec", "schema", "client", "http"]),
     ("mirror", &["types", "codec", "log", "partition", "metadata"]),
@@ -40,6 +41,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "security",
             "client",
             "http",
+            "console",
             "capture",
             "store",
         ],
@@ -66,6 +68,7 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "client",
             "rpc",
             "http",
+            "console",
             "capture",
             "store-logic",
             "store",
@@ -145,8 +148,11 @@ pub const TABLE: &[(&str, &[&str])] = &[
 
 /// Libraries that only these crates may use, tests included.
 const RESERVED: &[(&str, &[&str])] = &[
-    ("tokio", &["server", "broker", "embedded", "http", "client", "rpc", "admin", "cli", "capture", "store"]),
-    ("axum", &["http"]),
+    (
+        "tokio",
+        &["server", "broker", "embedded", "http", "console", "client", "rpc", "admin", "cli", "capture", "store"],
+    ),
+    ("axum", &["http", "console"]),
     ("object_store", &["store"]),
     ("raft", &["quorum"]),
     ("slog", &["quorum"]),

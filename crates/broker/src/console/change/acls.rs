@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use stream_client::{Acl, AclFilter, PatternFilter};
-use stream_http::console::{AclFields, Effect, Refused};
+use stream_console::{AclFields, Effect, Refused};
 use stream_metadata::acl::AclBinding;
 use stream_metadata::features::has_version_5;
 use stream_security::Principal;

@@ -6,7 +6,7 @@ use stream_admin::loss::LossCounter;
 use stream_admin::purge::state_loss_warning;
 use stream_admin::retention::{ConfigLevel, Retention, disables_tiering, effective_value};
 use stream_client::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
-use stream_http::console::{Effect, Refused};
+use stream_console::{Effect, Refused};
 use stream_security::acl::{Operation, ResourceType};
 
 use super::topics::{deletion_warning, hold_notes, lost, missing, uncountable};

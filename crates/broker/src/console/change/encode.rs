@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stream_client::ProducerRecord;
-use stream_http::console::{Content, Refused};
+use stream_console::{Content, Refused};
 use stream_schema::registry::{Registry, Subject};
 use stream_schema::{KeyField, MessageType, Named, SchemaType, Validator, Violation, unframe};
 

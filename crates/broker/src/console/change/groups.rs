@@ -6,7 +6,7 @@ use stream_admin::holds::{group_deletion_warning, reset_warning};
 use stream_admin::offset_deletion::OffsetDeletion;
 use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan};
 use stream_client::Client;
-use stream_http::console::{Effect, Missing, Moved, Pinned, Refused, ResetTarget};
+use stream_console::{Effect, Missing, Moved, Pinned, Refused, ResetTarget};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ErrorCode;
 

@@ -22,7 +22,7 @@ use stream_admin::AdminError;
 use stream_admin::dead_letters::LettersToReplay;
 use stream_client::{ClientError, QuotaEntity, Target};
 use stream_codec::Str;
-use stream_http::console::{
+use stream_console::{
     AccessChange, Change, Effect, Failure, OffsetsChange, Pinned, Refused, ResetTarget, SubjectChange,
 };
 use stream_security::acl::{Operation, ResourceType};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use stream_http::console::{Change, Effect, OffsetsChange, Refused, ReplicasChange, Step};
+use stream_console::{Change, Effect, OffsetsChange, Refused, ReplicasChange, Step};
 use stream_security::SessionToken;
 use stream_types::NodeId;
 

@@ -8,7 +8,7 @@ use stream_client::{
     Uncommitted, partition_for_key,
 };
 use stream_codec::batch::{RecordHeader, RecordView};
-use stream_http::console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
+use stream_console::{Content, Effect, NewRecord, Refused, StoredPayload, StoredRecord};
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_schema::{Named, SchemaType, indented, unframe};
 use stream_security::acl::{Operation, ResourceType};

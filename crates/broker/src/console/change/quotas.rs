@@ -3,7 +3,7 @@
 use stream_admin::figure::rate;
 use stream_admin::reassign::throttle::parse_rate;
 use stream_client::{QuotaChange, QuotaEntity};
-use stream_http::console::{Effect, Refused};
+use stream_console::{Effect, Refused};
 use stream_security::acl::Operation;
 
 use super::{CHANGE_WAIT_MAX, Pages, authorize_on_cluster, run};

@@ -6,9 +6,7 @@ use stream_admin::figure::size;
 use stream_admin::reassign::{self, BrokerChange, Goal, Load, Move, Plan, Release, Throttle};
 use stream_admin::text::partitions;
 use stream_client::Client;
-use stream_http::console::{
-    BrokerLoad, BrokerLoadChange, Effect, Failure, Pinned, Refused, ReplicaMove, ReplicasChange,
-};
+use stream_console::{BrokerLoad, BrokerLoadChange, Effect, Failure, Pinned, Refused, ReplicaMove, ReplicasChange};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::NodeId;
 use stream_types::panics::isolated;

@@ -2,7 +2,7 @@
 //! discards the records.
 
 use serde_json::Value;
-use stream_http::console::{Effect, Refused};
+use stream_console::{Effect, Refused};
 use stream_schema::registry::{Request, Settings, Subject, VersionChoice};
 use stream_security::acl::{Operation, ResourceType};
 

@@ -8,7 +8,7 @@ use stream_admin::impact::Impact;
 use stream_admin::loss::{LossCounter, LossEstimate};
 use stream_admin::retention::Retention;
 use stream_client::{Client, ConfigResource, OffsetSpec, Topic};
-use stream_http::console::{Effect, Missing, Refused};
+use stream_console::{Effect, Missing, Refused};
 use stream_metadata::deletion_protection;
 use stream_security::acl::{Operation, ResourceType};
 use stream_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};

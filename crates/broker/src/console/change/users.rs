@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use stream_http::console::{Effect, Password, Refused};
+use stream_console::{Effect, Password, Refused};
 use stream_security::acl::Operation;
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 use stream_security::{Principal, Secret};

@@ -1,6 +1,6 @@
 //! The audit event of a search or a download.
 
-use stream_http::console::{MessageQuery, SearchFilter};
+use stream_console::{MessageQuery, SearchFilter};
 
 use crate::console::Pages;
 use crate::security::audit::{AccessKind, Browsing};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stream_client::OffsetSpec;
-use stream_http::console::{BlockedPartition, CursorPosition, MessageQuery, Messages, Order};
+use stream_console::{BlockedPartition, CursorPosition, MessageQuery, Messages, Order};
 
 use super::filter::Times;
 use super::lane::Lane;

@@ -9,7 +9,7 @@ use stream_admin::record::has_header;
 use stream_admin::time::parse_moment;
 use stream_codec::batch::{Batch, RecordView};
 use stream_codec::compression::Compression;
-use stream_http::console::{Fault, MessageQuery};
+use stream_console::{Fault, MessageQuery};
 use stream_schema::{FieldPath, MissHint, RecordJson, Where, parse_json};
 
 use super::select::Location;

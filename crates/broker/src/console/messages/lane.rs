@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use stream_http::console::{CursorPosition, Order};
+use stream_console::{CursorPosition, Order};
 
 use super::select::{Location, Selected};
 

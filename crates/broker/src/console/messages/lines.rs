@@ -6,7 +6,7 @@ use stream_admin::record;
 use stream_admin::time::format_moment;
 use stream_client::Uncommitted;
 use stream_codec::batch::RecordView;
-use stream_http::console::{FileFormat, MessageQuery};
+use stream_console::{FileFormat, MessageQuery};
 
 use super::select::Location;
 

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use stream_http::console::Order;
+use stream_console::Order;
 
 use super::lane::Lane;
 use super::source::{READERS_MAX, Source};

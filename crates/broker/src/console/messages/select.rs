@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use stream_client::Uncommitted;
 use stream_codec::batch::RecordView;
-use stream_http::console::{Message, MessageQuery, Payload, Rendering, View};
+use stream_console::{Message, MessageQuery, Payload, Rendering, View};
 
 use super::filter::Filter;
 use super::lines::Line;

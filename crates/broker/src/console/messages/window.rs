@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use stream_client::{ReadBatch, Uncommitted};
 use stream_codec::batch::BatchError;
-use stream_http::console::Order;
+use stream_console::Order;
 use stream_types::limits;
 
 use super::lane::{Held, Lane};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use stream_http::console::ReplicaLog;
+use stream_console::ReplicaLog;
 use stream_metadata::config_def::{self, ConfigSource};
 use stream_security::acl::{Operation, ResourceType};
 

@@ -1,6 +1,6 @@
 //! The client instances that push metrics to this broker.
 
-use stream_http::console::{ClientInstance, ClientMetric};
+use stream_console::{ClientInstance, ClientMetric};
 use stream_security::acl::ResourceType;
 
 use super::Reporter;

@@ -1,6 +1,6 @@
 //! This broker's clients, and those that it rejected.
 
-use stream_http::console::{ApiUse, Client, ClientInstance, ClientList};
+use stream_console::{ApiUse, Client, ClientInstance, ClientList};
 
 use super::status::refusals;
 use crate::broker::Broker;

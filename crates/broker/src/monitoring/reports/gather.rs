@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use stream_http::console::Missing;
+use stream_console::Missing;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_types::panics::isolated;
 use stream_types::{NodeId, PartitionIndex};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use stream_admin::problems::StuckPartition;
+use stream_console::{GroupRow, Missing, OpenTransaction, Partial, Position};
 use stream_coordinator::GroupType;
-use stream_http::console::{GroupRow, Missing, OpenTransaction, Partial, Position};
 use stream_types::lag::Standstill;
 
 use super::gather::{Gaps, Reports};

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stream_admin::problems::{StuckMember, StuckPartition};
 use stream_codec::stored::consumer_protocol::ConsumerProtocolAssignment;
+use stream_console::{Member, Rebalance};
 use stream_coordinator::{
     AssignedTopic, DescribeGroup, DescribedMember, GroupCommand, GroupReply, ListGroups, OffsetActivity,
 };
-use stream_http::console::{Member, Rebalance};
 use stream_security::acl::ResourceType;
 use stream_types::lag::Standstill;
 use stream_types::{Offset, PartitionIndex, Uuid};

@@ -30,7 +30,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use stream_admin::checklist::Checklist;
 use stream_admin::holds::GroupHold;
-use stream_http::console::{ClientList, TopicDedup, Transaction};
+use stream_console::{ClientList, TopicDedup, Transaction};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::InFlight;
 use tokio::runtime::Handle;

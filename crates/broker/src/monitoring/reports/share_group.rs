@@ -1,8 +1,8 @@
 //! A share group and its members, from its coordinator.
 
+use stream_console::Member;
 use stream_coordinator::share::{ASSIGNOR, ShareCommand, ShareReply};
 use stream_coordinator::{GroupCommand, GroupReply, GroupType};
-use stream_http::console::Member;
 use stream_security::acl::ResourceType;
 
 use super::{GroupReport, Reporter};

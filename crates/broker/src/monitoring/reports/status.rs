@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use stream_admin::problems::{Certificate, FillingCause, Note, RefusalKind, TokensSeen};
 use stream_client::Finding;
 use stream_config::{CAPTURE_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER, REST_LISTENER};
-use stream_http::console::{DirState, LogDir, TurnedAway};
+use stream_console::{DirState, LogDir, TurnedAway};
 use stream_security::acl::ResourceType;
 
 use super::Reporter;

@@ -1,10 +1,10 @@
 //! A streams group for its page: statuses, and members with their tasks.
 
+use stream_console::{Member, StreamsTasks};
 use stream_coordinator::group::streams::{
     ASSIGNOR, DescribedStreamsMember, Partitions, Role, StreamsCommand, StreamsReply, topic_names,
 };
 use stream_coordinator::{GroupCommand, GroupReply, GroupType};
-use stream_http::console::{Member, StreamsTasks};
 use stream_security::acl::ResourceType;
 
 use super::{GroupReport, Reporter};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use stream_admin::dead_letters::REPLAY_GROUP;
 use stream_admin::problems::{Disk, InvalidTopic, LaggingGroup, Rejection, Symptoms, TokensSeen};
-use stream_http::console::{DirState, GroupRow};
+use stream_console::{DirState, GroupRow};
 use stream_security::Principal;
 
 use super::gather::{Reports, gather, gather_from};

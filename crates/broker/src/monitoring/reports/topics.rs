@@ -1,7 +1,7 @@
 //! The partitions that this broker leads, its traffic, and the invalid records that it has seen.
 
 use serde::{Deserialize, Serialize};
-use stream_http::console::{InvalidRecord, Log, TieredLog, TopicDedup};
+use stream_console::{InvalidRecord, Log, TieredLog, TopicDedup};
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_security::acl::{Operation, ResourceType};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stream_codec::Str;
+use stream_console::Transaction;
 use stream_coordinator::transaction::{ListTransactions, TxnCommand, TxnReply};
-use stream_http::console::Transaction;
 use stream_security::acl::ResourceType;
 use stream_types::limits::OPEN_TRANSACTION_REPORT_MILLIS;
 

@@ -3,9 +3,9 @@
 use maud::{Html, html};
 
 use super::query::LIMIT;
-use crate::console::address::Address;
-use crate::console::parts::text::inert;
-use crate::console::record::{MessageQuery, Messages, Order};
+use crate::address::Address;
+use crate::parts::text::inert;
+use crate::record::{MessageQuery, Messages, Order};
 
 /// With more partitions the list becomes a text field.
 const LISTED_PARTITIONS_MAX: usize = 200;

@@ -3,6 +3,7 @@
 use axum::response::Response;
 use maud::{Html, html};
 use stream_admin::problems::NAMED_MAX;
+use stream_http::Readiness;
 use stream_types::ProblemKind;
 
 use super::connect::connect;
@@ -13,7 +14,6 @@ use super::parts::figure::{count, figure, many, per_second, rate, size};
 use super::parts::missing::banner;
 use super::parts::text::inert;
 use super::{Action, Actions, Asked, PastOf, history, problems, stuck};
-use crate::Readiness;
 
 /// Notes on the page. JSON has all.
 const NOTES_MAX: usize = 20;
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_partial_result_is_not_called_healthy() {
-        let missing = vec![crate::console::Missing { broker: Some(2), what: "Broker 2 is missing.".into() }];
+        let missing = vec![crate::Missing { broker: Some(2), what: "Broker 2 is missing.".into() }];
         let page =
             page(&Overview { missing, ..Overview::default() }, Actions::ALL, &Html::default()).live.into_string();
         assert!(page.contains("partly unknown") && page.contains("Broker 2 is missing."), "{page}");

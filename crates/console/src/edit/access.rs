@@ -8,10 +8,10 @@ use maud::{Html, html};
 use zeroize::Zeroizing;
 
 use super::{Form, Inputs, acls, optional, required};
-use crate::console::Asked;
-use crate::console::address::path;
-use crate::console::api::{CONFIRM, EXECUTE, Parameter, Route};
-use crate::console::fields::Fields;
+use crate::Asked;
+use crate::address::path;
+use crate::api::{CONFIRM, EXECUTE, Parameter, Route};
+use crate::fields::Fields;
 
 /// The name of a quota's default entity, as in a catalog.
 pub const DEFAULT_ENTITY: &str = "<default>";

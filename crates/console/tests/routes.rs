@@ -7,12 +7,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use stream_http::console::{
-    self, Authenticator, Change, Client, ClientAddress, Clients, Cluster, Console, DeadLetters, Effect, Group,
-    GroupRow, History, Later, LetterTopic, Letters, MessageQuery, Messages, Mode, Overview, Past, PastOf, Question,
-    Refusal, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, Visit, Visitor,
+use stream_console::{
+    self as console, Authenticator, Change, Client, ClientAddress, Clients, Cluster, Console, DeadLetters, Effect,
+    Group, GroupRow, History, Later, LetterTopic, Letters, MessageQuery, Messages, Mode, Overview, Past, PastOf,
+    Question, Refusal, Refused, Right, Rights, Schema, Subject, Topic, TopicRow, Visit, Visitor,
 };
-use stream_http::{Access, Backend, BodyCharge, Caller, Credentials, Readiness, Resource, Site, Sockets, serve};
+use stream_http::{Access, Backend, BodyCharge, Caller, Credentials, Readiness, Resource, Sockets, serve};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -276,7 +276,7 @@ async fn health_readiness_and_metrics_are_served_until_told_to_stop() {
     let addresses = sockets.addresses();
     let backend = Arc::new(Fake { ready: AtomicBool::new(false), closed: false });
     let (stop, stopped) = oneshot::channel::<()>();
-    let server = tokio::spawn(serve(sockets, None, Site::Broker(backend.clone(), backend.clone()), async {
+    let server = tokio::spawn(serve(sockets, None, console::site(backend.clone(), backend.clone()), async {
         let _ = stopped.await;
     }));
     for address in &addresses {
@@ -308,7 +308,7 @@ async fn what_is_closed_asks_who_comes_and_every_answer_is_kept_from_caches() {
     let sockets = Sockets::bind("127.0.0.1", 0).await.unwrap();
     let address = sockets.addresses()[0];
     let backend = Arc::new(Fake { ready: AtomicBool::new(true), closed: true });
-    tokio::spawn(serve(sockets, None, Site::Broker(backend.clone(), backend), std::future::pending()));
+    tokio::spawn(serve(sockets, None, console::site(backend.clone(), backend), std::future::pending()));
     let with = |authorization: &str| format!("Host: localhost\r\n{authorization}");
 
     let unknown = ask(address, "GET", "/metrics", &with("")).await;
@@ -336,7 +336,7 @@ async fn the_console_shows_pages_and_the_same_as_json() {
     let sockets = Sockets::bind("127.0.0.1", 0).await.unwrap();
     let address = sockets.addresses()[0];
     let backend = Arc::new(Fake { ready: AtomicBool::new(true), closed: false });
-    tokio::spawn(serve(sockets, None, Site::Broker(backend.clone(), backend.clone()), std::future::pending()));
+    tokio::spawn(serve(sockets, None, console::site(backend.clone(), backend.clone()), std::future::pending()));
 
     let front = get(address, "/").await;
     assert!(
@@ -384,7 +384,7 @@ async fn a_closed_console_says_why_and_nothing_else() {
     let sockets = Sockets::bind("127.0.0.1", 0).await.unwrap();
     let address = sockets.addresses()[0];
     let backend = Arc::new(Fake { ready: AtomicBool::new(true), closed: true });
-    tokio::spawn(serve(sockets, None, Site::Broker(backend.clone(), backend), std::future::pending()));
+    tokio::spawn(serve(sockets, None, console::site(backend.clone(), backend), std::future::pending()));
     for path in ["/", "/topics/topic-0001", "/api/v1/topics"] {
         let answer = get(address, path).await;
         assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("clients log in"), "{answer}");

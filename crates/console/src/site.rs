@@ -10,6 +10,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use serde_json::json;
+use stream_http::{Backend, BodyLimits, Pages, Peer, Resource};
 use stream_types::panics::isolated_fn;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -20,9 +21,6 @@ use super::edit::access::without_passwords;
 use super::fields::Fields;
 use super::inbound::Inbound;
 use super::{Asked, closed, dead_letters, json_answer, login, messages, prefix, preview, sign_on};
-use crate::accept::Peer;
-use crate::body::BodyLimits;
-use crate::{Backend, Resource};
 
 /// Pages that are rendered at the same time.
 const PAGES_MAX: usize = 4;
@@ -53,8 +51,16 @@ pub(super) struct Site {
     changes: Arc<Semaphore>,
 }
 
-/// Serves every path that no other route has.
-pub(crate) fn router(authenticator: Arc<dyn Authenticator>, backend: Arc<dyn Backend>, address: SocketAddr) -> Router {
+/// What the broker's HTTP port serves: metrics and health, and the console at every other path.
+pub fn site(backend: Arc<dyn Backend>, authenticator: Arc<dyn Authenticator>) -> stream_http::Site {
+    let hosts = authenticator.settings().hosts.iter().cloned().collect();
+    let console_backend = Arc::clone(&backend);
+    let router = Box::new(move |address| router(Arc::clone(&authenticator), Arc::clone(&console_backend), address));
+
+    stream_http::Site::Broker(backend, Pages { hosts, router })
+}
+
+fn router(authenticator: Arc<dyn Authenticator>, backend: Arc<dyn Backend>, address: SocketAddr) -> Router {
     let turns = |count| Arc::new(Semaphore::new(count));
     let [pages, changes] = [PAGES_MAX, CHANGES_MAX].map(turns);
     let [scans, files] = [messages::SCANS_MAX, messages::FILES_MAX].map(turns);

@@ -5,8 +5,8 @@ use std::str::FromStr;
 use stream_schema::FieldPath;
 
 use super::download::PIECE_RECORDS_MAX;
-use crate::console::address::Address;
-use crate::console::record::{Fault, FileFormat, MessageQuery, Order, Rendering, SearchFilter, View};
+use crate::address::Address;
+use crate::record::{Fault, FileFormat, MessageQuery, Order, Rendering, SearchFilter, View};
 
 pub(super) const LIMIT: usize = 50;
 const LIMIT_MAX: usize = 500;

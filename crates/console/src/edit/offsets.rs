@@ -3,9 +3,9 @@
 use maud::html;
 
 use super::{Form, Inputs, optional, required};
-use crate::console::address::path;
-use crate::console::api::{CONFIRM, EXECUTE, Route};
-use crate::console::fields::Fields;
+use crate::address::path;
+use crate::api::{CONFIRM, EXECUTE, Route};
+use crate::fields::Fields;
 
 /// A change of committed offsets, or of a share group's start offsets.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -8,11 +8,11 @@ use stream_schema::parse_json;
 
 use super::highlight::{highlight, is_json};
 use super::query::{COLUMNS_MAX, SINGLE_PAGE_BYTES_MAX};
-use crate::console::address::{Address, path};
-use crate::console::parts::figure::{many, size};
-use crate::console::parts::text::{foreign, inert};
-use crate::console::parts::time::time;
-use crate::console::record::{Message, MessageQuery, Messages, Order, Payload, View};
+use crate::address::{Address, path};
+use crate::parts::figure::{many, size};
+use crate::parts::text::{foreign, inert};
+use crate::parts::time::time;
+use crate::record::{Message, MessageQuery, Messages, Order, Payload, View};
 
 /// Characters of a value in a collapsed row, and of a key.
 const PREVIEW_CHARS_MAX: usize = 240;

@@ -4,11 +4,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use stream_http::{Caller, Network, Route};
 use zeroize::Zeroizing;
 
 use super::{Authorization, Callback, Console, Permissions, SignOnError};
-use crate::host::Route;
-use crate::{Caller, Network};
 
 /// A boxed future.
 pub type Later<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

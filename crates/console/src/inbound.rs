@@ -2,15 +2,11 @@
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, header};
+use stream_http::{Caller, Credentials, Forwarded, Peer, Route, credentials, without_port};
 
 use super::address::Address;
 use super::auth::{Settings, Visitor};
 use super::{login, prefix};
-use crate::accept::Peer;
-use crate::guard::credentials;
-use crate::host::{Route, without_port};
-use crate::proxy::Forwarded;
-use crate::{Caller, Credentials};
 
 /// A request without its body.
 pub(super) struct Inbound {

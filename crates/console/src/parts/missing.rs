@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::table::{Column, Rows, choose};
 use super::text::inert;
-use crate::console::address::Address;
+use crate::address::Address;
 
 /// Partitions that one sentence names.
 const NAMED_MAX: usize = 20;

@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use maud::{DOCTYPE, Html, html};
 use serde_json::json;
+use stream_http::{Credentials, challenge};
 use zeroize::Zeroizing;
 
 use super::auth::{Authenticator, Refusal, Settings};
@@ -13,8 +14,6 @@ use super::fields::Fields;
 use super::frame::head;
 use super::inbound::Inbound;
 use super::{closed, json_answer, sign_on};
-use crate::Credentials;
-use crate::guard::challenge;
 
 const LOGOUT_PENDING: &str = "You are logged out of this broker, but the cluster has no active controller to record it. Other brokers \
                               accept the session until this broker reaches one, or until the session expires.";

@@ -4,10 +4,10 @@ use maud::html;
 use stream_admin::reassign::throttle::parse_rate;
 
 use super::{Form, Inputs, optional};
-use crate::console::address::path;
-use crate::console::api::{CONFIRM, EXECUTE, Parameter, Route};
-use crate::console::fields::Fields;
-use crate::console::reassignments::PATH;
+use crate::address::path;
+use crate::api::{CONFIRM, EXECUTE, Parameter, Route};
+use crate::fields::Fields;
+use crate::reassignments::PATH;
 
 /// A reassignment. Throttles are in bytes per second and broker.
 #[derive(Clone, PartialEq, Eq, Debug)]

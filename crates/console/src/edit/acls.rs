@@ -4,8 +4,8 @@ use maud::{Html, html};
 
 use super::access::AclFields;
 use super::{Inputs, optional, required};
-use crate::console::fields::Fields;
-use crate::console::{Action, Asked};
+use crate::fields::Fields;
+use crate::{Action, Asked};
 
 const RESOURCE_TYPES: &[&str] = &["topic", "group", "cluster", "transactional_id", "delegation_token", "user"];
 const OPERATIONS: &str = "read write create delete alter describe describe_configs alter_configs idempotent_write cluster_action \

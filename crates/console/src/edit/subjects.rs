@@ -1,10 +1,10 @@
 //! Deleting schemas, and setting a subject's compatibility level.
 
 use super::{Form, Inputs, required};
-use crate::console::Asked;
-use crate::console::address::path;
-use crate::console::api::{CONFIRM, EXECUTE, Route};
-use crate::console::fields::Fields;
+use crate::Asked;
+use crate::address::path;
+use crate::api::{CONFIRM, EXECUTE, Route};
+use crate::fields::Fields;
 
 /// A change of a subject in the schema registry.
 #[derive(Clone, PartialEq, Eq, Debug)]

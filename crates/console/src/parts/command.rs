@@ -3,7 +3,7 @@
 use maud::{Html, html};
 pub(crate) use stream_admin::text::quoted;
 
-use crate::console::model::Address;
+use crate::model::Address;
 
 /// What the command line takes where nothing is named.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::figure::count;
-use crate::console::address::Address;
+use crate::address::Address;
 
 /// Rows of one page.
 const ROWS_MAX: usize = 100;

@@ -62,14 +62,13 @@ use serde::Serialize;
 use serde_json::json;
 use stream_admin::holds::GroupHold;
 
-use crate::places::Ticket;
 use actions::Actions;
 use address::Address;
 use fields::Fields;
 use frame::{Page, frame, note};
 use site::Site;
+use stream_http::Ticket;
 
-pub use crate::host::Route;
 pub use access::{Access, Acl, Question, Quota, Rights, User, Verdict};
 pub use actions::{Action, Permissions};
 pub use auth::{Authenticator, Later, Mode, Refusal, Settings, Visit, Visitor};
@@ -101,7 +100,7 @@ pub use record::{
 };
 pub use schemas::{Schema, Subject};
 pub use sign_on::{Authorization, CALLBACK_PATH, Callback, SignOnError};
-pub(crate) use site::router;
+pub use site::site;
 pub use topic_archive::TopicArchive;
 pub use topic_config::TopicKey;
 pub use topic_mirror::TopicMirror;

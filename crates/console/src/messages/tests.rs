@@ -1,6 +1,6 @@
 use super::*;
-use crate::console::parts::missing::Missing;
-use crate::console::record::{Fault, Message, Payload};
+use crate::parts::missing::Missing;
+use crate::record::{Fault, Message, Payload};
 
 fn shown_with(query: &str, value: &[u8], change: impl FnOnce(&mut Messages)) -> String {
     let address = Address::parse("/topics/orders/messages", query);

@@ -2,7 +2,7 @@
 
 use maud::{Html, html};
 
-use crate::console::record::Messages;
+use crate::record::Messages;
 
 /// Partitions that the note names.
 const NAMED_MAX: usize = 5;

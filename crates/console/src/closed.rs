@@ -4,12 +4,12 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use maud::{DOCTYPE, html};
 use serde_json::json;
+use stream_http::retry_later;
 
 use super::address::Address;
 use super::frame::head;
 use super::json_answer;
 use super::parts::command::shown;
-use crate::guard::retry_later;
 
 /// As [`answer`], for a reason that will pass.
 pub(super) fn for_now(address: &Address, why: &str) -> Response {

@@ -2,11 +2,11 @@
 
 use maud::{Html, html};
 
-use crate::console::address::Address;
-use crate::console::parts::figure::{count, many};
-use crate::console::parts::text::inert;
-use crate::console::parts::time::time;
-use crate::console::record::{MessageQuery, Messages, Order};
+use crate::address::Address;
+use crate::parts::figure::{count, many};
+use crate::parts::text::inert;
+use crate::parts::time::time;
+use crate::record::{MessageQuery, Messages, Order};
 
 /// The script reads the attributes: where new records begin, and whether the piece ended before it had enough.
 pub(super) fn progress(address: &Address, query: &MessageQuery, found: &Messages) -> Html {

@@ -4,7 +4,7 @@
 use maud::{Html, html};
 use serde::de::IgnoredAny;
 
-use crate::console::parts::text::inert;
+use crate::parts::text::inert;
 
 /// Tokens that are formatted. The rest stays plain: markup makes a token up to a hundred times larger.
 const TOKENS_MAX: usize = 20_000;

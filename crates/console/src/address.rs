@@ -2,8 +2,7 @@
 //! address, to be kept or sent to somebody.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-
-use crate::registry::query::decode;
+use stream_http::percent_decode;
 
 /// The address that was asked for.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +16,7 @@ impl Address {
     pub(crate) fn parse(path: &str, query: &str) -> Address {
         let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(&name.replace('+', " ")), decode(&value.replace('+', " ")))
+            (percent_decode(&name.replace('+', " ")), percent_decode(&value.replace('+', " ")))
         });
         Address { path: path.to_owned(), pairs: pairs.collect() }
     }
@@ -39,7 +38,7 @@ impl Address {
 
     /// The parts of the path.
     pub(crate) fn parts(&self) -> Vec<String> {
-        self.path.split('/').filter(|part| !part.is_empty()).map(decode).collect()
+        self.path.split('/').filter(|part| !part.is_empty()).map(percent_decode).collect()
     }
 
     /// The last value of this name that is not empty.

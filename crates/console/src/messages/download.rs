@@ -14,17 +14,17 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::channel::{Channel, Sender};
 use maud::html;
 use serde_json::json;
+use stream_http::Ticket;
 use stream_types::panics::{isolated, isolated_fn};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::console::frame::note;
-use crate::console::parts::text::inert;
-use crate::console::record::{FileFormat, MessageQuery, Messages};
-use crate::console::{Asked, Console, Right, json_answer};
-use crate::places::Ticket;
+use crate::frame::note;
+use crate::parts::text::inert;
+use crate::record::{FileFormat, MessageQuery, Messages};
+use crate::{Asked, Console, Right, json_answer};
 
 /// Concurrent downloads: each keeps some pieces in memory until its client takes them.
 pub(crate) const FILES_MAX: usize = 4;
