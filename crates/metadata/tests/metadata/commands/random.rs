@@ -7,7 +7,7 @@ use stream_metadata::commands::{
     ElectLeaders, ElectionType, FenceBroker, IncrementalAlterConfigs, NewPartitions, NewTopic, RegisterBroker,
     TopicSelector, UnfenceBroker, UnregisterBroker,
 };
-use stream_metadata::{Command, ConfigResource, Endpoint, Reply, SecurityProtocol};
+use stream_metadata::{Command, ConfigResource, Endpoint, Reply, SecurityProtocol, features};
 use stream_types::{ErrorCode, NodeId, TopicPartition, Uuid};
 
 use super::script::{CLUSTER, Cluster, Seeded};
@@ -115,7 +115,7 @@ fn register(random: &mut Seeded, broker_id: NodeId) -> RegisterBroker {
             port: 9092,
             security_protocol: SecurityProtocol::Plaintext,
         }],
-        features: Default::default(),
+        features: features::supported(),
         rack: (random.below(2) == 0).then(|| format!("rack{}", random.below(2))),
         log_dirs: vec![Uuid([broker_id.get() as u8 + 1; 16])],
         fenced: random.below(4) == 0,

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use stream_codec::stored::metadata::FeatureLevelRecord;
 use stream_metadata::commands::{
     CreateTopics, ElectLeaders, ElectionType, FenceBroker, NewTopic, RegisterBroker, UnfenceBroker,
 };
@@ -23,11 +22,8 @@ struct Brokers {
 }
 
 impl Brokers {
-    fn new(is_enabled: bool, configs: &[(&str, &str)]) -> Brokers {
+    fn new(configs: &[(&str, &str)]) -> Brokers {
         let mut brokers = Brokers { cluster: Cluster::new(1), starts: 0 };
-        if is_enabled {
-            brokers.cluster.image.replay_all(&features::bootstrap_records()).expect("the feature levels replay");
-        }
         (1..=3).for_each(|id| brokers.start(id, Clean, |_| {}));
         let configs = [("min.insync.replicas", "2")].iter().chain(configs);
         let configs = configs.map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect();
@@ -39,15 +35,14 @@ impl Brokers {
 
     /// All brokers are down; 2 and 3 were the last to have every committed record.
     fn all_down(configs: &[(&str, &str)]) -> Brokers {
-        let mut brokers = Brokers::new(true, configs);
+        let mut brokers = Brokers::new(configs);
         (1..=3).for_each(|id| brokers.fence(id));
         brokers
     }
 
     fn run(&mut self, command: &Command) {
-        let records = self.cluster.run(command).records;
+        self.cluster.run(command);
         let image = &self.cluster.image;
-        assert!(features::is_recovery_enabled(image) || records.iter().all(|record| record.api_key() < 10_000));
         let mut rebuilt = MetadataImage::empty(CLUSTER);
         rebuilt.replay_all(&image.to_records()).expect("a snapshot replays");
         assert_eq!(*image, rebuilt);
@@ -110,11 +105,6 @@ impl Brokers {
         reporter.poll(&Arc::new(self.cluster.image.clone()), self.epoch(id), 0, |_, _| Some(local)).command
     }
 
-    fn set_hanzo_version(&mut self, feature_level: i16) {
-        let record = FeatureLevelRecord { name: features::HANZO_VERSION.into(), feature_level };
-        self.cluster.image.replay(&record.into()).expect("the feature level replays");
-    }
-
     fn local_log(&self, id: i32, position: LogPosition) -> LocalLog {
         LocalLog {
             directory: Some(DISK),
@@ -170,7 +160,7 @@ fn log(last_epoch: i32, end_offset: i64) -> LogPosition {
 
 #[test]
 fn brokers_with_several_directories_assign_their_replicas() {
-    assert_eq!(Brokers::new(true, &[]).partition().directories, [DISK; 3]);
+    assert_eq!(Brokers::new(&[]).partition().directories, [DISK; 3]);
 }
 
 #[test]
@@ -241,7 +231,7 @@ fn an_intact_disk_needs_a_second_one() {
 #[test]
 fn a_bound_replaces_a_replica_until_that_replicates_again() {
     for (end_offset, has_returned, leader) in [(600, false, Some(3)), (599, false, None), (600, true, None)] {
-        let mut brokers = Brokers::new(true, &[]);
+        let mut brokers = Brokers::new(&[]);
         (1..=2).for_each(|id| brokers.fence(id));
         brokers.report(3, log(0, 600));
         if has_returned {
@@ -270,17 +260,6 @@ fn an_unclean_election_takes_the_best_running_replica_and_records_the_loss() {
 }
 
 #[test]
-fn below_the_feature_level_no_partition_waits_for_reports() {
-    for shutdown in [Clean, Lossless, Lossy] {
-        let mut brokers = Brokers::new(false, &[]);
-        (1..=3).for_each(|id| brokers.fence(id));
-        (1..=3).for_each(|id| brokers.come_back(id, shutdown, log(0, 600)));
-        assert!(brokers.leader().is_some());
-        assert_eq!(brokers.partition().last_known_elr, []);
-    }
-}
-
-#[test]
 fn an_offline_replica_that_reported_a_later_log_start_is_awaited() {
     let mut brokers = Brokers::all_down(&[]);
     brokers.come_back(3, Lossy, LogPosition { start_offset: Offset(40), ..log(0, 100) });
@@ -292,7 +271,7 @@ fn an_offline_replica_that_reported_a_later_log_start_is_awaited() {
 
 #[test]
 fn a_replica_does_not_outgrow_its_bound() {
-    let mut brokers = Brokers::new(true, &[]);
+    let mut brokers = Brokers::new(&[]);
     let gets_records = |brokers: &Brokers| brokers.cluster.image.may_replicate_to(brokers.partition(), NodeId(1));
     (1..=2).for_each(|id| brokers.fence(id));
     assert!(!gets_records(&brokers));
@@ -317,7 +296,7 @@ fn a_winner_is_told_of_the_deletion_that_it_missed() {
 fn a_later_epoch_loses_if_a_bound_or_two_intact_logs_show_that_it_was_abandoned() {
     let cases = [(Lossless, false, 90, 3), (Lossy, true, 90, 3), (Lossy, false, 90, 1), (Lossless, false, 100, 1)];
     for (shutdown, has_bound, epoch_start, winner) in cases {
-        let mut brokers = Brokers::new(true, &[]);
+        let mut brokers = Brokers::new(&[]);
         (1..=3).for_each(|id| brokers.fence(id));
         brokers.start(3, Clean, |_| {});
         if has_bound {
@@ -350,20 +329,12 @@ fn restore_point(last_epoch: i32, offset: i64) -> Option<RestorePoint> {
 }
 
 #[test]
-fn any_replica_reports_its_restore_point_once_version_6_is_enabled() {
+fn any_replica_reports_its_restore_point_once() {
     for id in 1..=3 {
-        let mut brokers = Brokers::new(true, &[]);
+        let mut brokers = Brokers::new(&[]);
         let local = LocalLog { restore_point: restore_point(0, 5), ..brokers.local_log(id, log(0, 10)) };
-        let early = brokers.poll(&mut LogReporter::new(NodeId(id)), id, local).expect("the restore point is new");
-
         let mut reporter = LogReporter::new(NodeId(id));
-        brokers.set_hanzo_version(5);
-        assert_eq!(brokers.poll(&mut reporter, id, local), None);
-        brokers.run(&early);
-        assert_eq!(brokers.partition().recovery.restore_point, None);
-
-        brokers.set_hanzo_version(6);
-        let report = brokers.poll(&mut reporter, id, local).expect("the upgrade makes it due");
+        let report = brokers.poll(&mut reporter, id, local).expect("the restore point is new");
         brokers.run(&report);
         assert_eq!(brokers.partition().recovery.restore_point, restore_point(0, 5));
         assert_eq!(brokers.poll(&mut reporter, id, local), None);

@@ -1,25 +1,17 @@
 //! `hanzo.replicas.max`: its registration, placement by room, and what is refused.
 
 use stream_metadata::commands::{
-    FeatureUpdate, NewPartitions, NewTopic, RegisterBroker, ReportReplicaLimit, RestoreTopic, ShutDownBroker,
-    UpdateFeatures, has_room, replica_counts,
+    NewPartitions, NewTopic, RegisterBroker, ReportReplicaLimit, RestoreTopic, ShutDownBroker, has_room, replica_counts,
 };
-use stream_metadata::features::HANZO_VERSION;
 use stream_metadata::{ApiError, BrokerRegistration, Command};
 use stream_types::{ErrorCode, NodeId, Uuid};
 
 use super::placement::{create, grow, grow_internal_topics, registration};
 use super::script::Cluster;
 
-fn set_level(cluster: &mut Cluster, level: i16) {
-    let updates = vec![FeatureUpdate { name: HANZO_VERSION.to_owned(), level, may_lower: false }];
-    cluster.run(&Command::UpdateFeatures(UpdateFeatures { updates, validate_only: false }));
-}
-
 /// Brokers from 0 on with these limits; 0 is none.
-fn cluster(seed: u64, level: i16, limits: &[u32]) -> Cluster {
+fn cluster(seed: u64, limits: &[u32]) -> Cluster {
     let mut cluster = Cluster::new(seed);
-    set_level(&mut cluster, level);
     for (id, limit) in (0..).zip(limits) {
         let replicas_max = (*limit > 0).then_some(*limit);
         cluster.run(&Command::RegisterBroker(RegisterBroker { replicas_max, ..registration(id, None) }));
@@ -41,7 +33,7 @@ fn broker(cluster: &Cluster) -> BrokerRegistration {
 
 #[test]
 fn a_topic_that_does_not_fit_is_refused_with_the_limit_and_its_key() {
-    let mut cluster = cluster(1, 6, &[10]);
+    let mut cluster = cluster(1, &[10]);
     let topics = [("a", 6), ("b", 5), ("c", 4), ("d", 1)].map(|(name, count)| NewTopic::new(name, count, 1));
     let results = create(&mut cluster, topics.to_vec());
     assert_eq!(results.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true, false]);
@@ -55,7 +47,7 @@ fn a_topic_that_does_not_fit_is_refused_with_the_limit_and_its_key() {
 
 #[test]
 fn added_partitions_and_manual_assignments_count_too() {
-    let mut cluster = cluster(1, 6, &[2, 3]);
+    let mut cluster = cluster(1, &[2, 3]);
     let assigned =
         |count| NewTopic { assignments: (0..count).map(|it| (it, vec![0])).collect(), ..NewTopic::new("a", -1, -1) };
     assert_eq!(create_one(&mut cluster, assigned(3)).unwrap_err().code, ErrorCode::PolicyViolation);
@@ -77,7 +69,7 @@ fn a_topic_is_created_exactly_if_it_can_fit() {
         let room = |limit: &u32| if *limit == 0 { partitions } else { partitions.min(*limit as usize) };
         let fits = limits.iter().map(room).sum::<usize>() >= partitions * factor;
 
-        let mut cluster = cluster(seed, 6, &limits);
+        let mut cluster = cluster(seed, &limits);
         assert_eq!(has_room(&cluster.image, partitions, factor), fits);
         let result = create_one(&mut cluster, NewTopic::new("t", partitions as i32, factor as i16));
         assert_eq!(result.is_ok(), fits, "seed {seed}: {partitions} x {factor} in {limits:?}");
@@ -89,7 +81,7 @@ fn a_topic_is_created_exactly_if_it_can_fit() {
 
 #[test]
 fn internal_and_restored_topics_use_the_room_first_and_then_exceed_it() {
-    let mut cluster = cluster(1, 6, &[2, 8]);
+    let mut cluster = cluster(1, &[2, 8]);
     let offsets = NewTopic { may_exceed_limits: true, ..NewTopic::new("__consumer_offsets", 10, 1) };
     assert_eq!(create_one(&mut cluster, offsets), Ok(()));
     assert_eq!(counts(&cluster), [2, 8]);
@@ -104,7 +96,7 @@ fn internal_and_restored_topics_use_the_room_first_and_then_exceed_it() {
 
 #[test]
 fn an_internal_topic_grows_onto_brokers_with_room() {
-    let mut cluster = cluster(1, 6, &[0, 1, 0]);
+    let mut cluster = cluster(1, &[0, 1, 0]);
     let assignments = (0..6).map(|index| (index, vec![0])).collect();
     create(&mut cluster, vec![NewTopic { assignments, ..NewTopic::new("__consumer_offsets", -1, -1) }]);
     grow_internal_topics(&mut cluster, 2);
@@ -112,14 +104,12 @@ fn an_internal_topic_grows_onto_brokers_with_room() {
 }
 
 #[test]
-fn the_limit_is_recorded_from_version_6_and_follows_restarts() {
-    let mut cluster = cluster(1, 5, &[2]);
+fn a_limit_that_is_reported_after_the_registration_is_recorded_and_follows_restarts() {
+    let mut cluster = cluster(1, &[0]);
     let (broker_id, broker_epoch) = (NodeId(0), broker(&cluster).epoch);
     let report = Command::ReportReplicaLimit(ReportReplicaLimit { broker_id, broker_epoch, replicas_max: 2 });
-    assert_eq!(cluster.run(&report).records, []);
     assert_eq!(create_one(&mut cluster, NewTopic::new("a", 3, 1)), Ok(()));
 
-    set_level(&mut cluster, 6);
     cluster.run(&Command::ShutDownBroker(ShutDownBroker { broker_id, broker_epoch }));
     let before = broker(&cluster);
     cluster.run(&report);

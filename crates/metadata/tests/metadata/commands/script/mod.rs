@@ -6,8 +6,9 @@ mod show;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stream_codec::stored::metadata::FeatureLevelRecord;
 use stream_metadata::config_def::{StaticConfig, describe_topic};
-use stream_metadata::{Command, Controller, MetadataImage, decode_entry, encode_entry};
+use stream_metadata::{Command, Controller, MetadataImage, decode_entry, encode_entry, features};
 use stream_types::{NodeId, Now};
 
 pub(crate) const CLUSTER: &str = "cluster-of-the-script";
@@ -47,7 +48,8 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(seed: u64) -> Self {
-        let image = MetadataImage::empty(CLUSTER);
+        let mut image = MetadataImage::empty(CLUSTER);
+        image.replay_all(&features::bootstrap_records()).expect("the feature levels replay");
         Cluster { replayed: image.clone(), image, config: BTreeMap::new(), random: Seeded(seed) }
     }
 
@@ -65,6 +67,14 @@ impl Cluster {
         self.replayed.replay_entry(entry).expect("what was written replays");
         assert_eq!(self.image.check(), Ok(()), "after {command:?}");
         decision
+    }
+
+    /// Sets a feature's level without a command, as an earlier release has stored it.
+    pub(crate) fn store_level(&mut self, name: &str, feature_level: i16) {
+        let record = FeatureLevelRecord { name: name.into(), feature_level }.into();
+        for image in [&mut self.image, &mut self.replayed] {
+            image.replay(&record).expect("the feature level replays");
+        }
     }
 
     /// The image of live execution, of replay, and of its own snapshot are the same.
@@ -95,6 +105,7 @@ pub(crate) fn run(script: &str) -> String {
             ["config", key, value] => {
                 cluster.config.insert((*key).to_owned(), (*value).to_owned());
             }
+            ["stored", name, level] => cluster.store_level(name, level.parse().expect("a level")),
             ["describe", topic, keys @ ..] => {
                 for entry in describe_topic(&cluster.image, &cluster.config(), topic) {
                     if keys.contains(&entry.name.as_str()) {

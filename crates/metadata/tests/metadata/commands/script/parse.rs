@@ -7,11 +7,15 @@ use stream_metadata::commands::{
     AllocateProducerIds, AlterClientQuotas, AlterConfigs, AlterPartition, AlterPartitionReassignments, CommitManifest,
     CompleteTieredRemoval, ConfigChange, ConfigOperation, CreateAcls, CreatePartitions, CreateTopics, DeleteAcls,
     DeleteTopics, ElectLeaders, ElectionType, FeatureUpdate, FenceBroker, GrowInternalTopics, InSyncReplicas,
-    IncrementalAlterConfigs, NewPartitions, NewTopic, OfflineLogDirs, PartitionReassignment, QuotaChange,
-    RegisterBroker, ShutDownBroker, StepAside, TopicSelector, UnfenceBroker, UnregisterBroker, UpdateFeatures,
+    IncrementalAlterConfigs, LogReport, NewPartitions, NewTopic, OfflineLogDirs, PartitionReassignment, QuotaChange,
+    RegisterBroker, ReportLogs, ShutDownBroker, StepAside, TopicSelector, UnfenceBroker, UnregisterBroker,
+    UpdateFeatures,
 };
 use stream_metadata::image::SupportedVersions;
-use stream_metadata::{Command, ConfigResource, ConfigResourceType, Endpoint, MetadataImage, SecurityProtocol};
+use stream_metadata::{
+    Command, ConfigResource, ConfigResourceType, Endpoint, MetadataImage, SecurityProtocol, features,
+};
+use stream_types::recovery::LogPosition;
 use stream_types::{
     LeaderEpoch, ManifestId, NodeId, Offset, PartitionEpoch, PartitionIndex, TieredRange, TopicPartition, Uuid,
 };
@@ -28,6 +32,7 @@ pub(crate) fn command(words: &[&str], image: &MetadataImage) -> Command {
         "unfence" => Command::UnfenceBroker(UnfenceBroker { broker_id: node(rest[0]), broker_epoch: number(rest[1]) }),
         "leave" => Command::ShutDownBroker(ShutDownBroker { broker_id: node(rest[0]), broker_epoch: number(rest[1]) }),
         "isr" => Command::AlterPartition(isr(rest, image)),
+        "report" => Command::ReportLogs(report(rest, image)),
         "manifest" => Command::CommitManifest(manifest(rest, image)),
         "removed" => Command::CompleteTieredRemoval(CompleteTieredRemoval { topic_id: last_deleted(image) }),
         "move" => Command::AlterPartitionReassignments(moves(rest)),
@@ -94,6 +99,27 @@ fn manifest(words: &[&str], image: &MetadataImage) -> CommitManifest {
     let (start, end) = (Offset(number(words[4])), Offset(number(words[5])));
     let range = TieredRange { manifest, start, end, ..TieredRange::default() };
     CommitManifest { broker_id: node(words[0]), topic_id: image.topic(&topic).expect("a topic").id, partition, range }
+}
+
+/// `BROKER PARTITION=LAST-EPOCH/END-OFFSET...`, in the current epochs. The log of a bare `PARTITION` is not readable.
+fn report(words: &[&str], image: &MetadataImage) -> ReportLogs {
+    let broker = image.broker(node(words[0])).expect("a registered broker");
+    let log = |word: &&str| {
+        let (name, extent) = word.split_once('=').map_or((*word, None), |(name, rest)| (name, rest.split_once('/')));
+        let TopicPartition { topic, partition: index } = partition(name);
+        let topic = image.topic(&topic).expect("a topic");
+
+        let position = extent.map(|(last_epoch, end)| LogPosition {
+            last_epoch: LeaderEpoch(number(last_epoch)),
+            end_offset: Offset(number(end)),
+            start_offset: Offset::ZERO,
+            last_epoch_start: None,
+        });
+        let directory = position.and(broker.log_dirs.first().copied());
+        let lost = LogReport::lost(topic.id, index, topic.partitions[&index].partition_epoch);
+        LogReport { directory, position, is_lost: false, ..lost }
+    };
+    ReportLogs { broker_id: broker.id, broker_epoch: broker.epoch, partitions: words[1..].iter().map(log).collect() }
 }
 
 fn last_deleted(image: &MetadataImage) -> Uuid {
@@ -201,10 +227,7 @@ fn register(words: &[&str]) -> RegisterBroker {
             port: 9092,
             security_protocol: SecurityProtocol::Plaintext,
         }],
-        features: match options.get("knows") {
-            Some(&"all") => stream_metadata::features::supported(),
-            range => range.into_iter().map(|range| known_levels(range)).collect(),
-        },
+        features: known_features(options.get("knows").copied(), options.get("lacks").copied()),
         rack: options.get("rack").map(|rack| (*rack).to_owned()),
         log_dirs: dirs.split(',').map(|dir| Uuid([dir.as_bytes()[0]; 16])).collect(),
         fenced: options.contains_key("fenced"),
@@ -215,10 +238,17 @@ fn register(words: &[&str]) -> RegisterBroker {
     }
 }
 
-/// `MIN-MAX` of metadata.version.
-fn known_levels(range: &str) -> (String, SupportedVersions) {
-    let (min, max) = range.split_once('-').expect("min-max");
-    ("metadata.version".to_owned(), SupportedVersions { min: number(min), max: number(max) })
+/// This release's features, with `MIN-MAX` of metadata.version, and without the feature that the broker `lacks`.
+fn known_features(range: Option<&str>, lacks: Option<&str>) -> BTreeMap<String, SupportedVersions> {
+    let mut known = features::supported();
+    if let Some(range) = range {
+        let (min, max) = range.split_once('-').expect("min-max");
+        known.insert(features::METADATA_VERSION.to_owned(), SupportedVersions { min: number(min), max: number(max) });
+    }
+    if let Some(name) = lacks {
+        known.remove(name);
+    }
+    known
 }
 
 /// `NAME [partitions=N] [rf=N] [assign=0:1/2,1:2/1] [KEY=VALUE...]`; `''` is the empty name.

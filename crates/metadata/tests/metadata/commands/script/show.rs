@@ -64,6 +64,7 @@ pub(crate) fn record(record: &MetadataRecord, before: &MetadataImage, after: &Me
             }
             text
         }
+        MetadataRecord::PartitionRecovery(r) => format!("PartitionRecovery {}-{}", name(r.topic_id), r.partition_id),
         MetadataRecord::RemoveTopic(r) => format!("RemoveTopic {}", name(r.topic_id)),
         MetadataRecord::Config(r) => {
             let value = r.value.as_ref().map_or("(removed)".to_owned(), |value| format!("= {value}"));
