@@ -36,7 +36,7 @@ use stream_rpc::stopping;
 
 pub use net::client_warnings;
 pub use node::{
-    Node, NodeError, NodeFuture, check_data, linux_host, load_config, missing_log_dirs, notify_systemd, read_metadata,
-    serve_capture,
+    Node, NodeError, NodeFuture, check_data, check_subnet_acls, linux_host, load_config, missing_log_dirs,
+    notify_systemd, read_metadata, serve_capture,
 };
 pub use telemetry::logging;

@@ -108,6 +108,7 @@ pub(crate) const READ_KEYS: &[&str] = &[
     "hanzo.store.region",
     "hanzo.store.request.timeout.ms",
     "hanzo.store.url",
+    "hanzo.upgrade.accept.subnet.acls",
     "inter.broker.listener.name",
     "leader.imbalance.check.interval.seconds",
     "listener.security.protocol.map",

@@ -310,6 +310,8 @@ pub struct ServerConfig {
     pub authorizer: Option<AuthorizerSettings>,
     /// `hanzo.allow.unsecured`
     pub allow_unsecured: bool,
+    /// `hanzo.upgrade.accept.subnet.acls`
+    pub accepts_subnet_acls: bool,
     /// `hanzo.start.wait.ms`
     pub start_wait: Duration,
     /// `hanzo.backup.interval.ms`; `None` if it is 0, or tiered storage is off.

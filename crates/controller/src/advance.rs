@@ -110,15 +110,10 @@ impl<Token> QuorumController<Token> {
         }
     }
 
-    /// Proposes the record that marks this leader's term, once. Every turn calls this, because the record needs `hanzo.version` 4,
-    /// which can be enabled in the middle of a term, and because the proposal can fail.
+    /// Proposes the record that marks this leader's term, once. After a failure, the next turn retries.
     fn propose_term_record(&mut self, random: &mut dyn RandomSource) {
-        if self.leading.is_none() || self.has_begun_term {
-            return;
-        }
-
-        if let Some(record) = features::term_record(&self.speculative, random) {
-            self.has_begun_term = self.propose(&[record]).is_ok();
+        if self.leading.is_some() && !self.has_begun_term {
+            let _ = self.propose(&[features::term_record(random)]);
         }
     }
 

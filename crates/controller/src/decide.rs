@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use stream_metadata::{Command, Controller, Decision, MetadataRecord, RandomSource, encode_entry};
+use stream_metadata::{Command, Controller, Decision, MetadataRecord, RandomSource, encode_entry, migration};
 use stream_types::{Now, limits};
 
 use crate::{Parked, QuorumController, Refused};
@@ -25,14 +25,20 @@ impl<Token> QuorumController<Token> {
             self.queue_or_reject(command, token);
             return None;
         }
-        if self.unfences_silent_broker(now.monotonic, &command) {
-            // The broker gets NOT_CONTROLLER, and retries.
+
+        let decision = if !migration::is_migrated(&self.speculative) {
+            self.decide_migration(now.monotonic, random, &command)
+        } else if self.unfences_silent_broker(now.monotonic, &command) {
+            None
+        } else {
+            self.record_obstacle(now.monotonic, &command);
+            Some(self.handle_command(now, random, &command))
+        };
+        let Some(decision) = decision else {
+            // The sender gets NOT_CONTROLLER, and retries.
             self.refused.push(Refused { token, reason: None });
             return None;
-        }
-
-        self.record_obstacle(now.monotonic, &command);
-        let decision = self.handle_command(now, random, &command);
+        };
 
         if !decision.records.is_empty()
             && let Err(reason) = self.propose(&decision.records)
@@ -57,8 +63,14 @@ impl<Token> QuorumController<Token> {
         let mut speculative = Arc::clone(&self.speculative);
         Arc::make_mut(&mut speculative).replay_all(records).map_err(|error| error.to_string())?;
 
+        // This also holds back what the controller proposes by itself, such as fencing: an old release may have to read the log again.
+        if !migration::is_migrated(&speculative) {
+            return Err("the metadata is not migrated yet".to_owned());
+        }
+
         self.last_proposed = self.node.propose(entry).map_err(|error| error.to_string())?;
         self.speculative = speculative;
+        self.has_begun_term |= records.iter().any(|record| matches!(record, MetadataRecord::ControllerTerm(_)));
         Ok(())
     }
 

@@ -16,8 +16,8 @@ impl<Token> QuorumController<Token> {
         let (Command::UpdateFeatures(command), Reply::UpdateFeatures(Ok(()))) = (command, &decision.reply) else {
             return decision;
         };
-        let current = |name: &str| self.speculative.features().get(name).copied().unwrap_or(0);
-        let mut raised = command.updates.iter().filter(|update| update.level > current(&update.name));
+        let mut raised =
+            command.updates.iter().filter(|update| update.level > self.speculative.feature_level(&update.name));
         let Some(message) = raised.find_map(|update| self.unsupported(update)) else { return decision };
         let refusal = ApiError::new(ErrorCode::InvalidUpdateVersion, message);
         Decision { records: Vec::new(), reply: Reply::UpdateFeatures(Err(refusal)) }

@@ -16,6 +16,7 @@ mod decide;
 mod error;
 mod feature_gate;
 mod identity;
+mod migration;
 mod sessions;
 mod snapshot;
 

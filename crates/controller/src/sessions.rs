@@ -56,6 +56,11 @@ impl Sessions {
         self.contacts.clear();
     }
 
+    /// Whether every running node has had the time to respond to this leader.
+    pub(crate) fn has_led_for_a_session(&self, now: Monotonic) -> bool {
+        now.since(self.leading_since) >= self.timeout.unwrap_or_default()
+    }
+
     pub(crate) fn heard_leader(&mut self, leader: NodeId) {
         self.predecessor = Some((leader, self.last_tick));
     }

@@ -52,6 +52,9 @@ const SUBNET_LEVEL: i16 = 5;
 /// The level of [`HANZO_VERSION`] that enables what release 0.8.0 cannot read or honour.
 const RESTORE_POINT_LEVEL: i16 = 6;
 
+/// The lowest level of [`HANZO_VERSION`] that this release works with. Older metadata is [migrated](crate::migration) first.
+pub const HANZO_VERSION_MIN: i16 = 6;
+
 /// The highest level of [`HANZO_VERSION`] that this release supports.
 pub const HANZO_VERSION_LATEST: i16 = RESTORE_POINT_LEVEL;
 
@@ -59,7 +62,7 @@ pub const HANZO_VERSION_LATEST: i16 = RESTORE_POINT_LEVEL;
 const FEATURES: &[(&str, i16, i16, i16)] = &[
     // 4.0-IV3 to 4.3-IV0.
     (METADATA_VERSION, 25, 30, 30),
-    (HANZO_VERSION, 0, HANZO_VERSION_LATEST, HANZO_VERSION_LATEST),
+    (HANZO_VERSION, HANZO_VERSION_MIN, HANZO_VERSION_LATEST, HANZO_VERSION_LATEST),
     (TRANSACTION_VERSION, 0, 2, 2),
     (GROUP_VERSION, 0, 1, 1),
     (SHARE_VERSION, 0, 2, 2),
@@ -141,9 +144,9 @@ pub fn founding_record(image: &MetadataImage, random: &mut dyn RandomSource) -> 
         .then(|| FoundingIdRecord { founding_id: random_id(random) }.into())
 }
 
-/// The record that begins a controller's term, if every node can read it.
-pub fn term_record(image: &MetadataImage, random: &mut dyn RandomSource) -> Option<MetadataRecord> {
-    has_version_4(image).then(|| ControllerTermRecord { term_id: random_id(random), offset: 0 }.into())
+/// The record that begins a controller's term.
+pub fn term_record(random: &mut dyn RandomSource) -> MetadataRecord {
+    ControllerTermRecord { term_id: random_id(random), offset: 0 }.into()
 }
 
 fn random_id(random: &mut dyn RandomSource) -> Uuid {

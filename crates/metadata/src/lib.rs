@@ -16,6 +16,7 @@ pub mod recovery;
 pub mod deletion_protection;
 mod error;
 pub mod features;
+pub mod migration;
 mod record;
 pub mod restore;
 pub mod suspended_deletion;

@@ -13,7 +13,6 @@ use stream_types::{
 use crate::commands::{Controller, UnregisterBroker};
 use crate::config_def::StaticConfig;
 use crate::error::MetadataError;
-use crate::features::{has_version_3, version_3_record};
 use crate::image::{MetadataImage, archive_record, manifest_record};
 use crate::record::MetadataRecord;
 
@@ -122,16 +121,9 @@ pub fn as_single_node(
     Ok(single)
 }
 
-/// The image of a cluster that never changes its object store. Release 0.4.0 cannot run it.
-///
-/// # Errors
-/// When the image contradicts itself.
-pub fn as_clone(image: &MetadataImage) -> Result<MetadataImage, MetadataError> {
-    let mut clone = MetadataImage { is_clone: true, ..image.clone() };
-    if !has_version_3(image) {
-        clone.replay(&version_3_record())?;
-    }
-    Ok(clone)
+/// The image of a cluster that never changes its object store.
+pub fn as_clone(image: &MetadataImage) -> MetadataImage {
+    MetadataImage { is_clone: true, ..image.clone() }
 }
 
 /// Makes `range` the committed manifest of a tiered partition.

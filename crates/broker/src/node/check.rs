@@ -21,7 +21,7 @@ pub fn check_data(host: &dyn Host, config: &ServerConfig) -> Result<(), String> 
     data_dir::verify_ids(host, config).map_err(|error| error.to_string())?;
     super::founding::check_name(host, config)?;
     let dir = config.log_dirs.iter().map(|dir| dir.join(METADATA_DIR)).find(|dir| dir.is_dir());
-    let Some(dir) = dir.filter(|_| unsecured::depends_on_metadata(config)) else { return Ok(()) };
+    let Some(dir) = dir else { return Ok(()) };
     // A running broker may replace a snapshot during the first read.
     match read_metadata(host, &dir).or_else(|_| read_metadata(host, &dir)) {
         Ok(Some(image)) => return check_security(config, &image),
@@ -32,6 +32,13 @@ pub fn check_data(host: &dyn Host, config: &ServerConfig) -> Result<(), String> 
 }
 
 fn check_security(config: &ServerConfig, image: &MetadataImage) -> Result<(), String> {
+    match super::check_subnet_acls(config, image) {
+        Err(reason) if config.is_sole_voter() => return Err(reason),
+        // This node's metadata may be stale.
+        Err(reason) => tracing::warn!("{reason}"),
+        Ok(()) => {}
+    }
+
     match unsecured::refusal(config, image) {
         Some(reason) if config.roles.broker => return Err(reason),
         // A controller-only node does not wait for the metadata before it starts.

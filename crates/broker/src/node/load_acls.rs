@@ -57,6 +57,9 @@ pub(super) fn start(broker: &Arc<Broker>) {
 }
 
 async fn load_on_controller(broker: Arc<Broker>) {
+    // A controller of 0.9.0 would reply before the migration, when this node has applied no ACL yet.
+    broker.controller.migrated().await;
+
     // A command that changes nothing returns when all earlier ones are applied here. The quorum's high watermark would
     // not do: that of a new leader can be behind what its predecessor has committed.
     let barrier =

@@ -15,6 +15,7 @@ mod internal_topics;
 mod isolation;
 mod load_acls;
 mod membership;
+mod migrate;
 mod notify;
 mod open_logs;
 mod owned_store;
@@ -52,6 +53,7 @@ pub use capture_process::serve_capture;
 pub use check::{check_data, missing_log_dirs, read_metadata};
 pub use environment::{linux_host, load_config};
 pub use error::NodeError;
+pub use migrate::check_subnet_acls;
 pub use notify::notify_systemd;
 
 /// A step of a node's life.

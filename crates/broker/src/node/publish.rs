@@ -16,8 +16,7 @@ use stream_config::ConnectionLimits;
 use stream_log::LogError;
 use stream_metadata::config_def::dedup::DedupSettings;
 use stream_metadata::config_def::{self, ConfigKey};
-use stream_metadata::features::HANZO_VERSION;
-use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicChanges, TopicImage};
+use stream_metadata::{ConfigResource, ConfigResourceType, MetadataImage, TopicChanges, TopicImage, migration};
 use stream_partition::Assignment;
 use stream_types::{PartitionIndex, planted};
 use tokio::sync::mpsc;
@@ -82,6 +81,13 @@ impl Publisher {
     async fn apply(&mut self, published: &Published) {
         let image = &published.image;
 
+        // Old metadata may open no log: the migration can still be refused, and the earlier release must then find them as it left them.
+        if !migration::is_migrated(image) {
+            self.broker.metadata.publish(&Arc::new(migration::essentials(image)));
+            self.broker.controller.set_applied(published.offset);
+            return;
+        }
+
         // If another process has registered with this node id, the image's leaderships are meant for it. Exit before taking any.
         super::membership::exit_if_replaced(&self.broker, image);
 
@@ -100,13 +106,6 @@ impl Publisher {
         // Open the logs before handlers see the image. Otherwise Metadata would name this broker as the leader while Produce fails.
         if !before.shares_topics_with(image) {
             self.apply_topics(&before, image, &changes).await;
-        }
-
-        // An assignment also depends on this feature level, even if its topic is unchanged.
-        if before.features().get(HANZO_VERSION) != image.features().get(HANZO_VERSION) {
-            for topic in image.topics().iter() {
-                self.update_assignments(image, topic);
-            }
         }
 
         // The logs are open by now, so every partition's worker gets the change.

@@ -11,6 +11,7 @@ use stream_partition::RunFacts;
 use stream_types::ErrorCode;
 
 use super::error::NodeError;
+use super::migrate::{migrate, migrate_or_exit};
 use crate::broker::Broker;
 use crate::monitoring::health::duplicate_broker;
 use crate::monitoring::health::placement;
@@ -26,8 +27,12 @@ const UNFENCE_WAIT_MAX: Duration = Duration::from_secs(5);
 pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result<Option<RegisterBroker>, NodeError> {
     let config = &broker.config;
     if !config.roles.broker {
+        broker.spawn("migration", migrate_or_exit(Arc::clone(broker)));
         return Ok(None);
     }
+
+    // First, because a controller of an earlier release would accept the registration, and give this broker partitions.
+    migrate(broker).await?;
 
     let identities: Vec<_> =
         data_dir.paths().iter().map(|dir| broker.host.dir_identity(dir, &dir.join(LOCK))).collect();
@@ -57,42 +62,28 @@ pub(super) async fn register(broker: &Arc<Broker>, data_dir: &DataDir) -> Result
         tokio::task::spawn_blocking(move || log_dirs.registering(incarnation_id)).await.map_err(NodeError::storage)?;
     }
 
-    match submit_registration(broker, &command).await {
-        Ok(Reply::RegisterBroker(Err(refusal))) => {
-            Err(NodeError::configuration(format!("the controller refused to register this broker: {refusal}")))
-        }
-        Ok(Reply::RegisterBroker(Ok(epoch))) => {
-            broker.current_epoch.store(epoch, Ordering::Relaxed);
-            // Not earlier: every registration must report what a power loss took, until the controller has recorded it.
-            broker.log_dirs.forget_removed_logs();
-            if command.fenced {
-                let log_dirs = Arc::clone(&broker.log_dirs);
-                tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch))
-                    .await
-                    .map_err(NodeError::storage)?;
-            }
-            boot_id::note(&*broker.host, &data_dir.metadata_dir());
-            // Before the logs are opened, which a broker far above its limit may not survive.
-            placement::warn_above_limit(broker);
-            // Before any replica fetches, or is reported for an election.
-            reject_unissued_epochs(broker).await?;
-            broker.replication.set_registered(epoch);
-            set_unknown_aside(broker).await?;
-            report_missing_dirs(broker);
-            // Whatever happens while it runs, its logs are as it left them.
-            Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
-        }
-        Ok(_) => Err(NodeError::storage("unexpected response from the controller to the registration")),
-        Err(ErrorCode::ClusterAuthorizationFailed) => Err(NodeError::configuration(
-            "the controller denied this broker's registration: grant its principal ClusterAction on the cluster, or \
-             list it in super.users of every node",
-        )),
-        Err(ErrorCode::InvalidRequest) => Err(NodeError::configuration(
-            "the controller did not understand this broker: does controller.quorum.voters name the CONTROLLER listener of every node, and \
-             not the one for clients?",
-        )),
-        Err(error) => Err(NodeError::storage(format!("the controller did not register this broker: {error}"))),
+    let epoch = submit_registration(broker, &command).await?;
+    broker.current_epoch.store(epoch, Ordering::Relaxed);
+
+    // Not earlier: every registration must report what a power loss took, until the controller has recorded it.
+    broker.log_dirs.forget_removed_logs();
+    if command.fenced {
+        let log_dirs = Arc::clone(&broker.log_dirs);
+        tokio::task::spawn_blocking(move || log_dirs.registered(&run, epoch)).await.map_err(NodeError::storage)?;
     }
+    boot_id::note(&*broker.host, &data_dir.metadata_dir());
+
+    // Before the logs are opened, which a broker far above its limit may not survive.
+    placement::warn_above_limit(broker);
+
+    // Before any replica fetches, or is reported for an election.
+    reject_unissued_epochs(broker).await?;
+    broker.replication.set_registered(epoch);
+    set_unknown_aside(broker).await?;
+    report_missing_dirs(broker);
+
+    // Whatever happens while it runs, its logs are as it left them.
+    Ok(Some(RegisterBroker { is_whole: true, disks: None, ..command }))
 }
 
 fn advertised_endpoints(broker: &Broker) -> Vec<Endpoint> {
@@ -127,31 +118,55 @@ pub(super) async fn wait_until_unfenced(broker: &Broker) {
     let _ = tokio::time::timeout(UNFENCE_WAIT_MAX, unfenced).await;
 }
 
+/// Returns the broker's epoch.
+async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Result<i64, NodeError> {
+    let broker_id = command.broker_id;
+    loop {
+        let mut refusal = match submit_at_start(broker, &Command::RegisterBroker(command.clone())).await? {
+            Reply::RegisterBroker(Ok(epoch)) => return Ok(epoch),
+            Reply::RegisterBroker(Err(refusal)) => refusal,
+            _ => return Err(NodeError::storage("unexpected response from the controller to the registration")),
+        };
+
+        if refusal.code == ErrorCode::DuplicateBrokerRegistration {
+            let Some(address) = duplicate_broker::find(broker).await else {
+                // The next registration is refused again if this fails.
+                let broker_epoch = broker.image().broker(broker_id).map_or(-1, |previous| previous.epoch);
+                let _ = broker.controller.submit(Command::FenceBroker(FenceBroker { broker_id, broker_epoch })).await;
+                continue;
+            };
+            refusal.message = format!("broker {broker_id} is running at {address}; give this node its own node.id");
+        }
+        return Err(NodeError::configuration(format!("the controller refused to register this broker: {refusal}")));
+    }
+}
+
 /// Retries while there is no controller, because the other nodes may not have started yet.
-async fn submit_registration(broker: &Broker, command: &RegisterBroker) -> Result<Reply, ErrorCode> {
+///
+/// # Errors
+/// When the controller cannot be used, with what the operator can do.
+pub(super) async fn submit_at_start(broker: &Broker, command: &Command) -> Result<Reply, NodeError> {
     let mut has_warned = false;
     loop {
-        match broker.controller.submit_within(Command::RegisterBroker(command.clone()), WARN_AFTER).await {
+        let error = match broker.controller.submit_within(command.clone(), WARN_AFTER).await {
+            Ok(reply) => return Ok(reply),
             Err(ErrorCode::RequestTimedOut) if !broker.controller.started_alone() => {
                 if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!("{}", awaited(broker));
                 }
+                continue;
             }
-            Ok(Reply::RegisterBroker(Err(mut refusal))) if refusal.code == ErrorCode::DuplicateBrokerRegistration => {
-                if let Some(address) = duplicate_broker::find(broker).await {
-                    refusal.message =
-                        format!("broker {} is running at {address}; give this node its own node.id", command.broker_id);
-                    return Ok(Reply::RegisterBroker(Err(refusal)));
-                }
-                let broker_epoch = broker.image().broker(command.broker_id).map_or(-1, |previous| previous.epoch);
-                // The next registration is refused again if this fails.
-                let _ = broker
-                    .controller
-                    .submit(Command::FenceBroker(FenceBroker { broker_id: command.broker_id, broker_epoch }))
-                    .await;
-            }
-            response => return response,
-        }
+            Err(ErrorCode::ClusterAuthorizationFailed) => NodeError::configuration(
+                "the controller denied this broker's registration: grant its principal ClusterAction on the cluster, \
+                 or list it in super.users of every node",
+            ),
+            Err(ErrorCode::InvalidRequest) => NodeError::configuration(
+                "the controller did not understand this broker: does controller.quorum.voters name the CONTROLLER \
+                 listener of every node, and not the one for clients?",
+            ),
+            Err(error) => NodeError::storage(format!("the controller did not register this broker: {error}")),
+        };
+        return Err(error);
     }
 }
 

@@ -16,7 +16,7 @@ use stream_controller::{Parked, QuorumController, Refused, SnapshotLimits, Turn}
 use stream_disk::Disk;
 use stream_host::{Host, spawn_thread};
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::{MetadataImage, RandomSource};
+use stream_metadata::{MetadataImage, RandomSource, migration};
 use stream_quorum::{Leadership, MemberChange, Node, NodeConfig, QuorumError, QuorumStatus, StepError};
 use stream_rpc::quorum::{PeerListener, PeerSettings, Peers};
 use stream_types::{ErrorCode, Monotonic, NodeId};
@@ -73,6 +73,7 @@ struct Driver {
     clock: Clock,
     published: mpsc::Sender<Published>,
     published_index: Arc<AtomicI64>,
+    is_migrated: watch::Sender<bool>,
     status: QuorumView,
     leaderless_since: Arc<Mutex<Option<Monotonic>>>,
     /// Set while there is a leader, so that its loss is logged once.
@@ -117,6 +118,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         clock: start.clock,
         published: start.published,
         published_index: Arc::clone(&published_index),
+        is_migrated: watch::Sender::new(false),
         status: Arc::clone(&status),
         leaderless_since: Arc::clone(&leaderless_since),
         warns_without_leader: false,
@@ -127,6 +129,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
     };
 
     let keep_alive = Arc::clone(&driver.keep_alive);
+    let is_migrated = driver.is_migrated.subscribe();
     let driver_mailbox = Arc::clone(&mailbox);
     let builder = thread::Builder::new().name("controller".into());
     let thread = spawn_thread(&start.host, builder, move || driver.run(&driver_mailbox))
@@ -141,6 +144,7 @@ pub(crate) fn start(start: ControllerStart) -> Result<ControllerHandle, QuorumEr
         keep_alive,
         applied: Arc::new(watch::Sender::new(-1)),
         published_index,
+        is_migrated,
         is_stopped: Arc::default(),
         thread: Arc::new(Mutex::new(Some(thread))),
         started_alone,
@@ -282,6 +286,7 @@ impl Driver {
         // Stored before the replies are sent: `catch_up` on any broker must cover the changes that they acknowledge.
         self.published_index.store(offset, Ordering::Release);
         self.status.store(Arc::new(self.controller.status()));
+        self.is_migrated.send_replace(migration::is_migrated(&image));
 
         // This fails only when the broker is stopping.
         let _ = self.published.blocking_send(Published { image, offset, replies });

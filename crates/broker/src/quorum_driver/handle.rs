@@ -35,6 +35,8 @@ pub(crate) struct ControllerHandle {
     pub(super) applied: Arc<watch::Sender<i64>>,
     /// The newest entry that was handed to the publisher; `applied` follows it.
     pub(super) published_index: Arc<AtomicI64>,
+    /// Whether the committed image is migrated. Unlike `applied`, this does not wait for logs to open.
+    pub(super) is_migrated: watch::Receiver<bool>,
     pub(super) is_stopped: Arc<AtomicBool>,
     pub(super) thread: Arc<Mutex<Option<JoinHandle<()>>>>,
     /// Neither the configuration nor the metadata log named another node when the log was opened.
@@ -150,6 +152,19 @@ impl ControllerHandle {
     /// Subscribes to the index of the newest entry that this broker has applied.
     pub(crate) fn follow_applied(&self) -> watch::Receiver<i64> {
         self.applied.subscribe()
+    }
+
+    /// Whether this node's metadata log has the migration, or never needed it.
+    pub(crate) fn is_migrated(&self) -> bool {
+        *self.is_migrated.borrow()
+    }
+
+    /// Waits for [`ControllerHandle::is_migrated`].
+    pub(crate) async fn migrated(&self) {
+        // The controller's thread ends only when the node stops.
+        if self.is_migrated.clone().wait_for(|is_migrated| *is_migrated).await.is_err() {
+            std::future::pending().await
+        }
     }
 
     /// Ends the thread after what is queued, and closes the metadata log.

@@ -62,11 +62,6 @@ pub(crate) fn warnings(config: &ServerConfig) -> Vec<String> {
     lines
 }
 
-/// Whether the metadata has any bearing on [`refusal`] and [`staged_users_warning`].
-pub(crate) fn depends_on_metadata(config: &ServerConfig) -> bool {
-    !config.allow_unsecured && (config.authorizer.is_none() || !config.authenticates_clients())
-}
-
 /// The warning for users that were created ahead of a move to SASL.
 pub(crate) fn staged_users_warning(config: &ServerConfig, image: &MetadataImage) -> Option<&'static str> {
     (!config.allow_unsecured && ignores_users(config, image) && are_users_staged(image)).then_some(

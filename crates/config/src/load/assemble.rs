@@ -30,8 +30,7 @@ pub(super) fn build(
     machine: &Machine,
     declared: DeclaredAccess,
 ) -> Result<ServerConfig, ConfigError> {
-    let reader = Reader { settings: &settings };
-    let network = network::resolve(&settings, machine)?;
+    let (reader, network) = (Reader { settings: &settings }, network::resolve(&settings, machine)?);
     let (sasl, net) = (sasl_settings(&settings, &network, &declared)?, network_settings(reader, &network.listeners)?);
     let endpoints = endpoints(&settings, machine, &network, &sasl)?;
     Ok(ServerConfig {
@@ -66,6 +65,7 @@ pub(super) fn build(
         quotas: quota_settings(reader)?,
         log: log_settings(reader)?,
         authorizer: authorizer::resolve(reader)?,
+        accepts_subnet_acls: reader.bool("hanzo.upgrade.accept.subnet.acls")?,
         allow_unsecured: reader.bool("hanzo.allow.unsecured")?,
         mirror_source_file: reader.text("hanzo.mirror.source.file").map(Into::into),
         mirror_sync_interval: millis(reader, "hanzo.mirror.sync.interval.ms")?,

@@ -57,7 +57,7 @@ impl Controller {
     /// Whether the level changes, or why it cannot.
     fn update_feature(&self, update: &FeatureUpdate) -> Result<bool, String> {
         let FeatureUpdate { name, level, may_lower } = update;
-        let now = self.image.features().get(name).copied().unwrap_or(0);
+        let now = self.image.feature_level(name);
         if name == features::ELIGIBLE_REPLICAS_VERSION {
             let refusal =
                 format!("{name} is always 1: without eligible leader replicas, an election could lose records");

@@ -88,6 +88,11 @@ impl MetadataImage {
         &self.cluster_id
     }
 
+    /// The level of a feature; 0 if none is recorded.
+    pub fn feature_level(&self, name: &str) -> i16 {
+        self.features.get(name).copied().unwrap_or(0)
+    }
+
     /// The broker with this id, fenced or not.
     pub fn broker(&self, id: NodeId) -> Option<&Arc<BrokerRegistration>> {
         self.brokers.get(&id)

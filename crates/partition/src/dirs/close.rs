@@ -51,6 +51,17 @@ impl LogDirs {
         Ok(reasons)
     }
 
+    /// Puts back the marks of a clean shutdown, for a process that ends before it has opened any log.
+    ///
+    /// # Errors
+    /// When the disk refuses; the next start then recovers.
+    pub fn leave_unopened(&self) -> Result<(), LogError> {
+        for dir in self.dirs.iter().filter(|dir| dir.clean) {
+            log_dir::write_clean_shutdown(&*self.disk, &dir.held.path, dir.previous.clean_epoch.unwrap_or(-1))?;
+        }
+        Ok(())
+    }
+
     fn finish<T>(&self, partitions: &[&Replica<T>], broker_epoch: i64, unclean: &[usize]) -> Result<(), LogError> {
         match self.write_checkpoints(partitions.iter().copied()) {
             // Those that are well have been written.

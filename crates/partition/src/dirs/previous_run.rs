@@ -60,7 +60,7 @@ struct RunMarker {
 /// One log directory as this process found it.
 #[derive(Debug)]
 pub(super) struct PreviousRun {
-    clean_epoch: Option<i64>,
+    pub(super) clean_epoch: Option<i64>,
     marker: Option<RunMarker>,
     /// The newest first.
     failed_starts: Vec<Uuid>,

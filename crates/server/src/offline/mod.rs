@@ -10,6 +10,7 @@ mod error;
 mod evict_members;
 mod fence_producers;
 mod from_store;
+mod migrate;
 mod recover_metadata;
 mod recover_quorum;
 mod repair_log;

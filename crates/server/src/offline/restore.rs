@@ -13,6 +13,7 @@ use stream_types::{NodeId, TopicPartition, WallMillis};
 
 use super::error::OfflineError;
 use super::fence_producers::Fenced;
+use super::migrate::migrate;
 use super::stopped_node::{StoppedNode, list, print_line, short_list};
 use super::{committed_offsets, evict_members, share_state};
 
@@ -29,7 +30,9 @@ pub fn restore_in_place(config: &ServerConfig, dry_run: bool) -> Result<(), Offl
         return Err(OfflineError::Refused(reason));
     }
     let now = WallMillis(clock::wall_millis());
-    let image = skip_ahead(&node.image, now, clock::random_u64())?;
+    let mut image = skip_ahead(&node.image, now, clock::random_u64())?;
+    migrate(config, &mut image)?;
+
     let (lowered, fenced) = if dry_run {
         ("lowered to the log end where they are beyond it".to_owned(), "fenced, open transactions aborted".to_owned())
     } else {

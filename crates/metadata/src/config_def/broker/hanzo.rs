@@ -332,4 +332,8 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .honoured()
         .doc("The object store for the archive, tiered storage and backups: s3://, az:// or gs://BUCKET/PREFIX, or file:///DIRECTORY.")
         .note("See docs/object-storage.md."),
+    boolean("hanzo.upgrade.accept.subnet.acls", "false")
+        .honoured()
+        .doc("Whether the migration of metadata below `hanzo.version` 5 may put stored ACLs into force that allow a subnet.")
+        .note("Without it, a start or a restore names them and exits (docs/upgrade.md)."),
 ];

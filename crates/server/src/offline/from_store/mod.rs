@@ -27,7 +27,6 @@ use stream_config::ServerConfig;
 use stream_disk::file::FileDisk;
 use stream_disk::watched::WatchedDisk;
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::features::has_version_4;
 use stream_metadata::restore::{advance_archive, as_clone, as_single_node, skip_ahead};
 use stream_metadata::{MetadataImage, encode_entry};
 use stream_quorum::NodeConfig;
@@ -38,6 +37,7 @@ use stream_store_logic::backup::{Metadata, Restored, Writer};
 use stream_types::WallMillis;
 
 use super::error::OfflineError;
+use super::migrate::migrate;
 use super::restore::restore_logs;
 use super::stopped_node::{StoppedNode, print_line};
 use crate::adopt;
@@ -106,7 +106,7 @@ pub fn restore_from_store(config: &ServerConfig, options: RestoreOptions) -> Res
     // The first change. From here on, an interruption leaves directories on which no broker starts.
     let marked = target.begin(options.if_empty)?;
     if options.clone {
-        plan.image = as_clone(&plan.image)?;
+        plan.image = as_clone(&plan.image);
     } else {
         // The owner is written before the seals, so that a broker that meets a seal finds the store taken.
         let cluster_id = plan.image.cluster_id().to_owned();
@@ -202,6 +202,7 @@ fn read_plan(
         )));
     }
 
+    migrate(config, &mut plan.image)?;
     if options.if_empty {
         if_empty::check(&plan)?;
     }
@@ -235,14 +236,14 @@ fn report_dry_run(config: &ServerConfig, store: &Store, mut plan: Plan) -> Resul
     Ok(())
 }
 
-/// Without it, as below `hanzo.version` 4 or after damage, the broker's first checkpoint copies every object.
+/// Without it, as after damage, the broker's first checkpoint copies every object.
 fn write_first_backup(
     config: &ServerConfig,
     store: &Store,
     plan: &Plan,
     image: &MetadataImage,
 ) -> Result<(), OfflineError> {
-    if !has_version_4(image) || plan.has_damaged_piece {
+    if plan.has_damaged_piece {
         return Ok(());
     }
 

@@ -17,13 +17,14 @@ use stream_disk::file::FileDisk;
 use stream_disk::watched::WatchedDisk;
 use stream_log::log_dir;
 use stream_metadata::restore::{SKIPPED_EPOCHS, skip_ahead};
-use stream_metadata::{MetadataImage, encode_entry, features, suspended_deletion};
+use stream_metadata::{MetadataImage, encode_entry, suspended_deletion};
 use stream_quorum::{NodeConfig, Replica, Salvage};
 use stream_store::Store;
 use stream_types::{Uuid, WallMillis};
 
 use super::error::OfflineError;
 use super::from_store::follow_tiering;
+use super::migrate::migrate;
 use super::stopped_node::{list, lock_all, print_fact, print_line, restore_owner, short_list};
 use partitions::Reconciled;
 pub use source::MetadataSource;
@@ -61,6 +62,7 @@ pub fn recover_metadata(
     let store = config.store.clone().map(Store::open);
     let Some(source) = source else { return source::offer(&salvage, store.as_ref(), &dirs.cluster_id, dry_run) };
     let mut image = source.read(&disk, &mut salvage, store.as_ref(), &dirs.cluster_id)?;
+    migrate(config, &mut image)?;
     let mut reconciled = partitions::reconcile(&*disk, &dirs, &mut image)?;
     if let Some(store) = store {
         // Local retention may have deleted segments whose upload only the lost changes recorded.
@@ -69,11 +71,6 @@ pub fn recover_metadata(
     let old_producer_id = image.next_producer_id();
     let mut image = skip_ahead(&image, WallMillis(clock::wall_millis()), clock::random_u64())?;
     image.replay(&suspended_deletion::record())?;
-    if !features::has_version_3(&image) {
-        // Release 0.4.0 would ignore the suspension, and delete by the configuration that is in doubt.
-        image.replay(&features::version_3_record())?;
-        print_fact("hanzo.version", "raised to 3: brokers of 0.4.0 and earlier must be upgraded before they can join");
-    }
     report(&image, &reconciled, old_producer_id);
     if dry_run {
         print_line("this was a dry run; nothing was changed");
