@@ -33,8 +33,8 @@ pub use event::{CoordinatorEvent, ExpiredOffset, MemberTimeout, RebalanceCause};
 pub use group::Groups;
 pub use group::command::{
     CommitOffsets, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, DescribeGroup, FetchOffsets, FetchTopic,
-    GroupCommand, Heartbeat, JoinGroup, JoinProtocol, LeaveGroup, LeavingMember, ListGroups, PartitionsEmptied,
-    SyncAssignment, SyncGroup, TopicPartitions, TopicsDeleted,
+    GroupCommand, Heartbeat, JoinGroup, JoinProtocol, LeaveGroup, LeavingMember, ListGroups, SyncAssignment, SyncGroup,
+    TopicPartitions, TopicsDeleted,
 };
 pub use group::consumer::command::{
     AcceptedHeartbeat, AssignedTopic, AssignmentJob, ComputedAssignment, ConsumerHeartbeat, ConsumerHeartbeatReply,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use stream_types::ErrorCode;
 
-use crate::features::is_deletion_protection_enabled;
 use crate::{ApiError, ConfigResource, MetadataImage};
 
 /// The topic key.
@@ -20,16 +19,6 @@ pub fn refusal(topic: &str) -> String {
     format!(
         "topic {topic} has {KEY}=true; remove that first: hanzo-stream configs alter --topic {topic} --delete {KEY}"
     )
-}
-
-/// Refuses a protection that a node of an older release would ignore.
-pub(crate) fn check(image: &MetadataImage, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
-    if configs.get(KEY).is_some_and(|value| is_on(value)) && !is_deletion_protection_enabled(image) {
-        let message =
-            format!("{KEY} needs hanzo.version 2: upgrade every node, then run 'hanzo-stream cluster upgrade'");
-        return Err(ApiError::new(ErrorCode::InvalidConfig, message));
-    }
-    Ok(())
 }
 
 impl MetadataImage {

@@ -89,7 +89,7 @@ pub struct StartOptions {
     pub rejoin: bool,
     #[serde(default)]
     pub skip: Vec<String>,
-    /// Sets the named topics aside if they have failed. Release 0.6.0 ignores it.
+    /// Sets the named topics aside if they have failed.
     #[serde(default)]
     pub copy_again: bool,
 }
@@ -110,7 +110,7 @@ pub struct Changed {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Plan {
     pub source_cluster_id: String,
-    /// The addresses in the source file. Release 0.6.0 sends none.
+    /// The addresses in the source file.
     #[serde(default)]
     pub source_bootstrap: String,
     pub topics: Vec<PlannedTopic>,

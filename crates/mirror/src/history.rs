@@ -11,9 +11,9 @@ use crate::BatchSummary;
 const SINGLE_STEPS: i64 = 16;
 
 /// Whether a partition of one of our clusters was restored since it had the leader epoch `known`. `promoted` is the epoch of its
-/// promotion, if it was a mirror itself. A mirror goes by this only until it knows its source's history, from `hanzo.version` 4 on.
+/// promotion, if it was a mirror itself. A mirror goes by this only until it knows its source's history.
 ///
-/// Every restore and every promotion, also by release 0.4.0, skips [`SKIPPED_EPOCHS`]. A Fetch names the epoch, so a mirror gets nothing
+/// Every restore and every promotion skips [`SKIPPED_EPOCHS`]. A Fetch names the epoch, so a mirror gets nothing
 /// from a restored leader before it has seen the new one. Half the distance allows for a backup that is many elections old.
 pub fn was_restored(known: LeaderEpoch, found: LeaderEpoch, promoted: Option<LeaderEpoch>) -> bool {
     let skips_from = |earlier: LeaderEpoch| found.get().saturating_sub(earlier.get()) >= SKIPPED_EPOCHS / 2;

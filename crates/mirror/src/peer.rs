@@ -1,4 +1,4 @@
-//! What two of our clusters tell each other beyond Kafka's protocol. Release 0.4.0 tells none of it.
+//! What two of our clusters tell each other beyond Kafka's protocol.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -77,7 +77,7 @@ pub struct Peer {
     pub removed: BTreeSet<MarkKey>,
     /// The partitions that this broker leads and that take no more records, with their log ends.
     pub demoted: Vec<(Uuid, PartitionIndex, LeaderEpoch, Offset)>,
-    /// Where its history is now, from `hanzo.version` 4 on. Release 0.5.0 sends none of the fields from here on.
+    /// Where its history is now. `None` from 0.9.0 below `hanzo.version` 4.
     pub history: Option<HistoryPosition>,
     /// Whether that history has the position in the request.
     pub has_known_history: bool,
@@ -88,7 +88,7 @@ pub struct Peer {
     /// The source's topics whose promotion here nothing holds up any more.
     pub completing: BTreeSet<Uuid>,
     pub backups: Option<Backups>,
-    /// How many topics outside the request's patterns the sender may not describe. Release 0.6.0 does not count them.
+    /// How many topics outside the request's patterns the sender may not describe.
     pub hidden_topics: Option<usize>,
 }
 

@@ -19,7 +19,7 @@ pub struct PromotedTopic {
     pub leader_epoch: LeaderEpoch,
     /// For each partition, where the copied records end.
     pub copied_ends: Vec<Offset>,
-    /// Where they began at the promotion. Release 0.4.0 sends neither this field nor the next.
+    /// Where they began at the promotion.
     #[serde(default)]
     pub copied_starts: Vec<Offset>,
     /// The `hanzo.*` keys that it had copied, and has removed since.

@@ -57,19 +57,19 @@ impl<'a> Review<'a> {
         });
     }
 
-    /// For a source that is one of our clusters. Release 0.4.0 tells no `peer`.
+    /// For a source that is one of our clusters.
     pub fn peer(&mut self, peer: Option<&Peer>, own: Backups) {
         let backups = peer.and_then(|peer| peer.backups);
         let has_history = peer.is_some_and(|peer| peer.history.is_some());
         let unchecked = [
             ("its demotion", peer.is_none()),
-            ("a return to snapshots or to before a switch", !has_history || !features::has_version_4(self.image)),
+            ("a return to snapshots or to before a switch", !has_history),
             ("whether it has lost or deleted its oldest records", !has_history),
             ("its backup", backups.is_none()),
         ];
         let unchecked = unchecked.iter().filter(|(_, is_unchecked)| *is_unchecked).map(|(what, _)| (*what).to_owned());
         self.add(skip::VERSIONS, unchecked, |all| {
-            format!("until both clusters have hanzo.version 4, this cannot be checked in the source: {all}")
+            format!("until the source is upgraded, this cannot be checked there: {all}")
         });
         let lacking = backups.filter(|backups| *backups > own).map(|backups| match backups {
             Backups::Continuous => "hanzo.backup.continuous".to_owned(),

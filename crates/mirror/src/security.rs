@@ -9,7 +9,6 @@ use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, LITERAL, NewAcl, PREFIXED, TOPIC, WILDCARD};
 use stream_metadata::commands::QuotaChange;
 use stream_metadata::commands::mirror::SecurityCopy;
-use stream_metadata::features::has_version_3;
 use stream_metadata::image::{ConfigResource, ConfigResourceType, MarkKey, MirrorMark, QuotaEntity};
 
 use crate::skip::{self, Skips};
@@ -98,9 +97,8 @@ fn compare_acls(image: &MetadataImage, acls: &[NewAcl], skips: &Skips, copy: &mu
     gone.sort_by_key(|acl| acl.permission_type == DENY);
     copy.removed_acls = gone.into_iter().take(CHANGES_MAX).map(|acl| acl.id).collect();
 
-    // Copies from before `cluster upgrade` lack the mark that outlasts them.
-    let unmarked =
-        kept.iter().filter(|acl| has_version_3(image) && !image.has_mirror_mark(MirrorMark::SharedAcl((**acl).into())));
+    // Copies from before the migration lack the mark that outlasts them.
+    let unmarked = kept.iter().filter(|acl| !image.has_mirror_mark(MirrorMark::SharedAcl((**acl).into())));
     copy.shared_acls = unmarked.take(CHANGES_MAX).map(|acl| acl.id).collect();
 
     let only_there = only_there.iter().map(|acl| format!("{} (only there)", describe(acl.binding())));

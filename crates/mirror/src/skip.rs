@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use stream_metadata::MetadataImage;
-use stream_metadata::features::require_version_3;
 
 pub const ACLS: &str = "acls";
 /// New ACLs that deny Write on topics, which fence producers in the source and would do so here.
@@ -83,9 +82,9 @@ pub fn parse(item: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// Why not.
-pub fn check(image: &MetadataImage, items: &[String]) -> Result<(), String> {
-    items.iter().try_for_each(|item| {
+pub fn check(items: &[String]) -> Result<(), String> {
+    for item in items {
         parse(item).map_err(|all| format!("'{item}' cannot be left out: {all}"))?;
-        require_version_3(image, "leaving something out of a mirror")
-    })
+    }
+    Ok(())
 }

@@ -38,7 +38,7 @@ pub struct Assignment {
     pub election: Option<Election>,
     /// `None` for an ordinary topic.
     pub mirror: Option<MirrorRole>,
-    /// `None` if the partition was never restored, and below `hanzo.version` 6.
+    /// `None` if the partition was never restored.
     pub restore_point: Option<RestorePoint>,
     /// Why this replica may truncate committed records.
     pub truncation: TruncationCauses,

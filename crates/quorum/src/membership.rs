@@ -23,7 +23,7 @@ pub(crate) struct Membership {
     /// The replica behind each id of `conf_state`.
     pub(crate) replicas: BTreeMap<u64, Replica>,
     /// Replicas that an operator removed from the voters: they are not promoted again by themselves.
-    /// An expelled replica is stored as the complement of its id, so that older releases can still read snapshots.
+    /// An expelled replica is stored as the complement of its id.
     pub(crate) barred: BTreeSet<u64>,
 }
 

@@ -7,7 +7,7 @@
 //! u8 version = 1 | text cluster id ("" for none) | replica from | i32 node to | uuid directory to
 //! | u8 kind: 0 hello, 1 raft, 2 expelled, 3 duplicate | body to the end
 //! ```
-//! Version 2 has the founding id after the version. Only a cluster at `hanzo.version` 2 has one.
+//! Version 2 has the founding id after the version. A node sends version 1 until it has replayed that id.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb::{Message, MessageType};

@@ -44,7 +44,7 @@ impl<Token> Leader<Token> {
 }
 
 impl Progress {
-    /// Followers of older releases report no log start, and are not waited for.
+    /// A Fetch may leave its log start out. Such a follower is not waited for.
     pub(crate) fn starts_at_or_after(&self, offset: Offset) -> bool {
         let reported = self.log_start.unwrap_or(Offset::ZERO);
         reported == Offset::NONE || reported >= offset

@@ -21,13 +21,13 @@ pub enum RepairStep {
 pub struct Repair {
     node: NodeId,
     /// Until this leader epoch ends, a delayed Fetch or AlterPartition can put the replica back into the ISR.
-    last_fetch_epoch: Option<LeaderEpoch>,
+    last_fetch_epoch: LeaderEpoch,
 }
 
 impl Repair {
-    /// Begins in `leader_epoch`. Only with `is_recovery_enabled` (`hanzo.version` 1) does stepping aside end that epoch.
-    pub fn new(node: NodeId, leader_epoch: LeaderEpoch, is_recovery_enabled: bool) -> Repair {
-        Repair { node, last_fetch_epoch: is_recovery_enabled.then_some(leader_epoch) }
+    /// Begins in `leader_epoch`. Stepping aside ends that epoch.
+    pub fn new(node: NodeId, leader_epoch: LeaderEpoch) -> Repair {
+        Repair { node, last_fetch_epoch: leader_epoch }
     }
 
     /// Decides from the partition's leader, its epoch, the ISR and the eligible leader replicas.
@@ -39,7 +39,7 @@ impl Repair {
         }
         match leader {
             None => RepairStep::Wait,
-            Some(_) if Some(epoch) <= self.last_fetch_epoch => RepairStep::StepAside,
+            Some(_) if epoch <= self.last_fetch_epoch => RepairStep::StepAside,
             Some(leader) => RepairStep::Discard { leader },
         }
     }
@@ -52,7 +52,7 @@ mod tests {
     #[test]
     fn a_replica_is_discarded_only_when_it_is_not_electable_and_another_leads() {
         let (me, other, epoch) = (NodeId(1), NodeId(2), LeaderEpoch(5));
-        let repair = Repair::new(me, LeaderEpoch(4), true);
+        let repair = Repair::new(me, LeaderEpoch(4));
         assert_eq!(repair.step(Some(me), epoch, &[me], &[]), RepairStep::Wait);
         assert_eq!(repair.step(Some(me), epoch, &[me], &[other]), RepairStep::StepAside);
         assert_eq!(repair.step(None, epoch, &[], &[other]), RepairStep::Wait);
@@ -64,8 +64,6 @@ mod tests {
     #[test]
     fn a_replica_is_kept_while_its_last_fetch_counts() {
         let (me, other, epoch) = (NodeId(1), NodeId(2), LeaderEpoch(4));
-        let step = |is_enabled| Repair::new(me, epoch, is_enabled).step(Some(other), epoch, &[other], &[]);
-        assert_eq!(step(true), RepairStep::StepAside);
-        assert_eq!(step(false), RepairStep::Discard { leader: other });
+        assert_eq!(Repair::new(me, epoch).step(Some(other), epoch, &[other], &[]), RepairStep::StepAside);
     }
 }

@@ -23,8 +23,6 @@ pub struct ClusterState {
     pub if_unowned: Claim,
     /// Its newest claim.
     pub claim: StoreClaim,
-    /// False until every node can read claims.
-    pub makes_claims: bool,
 }
 
 impl ClusterState {

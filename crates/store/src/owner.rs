@@ -167,12 +167,12 @@ impl Store {
 
         // Before the proof, which would store the cluster's newest claim in a copy, and then renew it there.
         let is_first = ownership.renewed.lock().is_none_or(|(generation, _)| generation != state.owner.generation);
-        let has_moved = state.makes_claims && is_first && self.has_moved().await?;
+        let has_moved = is_first && self.has_moved().await?;
         if has_moved && state.has_had_store() {
             Box::pin(self.check_moved(cluster, &state)).await?;
         }
 
-        let renews = state.makes_claims && (is_renewal || is_first);
+        let renews = is_renewal || is_first;
         self.prove(cluster, &state, renews).await?;
         if renews {
             *ownership.renewed.lock() = Some((state.owner.generation, Instant::now()));

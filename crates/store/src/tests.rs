@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, err, ok};
+use parking_lot::Mutex;
 use stream_types::StoreClaim;
 
 use self::own_process::in_own_process;
@@ -19,13 +20,13 @@ use crate::{
     StoreError, Task,
 };
 
-/// A cluster below `hanzo.version` 2, without backups.
+/// A cluster without backups, whose controller accepts every claim.
 #[derive(Debug)]
-struct Unclaimed(ClusterState);
+struct Alone(Mutex<ClusterState>);
 
-impl Cluster for Unclaimed {
+impl Cluster for Alone {
     fn state(&self) -> ClusterState {
-        self.0.clone()
+        self.0.lock().clone()
     }
 
     fn random(&self) -> u64 {
@@ -36,8 +37,9 @@ impl Cluster for Unclaimed {
         Box::pin(ok(()))
     }
 
-    fn commit(&self, _: u64, _: StoreClaim) -> BoxFuture<'_, Result<(), StoreError>> {
-        Box::pin(err(StoreError::NoController))
+    fn commit(&self, _: u64, claim: StoreClaim) -> BoxFuture<'_, Result<(), StoreError>> {
+        self.0.lock().claim = claim;
+        Box::pin(ok(()))
     }
 
     fn follows_backups(&self, _: &Store) -> BoxFuture<'_, Result<bool, StoreError>> {
@@ -61,12 +63,7 @@ impl Directory {
     fn store(&self, cluster_id: &str, generation: u64, claim: Claim) -> Store {
         let store = Store::open(StoreConfig::directory(&self.0));
         let owner = Owner { cluster_id: cluster_id.to_owned(), generation };
-        store.set_cluster(Unclaimed(ClusterState {
-            owner,
-            if_unowned: claim,
-            claim: StoreClaim::default(),
-            makes_claims: false,
-        }));
+        store.set_cluster(Alone(Mutex::new(ClusterState { owner, if_unowned: claim, claim: StoreClaim::default() })));
         store
     }
 }
@@ -132,6 +129,11 @@ async fn only_the_latest_generation_of_the_owner_may_write() {
     let other = check("b", 7, Claim::IfUnowned).await.expect_err("it has an owner");
     assert!(matches!(other, StoreError::OtherCluster { .. }));
     assert!(other.to_string().contains("`hanzo-stream restore`"), "{other}");
+
+    // A restore from a copy of the store has a higher generation too. Only a restore from this one records it here.
+    assert!(matches!(check("a", 1, Claim::Never).await, Err(StoreError::NotWriter { .. })));
+    let restored = Owner { cluster_id: "a".to_owned(), generation: 1 };
+    Store::open(StoreConfig::directory(&directory.0)).write_owner(&restored).await.expect("writes");
     assert_eq!(check("a", 1, Claim::Never).await, Ok(()));
     assert!(matches!(check("a", 0, Claim::IfUnowned).await, Err(StoreError::Superseded { restored: 1, .. })));
     fs::write(directory.0.join("cluster"), "{").expect("writes");

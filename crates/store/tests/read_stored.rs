@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, err, ok, pending};
+use futures_util::future::{BoxFuture, ok, pending};
+use parking_lot::Mutex;
 use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_disk::memory::MemoryDisk;
 use stream_log::{Log, LogConfig, LogReader};
@@ -23,18 +24,13 @@ const EPOCH: LeaderEpoch = LeaderEpoch(3);
 /// Batches have ten records of this size, and segments a hundred.
 const VALUE_BYTES: usize = 2000;
 
-/// A cluster below `hanzo.version` 2, which makes no claims.
-#[derive(Debug)]
-struct Broker(Owner);
+/// Its controller accepts every claim.
+#[derive(Debug, Default, Clone)]
+struct Broker(Arc<Mutex<StoreClaim>>);
 
 impl Cluster for Broker {
     fn state(&self) -> ClusterState {
-        ClusterState {
-            owner: self.0.clone(),
-            if_unowned: Claim::Never,
-            claim: StoreClaim::default(),
-            makes_claims: false,
-        }
+        ClusterState { owner: owner("own"), if_unowned: Claim::Never, claim: *self.0.lock() }
     }
 
     fn random(&self) -> u64 {
@@ -45,8 +41,9 @@ impl Cluster for Broker {
         Box::pin(ok(()))
     }
 
-    fn commit(&self, _: u64, _: StoreClaim) -> BoxFuture<'_, Result<(), StoreError>> {
-        Box::pin(err(StoreError::NoController))
+    fn commit(&self, _: u64, claim: StoreClaim) -> BoxFuture<'_, Result<(), StoreError>> {
+        *self.0.lock() = claim;
+        Box::pin(ok(()))
     }
 
     fn follows_backups(&self, _: &Store) -> BoxFuture<'_, Result<bool, StoreError>> {
@@ -84,6 +81,8 @@ fn owner(cluster_id: &str) -> Owner {
 struct Fixture {
     dir: PathBuf,
     tiered: Option<TieredRange>,
+    /// Its claim is in the metadata, and so outlives a process.
+    broker: Broker,
 }
 
 impl Fixture {
@@ -95,14 +94,14 @@ impl Fixture {
         let log = log().reader();
         let tiered = upload(&store, &log).await;
         back_up(&store, log).await;
-        Fixture { dir, tiered }
+        Fixture { dir, tiered, broker: Broker::default() }
     }
 
     /// Reads the range to its end, as a new process: `Tier 0..100`, `absent 100..110`.
     async fn read(&self, key: PartitionKey, mut offsets: Range<i64>) -> Result<Vec<String>, StoreError> {
         let store = Store::for_broker(StoreConfig::directory(&self.dir));
-        store.set_cluster(Broker(owner("own")));
-        let reader = RemoteReader::new(store, Default::default(), Arc::new(Broker(owner("own"))));
+        store.set_cluster(self.broker.clone());
+        let reader = RemoteReader::new(store, Default::default(), Arc::new(self.broker.clone()));
         let tiered = self.tiered.filter(|_| key == KEY);
         let mut pieces = Vec::new();
         while !offsets.is_empty() {

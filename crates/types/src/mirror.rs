@@ -66,7 +66,7 @@ impl MirrorState {
 
 /// Why a mirror topic has failed, as far as decisions depend on it.
 ///
-/// The metadata stores only a sentence, and earlier releases search it for these phrases. They must never change.
+/// The metadata stores only a sentence, which is searched for these phrases. They must never change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailureCause {
     /// The source has another history now.

@@ -100,7 +100,7 @@ pub struct DiskClaim {
     pub has_missing_directories: bool,
     /// Topic id and index of logs that a directory's checkpoints list and that are no longer in it.
     pub removed_logs: BTreeSet<(Uuid, PartitionIndex)>,
-    /// The summary for controllers below `hanzo.version` 1: no log was removed, and no write was lost to a reboot.
+    /// No log was removed, and no write was lost to a reboot. A controller of 0.9.0 cannot decode a claim without it.
     pub is_whole: bool,
 }
 

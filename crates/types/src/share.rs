@@ -57,8 +57,7 @@ pub struct StoredState {
     pub start_offset: Offset,
     /// Sorted, disjoint and not below the start offset. Other offsets are available and have no stored delivery.
     pub ranges: Vec<StateRange>,
-    /// Of the start offset. It is not stored: only the result of [`StateOperation::Describe`] has it, and not from
-    /// brokers up to 0.8.0.
+    /// Of the start offset. It is not stored: only the result of [`StateOperation::Describe`] has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standstill: Option<Standstill>,
 }

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stream_metadata::commands::{LogReport, ReportLogs};
-use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::{Command, MetadataImage, PartitionImage, Reply};
 use stream_partition::GiveUpError;
 use stream_types::ErrorCode;
@@ -20,7 +19,7 @@ impl Broker {
     /// Gives up what was in the missing log directory `dir`; only says whether it could, if `validate_only`.
     ///
     /// # Errors
-    /// When `dir` is not missing, when the controller or a group cannot be asked now, or when the disk refuses.
+    /// When `dir` is not missing, when the controller cannot be asked now, or when the disk refuses.
     pub(crate) async fn give_up_log_dir(
         self: &Arc<Self>,
         dir: PathBuf,
@@ -36,11 +35,7 @@ impl Broker {
         if self.log_dirs.missing().len() == 1 {
             let mut lost = self.partitions.all();
             lost.retain(|partition| partition.misses_log_dir());
-            if is_recovery_enabled(&self.image()) {
-                self.report_lost(&lost).await.map_err(GiveUpError::Controller)?;
-            } else {
-                self.reset_groups(lost).await.map_err(GiveUpError::Groups)?;
-            }
+            self.report_lost(&lost).await.map_err(GiveUpError::Controller)?;
         }
 
         let broker = Arc::clone(self);
@@ -74,22 +69,6 @@ impl Broker {
             return Err(ErrorCode::InvalidUpdateVersion);
         }
         Ok(())
-    }
-
-    /// Below `hanzo.version` 1 no election records a loss. A partition that this broker leads alone serves from offset 0 at once, and
-    /// groups would skip its new records.
-    async fn reset_groups(&self, mut lost: Vec<Arc<Partition>>) -> Result<(), ErrorCode> {
-        let node = self.node_id();
-        let image = self.image();
-        lost.retain(|partition| {
-            assigned(&image, partition).is_some_and(|state| state.leader == Some(node) && state.isr == [node])
-        });
-        if lost.is_empty() {
-            return Ok(());
-        }
-
-        self.groups.begin_anew(&lost).await?;
-        self.share_state.partitions_emptied(&lost).await
     }
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use stream_console::{Access, Acl, DEFAULT_ENTITY, Question, Quota, Rights, User, Verdict};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{self, AclBinding, AclFilter};
-use stream_metadata::features::has_version_5;
 use stream_security::Principal;
 use stream_security::acl::{AclHost, Operation, PatternType, Permission, ResourceType};
 use stream_security::sasl::scram::ScramMechanism;
@@ -135,9 +134,7 @@ fn verdict(pages: &Pages, image: &MetadataImage, membership: &Membership, asked:
     };
     let all: Vec<AclBinding<'_>> =
         image.security().acls.values().map(AclBinding::from).filter(|acl| filter.matches(acl)).collect();
-    let is_from_here = |acl: &AclBinding<'_>| {
-        AclHost::parse(acl.host).matches(pages.session.peer.ip(), !is_allow(acl) || has_version_5(image))
-    };
+    let is_from_here = |acl: &AclBinding<'_>| AclHost::parse(acl.host).matches(pages.session.peer.ip());
     let matching = || all.iter().copied().filter(|acl| covers(acl, operation) && is_from_here(acl));
     let acls = sorted(matching().filter(|acl| membership.is_named_by(acl) && is_allow(acl) == may));
     let group_acls = sorted(matching().filter(|acl| membership.could_be_named_by(acl)));

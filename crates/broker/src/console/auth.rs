@@ -9,7 +9,6 @@ use stream_console::{
 };
 use stream_http::{Caller, Route};
 use stream_metadata::commands::ConsoleSession;
-use stream_metadata::features::are_console_sessions_enabled;
 use stream_security::oidc::LoginAttempt;
 use stream_security::sasl::Mechanism;
 use stream_security::{Principal, SessionToken, same_secret};
@@ -142,12 +141,11 @@ impl ConsoleAuthenticator {
     }
 
     fn local_notice(&self) -> String {
-        let remedy = if are_console_sessions_enabled(&self.broker.image()) {
-            "Log in again while the cluster has an active controller"
-        } else {
-            "Finish the upgrade with `hanzo-stream cluster upgrade` and log in again"
-        };
-        format!("This session is valid on broker {} only. {remedy} to get one for all brokers.", self.broker.node_id())
+        format!(
+            "This session is valid on broker {} only. Log in again while the cluster has an active controller to get one \
+             for all brokers.",
+            self.broker.node_id()
+        )
     }
 
     /// Why a visitor from another machine cannot log in.

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stream_metadata::commands::{AlterConsoleSession, CONSOLE_SESSIONS_MAX, ConsoleSession};
-use stream_metadata::features::are_console_sessions_enabled;
 use stream_metadata::{Command, Reply};
 use stream_types::Monotonic;
 use stream_types::panics::isolated;
@@ -116,8 +115,7 @@ impl SessionStore {
 
     /// Whether the session was stored for every broker. If not, it may still be committed later, so its id must not be used.
     pub(super) async fn create_shared(&self, id: String, session: ConsoleSession) -> bool {
-        are_console_sessions_enabled(&self.broker.image())
-            && self.commit(AlterConsoleSession::Create { id, session }).await
+        self.commit(AlterConsoleSession::Create { id, session }).await
     }
 
     pub(super) fn create_local(&self, id: String, session: ConsoleSession) {
@@ -167,10 +165,6 @@ impl SessionStore {
     async fn commit(&self, change: AlterConsoleSession) -> bool {
         let controller = &self.broker.controller;
         let submitted = controller.submit_within(Command::AlterConsoleSession(change), LEADERLESS_MAX);
-        if !matches!(timeout(COMMIT_WAIT_MAX, submitted).await, Ok(Ok(Reply::AlterConsoleSession(Ok(()))))) {
-            return false;
-        }
-        let _ = timeout(CATCH_UP_WAIT_MAX, controller.wait_until_reported()).await;
-        true
+        matches!(timeout(COMMIT_WAIT_MAX, submitted).await, Ok(Ok(Reply::AlterConsoleSession(Ok(())))))
     }
 }

@@ -9,7 +9,7 @@
 //! - The new start is noted durably, then readers see it, then the answer leaves. Where it cannot be noted, the answer is
 //!   KAFKA_STORAGE_ERROR and the records stay. Segments wholly below the start go with the next look at retention.
 //! - The response waits until every replica that can be elected has stored the new start; REQUEST_TIMED_OUT after `timeout_ms`, though
-//!   the deletion goes on. It does not wait in an upgraded cluster before `hanzo.version` is raised.
+//!   the deletion goes on.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -67,7 +67,6 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
         }
     }
     let deadline = broker.clock.deadline(Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0)));
-    let waits = features::is_recovery_enabled(&image);
 
     let deleting = broker
         .audit
@@ -83,7 +82,7 @@ pub(crate) fn handle(broker: &Arc<Broker>, request: &Request) -> Pending {
             }
         }
 
-        for (partition, wanted) in asked.into_iter().filter(|_| waits) {
+        for (partition, wanted) in asked {
             let Some(Ok(start)) = outcomes.get(&partition.id).copied() else { continue };
             let replicate = async {
                 let recorded =

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use stream_codec::Str;
 use stream_coordinator::{partition_for_group, share};
-use stream_metadata::features::are_share_groups_enabled;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, PartitionIndex, Uuid};
 use stream_wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
@@ -79,8 +78,7 @@ fn refusal(broker: &Broker, request: &Request, key_type: i8, key: &str) -> Optio
             Some((ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."))
         }
         SHARE if !is_share_key(key) => Some((ErrorCode::InvalidRequest, "The key is not group:topicId:partition.")),
-        SHARE if are_share_groups_enabled(&broker.image()) => None,
-        SHARE => Some((ErrorCode::UnsupportedVersion, share::DISABLED)),
+        SHARE => None,
         _ => Some((ErrorCode::InvalidRequest, "The key type is unknown.")),
     }
 }

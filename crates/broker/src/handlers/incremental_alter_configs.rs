@@ -174,9 +174,7 @@ async fn give_up(
     match given_up {
         Ok(()) => (ErrorCode::None, None),
         Err(error @ GiveUpError::Unwritten(_)) => (ErrorCode::KafkaStorageError, Some(error.to_string())),
-        Err(error @ (GiveUpError::Groups(_) | GiveUpError::Controller(_))) => {
-            (ErrorCode::CoordinatorNotAvailable, Some(error.to_string()))
-        }
+        Err(error @ GiveUpError::Controller(_)) => (ErrorCode::CoordinatorNotAvailable, Some(error.to_string())),
         Err(error) => (ErrorCode::InvalidConfig, Some(error.to_string())),
     }
 }

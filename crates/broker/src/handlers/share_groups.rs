@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_codec::{Message, Str};
 use stream_coordinator::Rejection;
-use stream_coordinator::share::{DISABLED, ShareChange};
+use stream_coordinator::share::ShareChange;
 use stream_metadata::features;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::share::{ShareKey, StateOperation, StateResult, StoredState};
@@ -49,13 +49,10 @@ pub(super) async fn change_audited(
     changed.await.unwrap_or_else(|error| Err(Rejection::new(error.coordinator_code(), error.to_string())))
 }
 
-/// Checks the permission on the group, and that share groups are enabled.
+/// Checks the permission on the group.
 pub(super) fn admit(broker: &Broker, session: &Session, operation: Operation, group_id: &str) -> Result<(), Rejection> {
     if !broker.may(session, operation, ResourceType::Group, group_id) {
         return Err(Rejection::new(ErrorCode::GroupAuthorizationFailed, ""));
-    }
-    if !features::are_share_groups_enabled(&broker.image()) {
-        return Err(Rejection::new(ErrorCode::UnsupportedVersion, DISABLED));
     }
     Ok(())
 }
@@ -113,7 +110,6 @@ pub(super) fn serve_state<M: Message>(
         let partition = PartitionIndex(index);
         let problems = [
             (!is_allowed, ErrorCode::ClusterAuthorizationFailed),
-            (!features::are_share_groups_enabled(&image), ErrorCode::UnsupportedVersion),
             (!(1..=limits::SHARE_GROUP_ID_BYTES_MAX).contains(&group_id.len()), ErrorCode::InvalidGroupId),
             (index < 0, ErrorCode::InvalidRequest),
             (

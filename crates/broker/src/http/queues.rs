@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_capture::{QueueAction, QueueName, QueueRequest, QueueResponse, Refusal};
-use stream_metadata::features::{are_share_groups_enabled, require_version_3};
 use stream_partition::share::AcknowledgeType;
 use stream_security::acl::{Operation, ResourceType};
 use stream_security::quota::QuotaType;
@@ -35,9 +34,6 @@ pub(super) fn admit(
         return Err(Refusal::new(422, format!("a group id may have {} bytes", limits::SHARE_GROUP_ID_BYTES_MAX)));
     }
     let image = broker.image();
-    if !are_share_groups_enabled(&image) {
-        return Err(Refusal::new(503, "share groups are not enabled yet; run: hanzo-stream cluster upgrade"));
-    }
     let topic_id = image.topic(topic).map(|found| found.id).ok_or_else(|| Refusal::unknown_topic(topic))?;
 
     // Here, because the leaders that this broker calls do not learn who the worker is.
@@ -57,9 +53,6 @@ pub(super) async fn serve(
         }
         QueueRequest::Acknowledge { action, receipts, delay_ms, reason } => (action, receipts, delay_ms, reason),
     };
-    if delay_ms.is_some() || reason.is_some() {
-        require_version_3(&broker.image(), "a delay or a reason").map_err(|message| Refusal::new(422, message))?;
-    }
     let kind = match action {
         QueueAction::Accept => AcknowledgeType::Accept,
         QueueAction::Release => AcknowledgeType::Release,

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use stream_host::Exit;
 use stream_metadata::commands::{
-    ElectLeaders, ElectionType, FenceBroker, RegisterBroker, ReportReplicaLimit, ShutDownBroker, UnfenceBroker,
+    ElectLeaders, ElectionType, FenceBroker, RegisterBroker, ShutDownBroker, UnfenceBroker,
 };
-use stream_metadata::features::has_version_6;
 use stream_metadata::{Command, MetadataImage, Reply};
 use stream_rpc::join_address;
 
@@ -35,27 +34,11 @@ pub(super) async fn stay_registered(broker: Arc<Broker>, registration: RegisterB
             // It is tried again.
             let _ = broker.controller.submit(Command::UnfenceBroker(command)).await;
         }
-        report_replica_limit(&broker).await;
         tokio::select! {
             _ = applied.changed() => {}
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
             () = broker.stopping.requested() => return,
         }
-    }
-}
-
-/// A registration from before `hanzo.version` 6 lacks the broker's limit.
-async fn report_replica_limit(broker: &Broker) {
-    let (broker_id, broker_epoch) = (broker.node_id(), broker.broker_epoch());
-    let is_due = {
-        let image = broker.image();
-        let own = image.broker(broker_id).filter(|own| own.epoch == broker_epoch);
-        own.is_some_and(|own| own.replicas_max.is_none()) && has_version_6(&image)
-    };
-    if is_due {
-        let command = ReportReplicaLimit { broker_id, broker_epoch, replicas_max: broker.config.cluster.replicas_max };
-        // What fails is retried.
-        let _ = broker.controller.submit(Command::ReportReplicaLimit(command)).await;
     }
 }
 

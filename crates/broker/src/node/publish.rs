@@ -306,7 +306,7 @@ pub(super) fn assignment(
         replicas: partition.replicas.clone(),
         isr: partition.isr.clone(),
         adding: partition.adding_replicas.clone(),
-        unproven: topic.unproven_replicas(image, partition, &partition.replicas),
+        unproven: topic.unproven_replicas(partition, &partition.replicas),
         eligible: partition.eligible_or_last_known(),
         election: partition.recovery.election,
         mirror: image.mirror_role(topic.id, index),

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_metadata::commands::{Obstacle, StepAside, Unserved};
-use stream_metadata::features::has_version_4;
 use stream_metadata::{Command, MetadataImage};
 use stream_replication::{FetchWatch, PartitionKey, Unfetched};
 use stream_types::{LeaderEpoch, Monotonic, NodeId, planted};
@@ -41,7 +40,7 @@ pub(super) async fn watch(broker: Arc<Broker>) {
     let mut reads = Reporter::default();
     while broker.stopping.sleep(FetchWatch::TICK).await {
         let image = broker.image();
-        if !has_version_4(&image) || image.brokers().count() < 2 || planted::is("a-leader-never-yields") {
+        if image.brokers().count() < 2 || planted::is("a-leader-never-yields") {
             // The sender lives as long as the broker.
             let _ = applied.changed().await;
             continue;

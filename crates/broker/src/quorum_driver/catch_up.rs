@@ -1,4 +1,4 @@
-//! Reading metadata that is at least as new as every change acknowledged so far, by any broker. Neither function has a timeout.
+//! Reading metadata that is at least as new as every change acknowledged so far, by any broker. The wait has no timeout.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,14 +23,5 @@ impl ControllerHandle {
         let published = self.published_index.load(Ordering::Acquire);
         let mut applied = self.follow_applied();
         applied.wait_for(|applied| *applied >= published).await.map(drop).map_err(|_| ErrorCode::NotController)
-    }
-
-    /// Waits until [`ControllerHandle::catch_up`] on any broker covers what this one has applied: a controller of release 0.3.0 sends
-    /// its replies a moment before it updates its status.
-    pub(crate) async fn wait_until_reported(&self) {
-        let applied = *self.applied.borrow();
-        while self.status_of_leader().await.is_ok_and(|status| status.high_watermark.0 < applied) {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
     }
 }

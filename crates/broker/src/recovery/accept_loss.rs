@@ -10,7 +10,6 @@ use std::sync::Arc;
 use stream_client::{AcceptLoss, LossReport, LostOffsets};
 use stream_log::{Log, LogError, TransactionFate};
 use stream_metadata::commands::ReplicaReport;
-use stream_metadata::features::has_version_4;
 use stream_metadata::image::grows_with_cluster;
 use stream_replication::{Absent, Phase, Search, Verdict};
 use stream_types::panics::Scope;
@@ -46,7 +45,7 @@ impl Broker {
             return Ok(());
         }
 
-        if has_version_4(&self.image()) && !lost.is_empty() {
+        if !lost.is_empty() {
             // First: a standby that sees the new log start has to find out that no deletion has set it.
             let report = ReplicaReport::LosesBeginning(lost.clone());
             report_replica::send(self, partition, partition.leader_epoch(), report).await?;
@@ -202,9 +201,8 @@ impl Broker {
 
     /// Has the controller record that these replicas may have records which are about to be given up.
     async fn record_loss(&self, partition: &Partition, replicas: BTreeSet<NodeId>) -> Result<(), String> {
-        let is_recorded = has_version_4(&self.image());
         let hole = partition.reader().and_then(|reader| reader.missing_offsets());
-        let Some(hole) = hole.filter(|_| is_recorded && !replicas.is_empty()) else { return Ok(()) };
+        let Some(hole) = hole.filter(|_| !replicas.is_empty()) else { return Ok(()) };
         let report = ReplicaReport::AcceptsLoss { offset: hole.start, replicas: replicas.into_iter().collect() };
         report_replica::send(self, partition, partition.leader_epoch(), report).await
     }

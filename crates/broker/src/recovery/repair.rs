@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use stream_log::LogError;
 use stream_metadata::commands::ReplicaReport;
-use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::{PartitionImage, TopicChanges};
 use stream_replication::{Absent, Observation, PartitionKey, Phase, Repair, RepairStep, Search, Verdict};
 use stream_rpc::CallError;
@@ -369,7 +368,7 @@ impl Repairer {
             return false;
         }
         let Some(assigned) = self.assigned() else { return false };
-        let begin = || Repair::new(broker.node_id(), assigned.leader_epoch, is_recovery_enabled(&broker.image()));
+        let begin = || Repair::new(broker.node_id(), assigned.leader_epoch);
         let repair = *self.copy.get_or_insert_with(begin);
         match repair.step(assigned.leader, assigned.leader_epoch, &assigned.isr, &assigned.eligible_leader_replicas) {
             RepairStep::Wait => {}

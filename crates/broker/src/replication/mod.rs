@@ -18,7 +18,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_client::Security;
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::features::has_version_6;
 use stream_metadata::{MetadataImage, TopicChanges};
 use stream_replication::FetchWatch;
 use stream_rpc::address_of;
@@ -78,10 +77,6 @@ pub(crate) struct FetchSettings {
 
 impl FetchSettings {
     fn fetchers_per_leader(&self, config: &StaticConfig, image: &MetadataImage) -> usize {
-        // An older leader keeps one fetch session for each follower, so two fetchers would end each other's.
-        if !has_version_6(image) {
-            return 1;
-        }
         let configured = config.effective_number(image, "num.replica.fetchers").and_then(|count| count.try_into().ok());
         self.fetchers_min.max(configured.unwrap_or(1)).min(limits::REPLICA_FETCHERS_MAX)
     }

@@ -12,7 +12,6 @@ use arc_swap::{ArcSwapOption, Guard};
 use parking_lot::Mutex;
 use stream_admin::text::escaped;
 use stream_metadata::acl::AclBinding;
-use stream_metadata::features::has_version_5;
 use stream_metadata::{Acls, MetadataImage};
 use stream_security::Principal;
 use stream_security::acl::{AclHost, Authorizer, AuthorizerSettings, Operation, Permission, ResourceType};
@@ -35,7 +34,7 @@ pub(crate) struct Authorization {
     /// `None`: everything is allowed.
     authorizer: ArcSwapOption<Authorizer>,
     /// The newest metadata. Once the ACLs are loaded, this is what the authorizer contains.
-    followed: Mutex<Followed>,
+    followed: Mutex<Acls>,
     loaded: SetOnce<()>,
     /// The first principal that has acted as a node and was made to wait.
     pub(crate) waiting_node: SetOnce<Principal>,
@@ -47,12 +46,6 @@ pub(crate) struct Authorization {
 pub(crate) struct NodeLogin {
     pub(crate) listener: String,
     pub(crate) principal: Principal,
-}
-
-#[derive(Debug, Default)]
-struct Followed {
-    acls: Acls,
-    allows_subnets: bool,
 }
 
 impl Authorization {
@@ -140,25 +133,23 @@ impl Authorization {
     /// Applies the ACLs of `image`, at the cost of what has changed.
     pub(crate) fn follow(&self, image: &MetadataImage) {
         let acls = &image.security().acls;
-        // Nodes of 0.7.0 ignore subnets, so an ALLOW would let a client in at some brokers only.
-        let allows_subnets = has_version_5(image);
         let mut followed = self.followed.lock();
-        if acls.is_shared_with(&followed.acls) && allows_subnets == followed.allows_subnets {
+        if acls.is_shared_with(&followed) {
             return;
         }
 
-        let before = std::mem::replace(&mut *followed, Followed { acls: acls.clone(), allows_subnets });
+        let before = std::mem::replace(&mut *followed, acls.clone());
         if self.loaded.initialized()
             && let Some(current) = self.authorizer.load_full()
         {
-            self.install(Authorizer::clone(&current), &before.acls, &followed);
+            self.install(Authorizer::clone(&current), &before, &followed);
         }
     }
 
     /// Brings `authorizer`, which contains the ACLs `before`, up to date, and makes it the current one.
-    fn install(&self, mut authorizer: Authorizer, before: &Acls, followed: &Followed) {
+    fn install(&self, mut authorizer: Authorizer, before: &Acls, followed: &Acls) {
         let mut to_log = Vec::new();
-        for change in followed.acls.changes_since(before) {
+        for change in followed.changes_since(before) {
             match change {
                 Change::Removed(_, acl) => authorizer.remove(acl.into()),
                 Change::Added(_, acl) => {
@@ -170,17 +161,16 @@ impl Authorization {
             }
         }
 
-        authorizer.set_allows_subnets(followed.allows_subnets);
         self.authorizer.store(Some(Arc::new(authorizer)));
-        log_hosts(&to_log, followed.allows_subnets);
+        log_hosts(&to_log);
     }
 }
 
 /// Only the broker sees every ACL: any client can add one, and so can an adoption or a mirror.
-fn log_hosts(acls: &[AclBinding<'_>], allows_subnets: bool) {
+fn log_hosts(acls: &[AclBinding<'_>]) {
     for acl in acls.iter().take(LOGGED_HOSTS_MAX) {
         let text = escaped(&acl_text(acl));
-        match AclHost::warning(acl.host, allows_subnets || acl.permission_type == Permission::Deny.code()) {
+        match AclHost::warning(acl.host) {
             Some(warning) => tracing::warn!("{text}: {}", escaped(&warning)),
             None => tracing::info!("{text} applies to the whole subnet"),
         }

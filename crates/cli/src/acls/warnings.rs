@@ -17,8 +17,6 @@ pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 const GROUPS_CLAIM_KEY: &str = "hanzo.oauth.groups.claim.name";
 /// How long a warning may delay the command.
 pub(crate) const WARNING_WAIT_MAX: Duration = Duration::from_secs(10);
-/// The `hanzo.version` from which an ALLOW for a subnet applies.
-pub(crate) const SUBNET_LEVEL: i16 = 5;
 
 /// Prints one line for each resource name such as `app.*`, with the options of `kafka-acls` that were probably meant.
 pub(crate) fn warn_of_patterns(acls: &[Acl]) {
@@ -43,11 +41,7 @@ pub(crate) async fn warn_of_unmatched(client: &Client, acls: &[Acl]) {
 /// One warning for each of them.
 pub(crate) async fn unmatched(client: &Client, acls: &[Acl]) -> Vec<String> {
     let mut warnings = unmatched_principals(client, acls.iter().map(|acl| acl.principal.as_str()).collect()).await;
-
-    let is_pending =
-        acls.iter().any(allows_subnet) && timeout(WARNING_WAIT_MAX, awaits_upgrade(client)).await == Ok(true);
-    let of_host = |acl: &Acl| AclHost::warning(&acl.host, !is_pending || acl.permission == Permission::Deny);
-    warnings.extend(acls.iter().filter_map(of_host).collect::<BTreeSet<_>>());
+    warnings.extend(acls.iter().filter_map(|acl| AclHost::warning(&acl.host)).collect::<BTreeSet<_>>());
     warnings
 }
 
@@ -81,16 +75,6 @@ pub(super) fn covers(other: &Acl, acl: &Acl) -> bool {
         }
     };
     covers_name && other.resource_type == acl.resource_type
-}
-
-pub(crate) fn allows_subnet(acl: &Acl) -> bool {
-    acl.permission == Permission::Allow && AclHost::parse(&acl.host).is_subnet()
-}
-
-/// False for Apache Kafka, which has no such feature.
-async fn awaits_upgrade(client: &Client) -> bool {
-    let Ok(offered) = client.offered_versions(Target::Any).await else { return false };
-    offered.hanzo_version().is_some_and(|level| level < SUBNET_LEVEL)
 }
 
 async fn unmatched_principals(client: &Client, principals: BTreeSet<&str>) -> Vec<String> {

@@ -5,11 +5,11 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::{Value, json};
 use stream_client::{AclFilter, Client, ClientError, OfferedVersions, Target};
+use stream_security::acl::{AclHost, Permission};
 use stream_types::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use crate::acls::text::{description, operations, together};
-use crate::acls::warnings::{SUBNET_LEVEL, allows_subnet};
 use crate::confirm::confirm;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
@@ -25,6 +25,8 @@ Examples:
 /// What the command raises. `metadata.version` stays as it is.
 const FEATURES: [&str; 5] =
     ["hanzo.version", "transaction.version", "group.version", "share.version", "streams.version"];
+/// The `hanzo.version` from which an ALLOW for a subnet applies. Only a cluster that still runs 0.9.0 can be below it.
+const SUBNET_LEVEL: i16 = 5;
 const TRIED: &str = "upgrading the cluster";
 /// How long a refusal is retried: the controller may not yet have heard a node that has just started.
 const RETRY_MAX: Duration = Duration::from_secs(2);
@@ -62,17 +64,10 @@ pub(crate) async fn run(arguments: UpgradeArguments) -> Result<(), CliError> {
 
     let raised = upgrades.iter().filter(|upgrade| upgrade.from < upgrade.to);
     let levels: Vec<(&str, i16)> = raised.map(|upgrade| (upgrade.feature, upgrade.to)).collect();
-    if let Some((feature, level)) = levels.first() {
-        match raise(&client, &levels, arguments.dry_run).await {
-            // The wording of a controller that predates the feature.
-            Err(error) if error.to_string().contains("there is no feature") => {
-                let reason =
-                    format!("the active controller does not support {feature} {level}: upgrade every node first");
-                return Err(CliError::refused(TRIED, reason));
-            }
-            raised => raised.tried(|| TRIED.to_owned())?,
-        }
+    if !levels.is_empty() {
+        raise(&client, &levels, arguments.dry_run).await.tried(|| TRIED.to_owned())?;
     }
+
     if arguments.connection.is_json() {
         // The fields at the top level describe `hanzo.version`.
         let mut object = upgrades[0].as_json();
@@ -90,7 +85,8 @@ async fn review_subnet_acls(client: &Client, arguments: &UpgradeArguments) -> Re
         described => described.tried(|| TRIED.to_owned())?,
     };
 
-    let groups = together(acls.iter().filter(|acl| allows_subnet(acl)));
+    let allowed = acls.iter().filter(|acl| acl.permission == Permission::Allow);
+    let groups = together(allowed.filter(|acl| AclHost::parse(&acl.host).is_subnet()));
     for acls in &groups {
         let what = escaped(&description(&acls[0]));
         eprintln!("WARN the upgrade puts this ACL for a subnet into force: {what}: allow {}", operations(acls));

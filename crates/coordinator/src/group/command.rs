@@ -50,8 +50,6 @@ pub enum GroupCommand {
     Delete(DeleteGroup),
     /// Topics are gone from the cluster: forget their offsets.
     TopicsDeleted(TopicsDeleted),
-    /// Partitions have lost all their records: their groups go on at the new beginning.
-    PartitionsEmptied(PartitionsEmptied),
     /// Partitions have lost their latest records: offsets beyond the new log end move back to it.
     LogsTruncated(Vec<crate::TruncatedLog>),
     /// The groups of this shard, as a mirror needs to know them.
@@ -92,8 +90,7 @@ impl GroupCommand {
             | GroupCommand::LogsTruncated(_)
             | GroupCommand::ListMirrored(_)
             | GroupCommand::CopyOffsets(..)
-            | GroupCommand::RestoreOffsets(..)
-            | GroupCommand::PartitionsEmptied(_) => usize::MAX,
+            | GroupCommand::RestoreOffsets(..) => usize::MAX,
         }
     }
 }
@@ -331,11 +328,4 @@ pub struct DeleteGroup {
 pub struct TopicsDeleted {
     /// Their names and ids. An offset that was committed for another id is another topic's and stays.
     pub topics: Vec<(Str, Uuid)>,
-}
-
-/// Partitions have lost all their records and begin anew at offset 0.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub struct PartitionsEmptied {
-    /// Topic, its id, and which partition of it.
-    pub partitions: Vec<(Str, Uuid, PartitionIndex)>,
 }

@@ -131,21 +131,8 @@ impl<Token: fmt::Debug> Machine for Groups<Token> {
                 | GroupCommand::LogsTruncated(_)
                 | GroupCommand::CopyOffsets(..)
                 | GroupCommand::RestoreOffsets(..)
-                | GroupCommand::PartitionsEmptied(_)
         );
         let mut step = Step { is_atomic: !is_bulk, ..Step::new() };
-        // The feature may have been enabled since the load. Activation can write records, which must not join a transaction.
-        if matches!(
-            command,
-            GroupCommand::ConsumerHeartbeat(_)
-                | GroupCommand::DescribeConsumer(_)
-                | GroupCommand::List(_)
-                | GroupCommand::Share(..)
-                | GroupCommand::Streams(_)
-                | GroupCommand::TypeOf(_)
-        ) {
-            self.activate_groups(now, &mut step);
-        }
         self.observe(now, trigger_of_command(&command), &mut step, |groups, step| {
             groups.dispatch(now, command, token, step)
         });
@@ -216,7 +203,6 @@ impl<Token> Groups<Token> {
                 step.replies.push((token, GroupReply::CopyOffsets(true)));
             }
             GroupCommand::LogsTruncated(logs) => self.logs_truncated(now, &logs, token, step),
-            GroupCommand::PartitionsEmptied(emptied) => self.partitions_emptied(now, &emptied, token, step),
         }
     }
 

@@ -29,7 +29,6 @@ mod handle;
 mod memory;
 mod mirror;
 mod offsets;
-mod partitions_emptied;
 mod rebalances;
 mod replay;
 mod restore_offsets;

@@ -37,6 +37,11 @@ impl GroupType {
     }
 }
 
+/// The response of a machine without [`Groups::with_metadata`] to any other protocol.
+pub(super) fn only_classic_groups() -> Rejection {
+    Rejection::new(ErrorCode::UnsupportedVersion, "This coordinator serves only classic groups.")
+}
+
 impl<Token> Groups<Token> {
     pub(super) fn type_of(&self, group_id: &str) -> Option<GroupType> {
         self.groups.get(group_id).map(Group::group_type)
@@ -51,8 +56,12 @@ impl<Token> Groups<Token> {
         Rejection::new(ErrorCode::GroupIdNotFound, message)
     }
 
-    /// Shows the replayed groups of each type whose feature is enabled.
+    /// Shows the replayed groups that are not classic ones.
     pub(super) fn activate_groups(&mut self, now: Now, step: &mut Step<Token>) {
+        if self.consumer.metadata.is_none() {
+            return;
+        }
+
         self.activate_consumer_groups(now, step);
         self.activate_share_groups(now, step);
         self.activate_streams_groups(now, step);

@@ -18,13 +18,13 @@ use stream_types::{ErrorCode, Now, Offset, Uuid};
 const TASKS: Uuid = Uuid([1; 16]);
 const SESSION: Duration = Duration::from_secs(45);
 
-/// One topic with this many partitions; `None` while share groups are not enabled.
+/// One topic with this many partitions.
 #[derive(Debug)]
-struct Cluster(Option<i32>);
+struct Cluster(i32);
 
 impl ClusterMetadata for Cluster {
-    fn is_enabled(&self) -> bool {
-        false
+    fn streams_settings(&self, _: &str) -> Arc<stream_coordinator::streams::StreamsSettings> {
+        unreachable!("these tests have no streams groups")
     }
 
     fn version(&self) -> u64 {
@@ -32,7 +32,7 @@ impl ClusterMetadata for Cluster {
     }
 
     fn topic(&self, _: &str) -> Option<(Uuid, i32)> {
-        Some((TASKS, self.0?))
+        Some((TASKS, self.0))
     }
 
     fn topic_name(&self, _: Uuid) -> Option<Str> {
@@ -40,16 +40,16 @@ impl ClusterMetadata for Cluster {
     }
 
     fn settings(&self, _: &str) -> Arc<ConsumerSettings> {
-        unreachable!("consumer groups are not enabled")
+        unreachable!("these tests have no consumer groups")
     }
 
-    fn share_settings(&self, _: &str) -> Option<ShareSettings> {
-        self.0.map(|_| ShareSettings {
+    fn share_settings(&self, _: &str) -> ShareSettings {
+        ShareSettings {
             session_timeout: SESSION,
             heartbeat_interval: SESSION / 9,
             assignment_interval: Duration::ZERO,
             size_max: 200,
-        })
+        }
     }
 }
 
@@ -61,6 +61,7 @@ struct Shard {
 }
 
 impl Shard {
+    /// Without `partitions`, as an early release that serves only classic groups.
     fn load(log: &[CoordinatorRecord], partitions: Option<i32>) -> Shard {
         let config = GroupConfig {
             session_timeout_min: SESSION,
@@ -71,7 +72,11 @@ impl Shard {
             offsets_retention: Duration::ZERO,
             offsets_retention_check_interval: SESSION,
         };
-        let machine = Groups::new(Arc::new(config), 1).with_metadata(Arc::new(Cluster(partitions)));
+        let mut machine = Groups::new(Arc::new(config), 1);
+        if let Some(partitions) = partitions {
+            machine = machine.with_metadata(Arc::new(Cluster(partitions)));
+        }
+
         let mut shard = Shard { machine, log: Vec::new(), jobs: Vec::new(), now: Now::default() };
         shard.run(|_, _| Step { records: log.to_vec(), ..Step::new() });
         shard.run(Machine::loaded);

@@ -26,8 +26,8 @@ struct Cluster {
 }
 
 impl ClusterMetadata for Cluster {
-    fn is_enabled(&self) -> bool {
-        false
+    fn share_settings(&self, _: &str) -> stream_coordinator::share::ShareSettings {
+        unreachable!("these tests have no share groups")
     }
 
     fn version(&self) -> u64 {
@@ -43,11 +43,11 @@ impl ClusterMetadata for Cluster {
     }
 
     fn settings(&self, _: &str) -> Arc<ConsumerSettings> {
-        unreachable!("consumer groups are off")
+        unreachable!("these tests have no consumer groups")
     }
 
-    fn streams_settings(&self, _: &str) -> Option<Arc<StreamsSettings>> {
-        Some(Arc::new(StreamsSettings {
+    fn streams_settings(&self, _: &str) -> Arc<StreamsSettings> {
+        Arc::new(StreamsSettings {
             session_timeout: SESSION,
             heartbeat_interval: Duration::ZERO,
             assignment_interval: Duration::ZERO,
@@ -57,7 +57,7 @@ impl ClusterMetadata for Cluster {
             standby_replicas: self.standby_replicas,
             size_max: 100,
             required_tags: Vec::new(),
-        }))
+        })
     }
 }
 

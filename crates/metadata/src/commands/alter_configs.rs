@@ -182,14 +182,8 @@ impl Controller {
         Decision { records, reply: AlterConfigsReply { resources } }
     }
 
-    pub(super) fn check_dedup_and_hold(&self, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
-        dedup::check(&self.image, &self.config, own)
-            .and_then(|()| retention_groups::check(&self.image, own))
-            .and_then(|()| match own.contains_key(BACKUP_KEY) {
-                true => crate::features::require_version_3(&self.image, BACKUP_KEY),
-                false => Ok(()),
-            })
-            .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))
+    pub(super) fn check_dedup(&self, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
+        dedup::check(&self.image, &self.config, own).map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))
     }
 
     fn check_resource(&self, resource: &ConfigResource) -> Result<(), ApiError> {
@@ -290,10 +284,6 @@ impl Controller {
                     .map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
             }
             check_change(resource, name, value.as_deref())?;
-            if name == crate::config_def::CORDONED_KEY && value.is_some() {
-                crate::features::require_version_3(&self.image, name)
-                    .map_err(|it| ApiError::new(ErrorCode::InvalidConfig, it))?;
-            }
             if before == value.as_ref() {
                 continue;
             }
@@ -332,9 +322,8 @@ impl Controller {
             check_topic_relations(&after).map_err(|message| ApiError::new(ErrorCode::InvalidConfig, message))?;
             dead_letters::check(&resource.name, &after)?;
             records.extend(self.change_tiering(&resource.name, &after)?);
-            self.check_dedup_and_hold(&after)?;
+            self.check_dedup(&after)?;
             self.check_archive(&resource.name, &after)?;
-            deletion_protection::check(&self.image, &after)?;
             if resource.name == SCHEMAS_TOPIC && changes.contains_key(CLEANUP_POLICY) && !is_compact_only(&after) {
                 let message =
                     "cleanup.policy of _schemas stays compact: schemas would be deleted that records still need";

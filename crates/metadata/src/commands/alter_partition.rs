@@ -41,10 +41,10 @@ pub struct InSyncReplicas {
     pub partition_epoch: PartitionEpoch,
     /// The in-sync replicas to be.
     pub isr: Vec<NodeId>,
-    /// Those of them that join, each with the registration in which it has caught up. Older nodes do not say.
+    /// Those of them that join, each with the registration in which it has caught up.
     #[serde(default)]
     pub joining: Vec<(NodeId, i64)>,
-    /// A follower that lacks committed records. A controller of 0.4.0 ignores this, and only applies `isr`, which is without it.
+    /// A follower that lacks committed records. `isr` is without it.
     #[serde(default)]
     pub incomplete: Option<NodeId>,
 }

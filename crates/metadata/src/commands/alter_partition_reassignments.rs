@@ -13,7 +13,6 @@ use stream_types::{ErrorCode, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use super::leadership::{NO_LEADER, change_of};
 use super::{ApiError, Controller, Decision};
-use crate::features::has_version_4;
 use crate::image::{PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
 
@@ -157,7 +156,7 @@ impl Controller {
         let isr: Vec<NodeId> = isr.iter().copied().filter(|member| target.contains(member)).collect();
         let lowers_factor = removing.len() > adding.len();
         let required = if lowers_factor { target } else { adding };
-        let is_unverified = lowers_factor && (target.len(), adding.len()) == (1, 0) && has_version_4(&self.image);
+        let is_unverified = lowers_factor && (target.len(), adding.len()) == (1, 0);
         let is_safe = required.iter().all(|replica| isr.contains(replica))
             && isr.iter().any(|member| self.is_active(*member))
             && !is_unverified;

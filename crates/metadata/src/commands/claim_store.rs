@@ -2,14 +2,13 @@
 //!
 //! - A claim is recorded only as the successor of the newest one, so a late or repeated command changes nothing. The sender reads the
 //!   outcome from its image.
-//! - Nothing is recorded below `hanzo.version` 2, or in a clone.
+//! - Nothing is recorded in a clone.
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::StoreGenerationRecord;
 use stream_types::StoreClaim;
 
 use super::{Controller, Decision};
-use crate::features::are_identity_checks_enabled;
 use crate::image::claim_record;
 
 /// Changes the cluster's claim on its object store.
@@ -27,7 +26,7 @@ impl Controller {
     pub fn claim_store(&self, command: &ClaimStore) -> Decision<()> {
         let (current, newest) = (self.image.store_generation(), self.image.store_claim());
         let record = match *command {
-            _ if !are_identity_checks_enabled(&self.image) || self.image.is_clone() => None,
+            _ if self.image.is_clone() => None,
             ClaimStore::Renew { generation, claim } => {
                 (generation == current && claim == newest.next(claim.token)).then(|| claim_record(claim))
             }
@@ -65,8 +64,6 @@ mod tests {
     fn only_the_successor_of_the_newest_claim_is_recorded() {
         let (mut image, first) = (MetadataImage::empty("c"), StoreClaim::default().next(u64::MAX));
         let renew = |generation, claim| ClaimStore::Renew { generation, claim };
-        assert!(!apply(&mut image, renew(0, first)), "0.3.0 could not read it");
-        image.replay_all(&features::bootstrap_records()).unwrap();
         for (command, is_recorded) in [
             (renew(0, first), true),
             (renew(0, first), false),

@@ -2,7 +2,6 @@
 //!
 //! - Only the current leader commits, and only from the progress that it has read: a delayed command changes nothing.
 //! - Repeating a command that was committed succeeds.
-//! - Nothing is recorded, and no topic is archived, below `hanzo.version` 1.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use stream_types::{ArchiveProgress, ErrorCode, LeaderEpoch, PartitionIndex, Uuid};
 
 use super::{ApiError, Controller, Decision};
-use crate::features::is_recovery_enabled;
 use crate::image::{ARCHIVE_KEY, ArchiveSettings, archive_record, is_internal_topic};
 
 /// Moves the archive of a partition forward.
@@ -37,9 +35,7 @@ impl Controller {
             return refuse(ErrorCode::UnknownTopicId, "the partition does not exist");
         };
         let current = self.image.archive_progress(topic_id, partition);
-        if !is_recovery_enabled(&self.image) {
-            refuse(ErrorCode::UnsupportedVersion, "the archive needs hanzo.version 1")
-        } else if leader_epoch != state.leader_epoch {
+        if leader_epoch != state.leader_epoch {
             refuse(ErrorCode::FencedLeaderEpoch, "the partition has another leader epoch")
         } else if to == current {
             Decision::nothing(Ok(()))
@@ -55,9 +51,6 @@ impl Controller {
         let problem = match ArchiveSettings::of(configs) {
             None => return Ok(()),
             Some(_) if is_internal_topic(topic) => "an internal topic cannot be archived",
-            Some(_) if !is_recovery_enabled(&self.image) => {
-                "the archive is not enabled in this cluster: upgrade every node, then run `hanzo-stream cluster upgrade`"
-            }
             Some(settings) if !(1..=GROUP_BYTES_MAX).contains(&settings.group.len()) => {
                 "hanzo.archive.group must have 1 to 255 bytes"
             }

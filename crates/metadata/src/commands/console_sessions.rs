@@ -3,14 +3,12 @@
 //! - A session's id is a hash of its cookie, so the metadata log holds nothing to log in with.
 //! - Renewing never brings back a session that has ended.
 //! - A login removes expired sessions, and those that exceed the limits, least recently used first.
-//! - Nothing is recorded below `hanzo.version` 1.
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::{ConsoleSessionRecord, RemoveConsoleSessionRecord};
 use stream_types::{ErrorCode, Now};
 
 use super::{ApiError, Controller, Decision};
-use crate::features::are_console_sessions_enabled;
 use crate::record::MetadataRecord;
 
 /// Sessions of the whole cluster.
@@ -21,7 +19,7 @@ const SESSIONS_PER_USER_MAX: usize = 100;
 /// A login to the console. Times are milliseconds since 1970.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConsoleSession {
-    /// The user, as `User:name`, or with its groups in a form that release 0.4.0 refuses.
+    /// The user, as `User:name`, or in a form that also has its groups.
     pub principal: String,
     /// Covers the user's credentials at login; it is keyed by the cookie.
     pub credential_digest: String,
@@ -70,10 +68,6 @@ impl ConsoleSession {
 impl Controller {
     /// Creates, renews or ends a session. Renewing or ending an unknown one does nothing.
     pub fn alter_console_session(&self, now: Now, command: &AlterConsoleSession) -> Decision<Result<(), ApiError>> {
-        if !are_console_sessions_enabled(&self.image) {
-            let error = ApiError::new(ErrorCode::UnsupportedVersion, "console sessions need hanzo.version 1");
-            return Decision::nothing(Err(error));
-        }
         let sessions = &self.image.security().console_sessions;
         let records = match command {
             AlterConsoleSession::Create { id, session } => {

@@ -155,9 +155,8 @@ impl Controller {
 
         let configs = checked_configs(topic)?;
         self.change_tiering(&topic.name, &configs)?;
-        self.check_dedup_and_hold(&configs)?;
+        self.check_dedup(&configs)?;
         self.check_archive(&topic.name, &configs)?;
-        deletion_protection::check(&self.image, &configs)?;
 
         let mut left = allowance.clone();
         let partitions = self.new_partitions_of(random, topic, &configs, &mut left)?;

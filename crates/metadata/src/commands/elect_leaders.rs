@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use serde::{Deserialize, Serialize};
 use stream_types::{ErrorCode, Now, PartitionIndex, TopicPartition};
 
-use super::leadership::{change_of, lead_unclean};
+use super::leadership::change_of;
 use super::{ApiError, Controller, Decision};
 use crate::image::{PartitionImage, TopicImage};
 use crate::record::MetadataRecord;
@@ -86,10 +86,13 @@ impl Controller {
         };
         match election {
             ElectionType::Preferred => Ok(vec![self.elect_preferred(topic, wanted.partition, partition)?]),
-            ElectionType::Unclean if partition.leader.is_none() && self.compares_logs() => {
-                self.elect_most_complete(now, topic, wanted.partition, partition)
-            }
-            ElectionType::Unclean => Ok(vec![self.elect_unclean(topic, wanted.partition, partition)?]),
+            ElectionType::Unclean => match partition.leader {
+                None => self.elect_most_complete(now, topic, wanted.partition, partition),
+                Some(leader) => {
+                    let message = format!("{wanted} has a leader: broker {leader}");
+                    Err(ApiError::new(ErrorCode::ElectionNotNeeded, message))
+                }
+            },
         }
     }
 
@@ -136,34 +139,5 @@ impl Controller {
         }
         let records = self.elect_best(now, topic, index, partition, &comparison);
         records.ok_or_else(|| unavailable(format!("no replica of {}-{index} is available", topic.name)))
-    }
-
-    fn elect_unclean(
-        &self,
-        topic: &TopicImage,
-        index: PartitionIndex,
-        partition: &PartitionImage,
-    ) -> Result<MetadataRecord, ApiError> {
-        if let Some(leader) = partition.leader {
-            let message = format!("{}-{index} has a leader: broker {leader}", topic.name);
-            return Err(ApiError::new(ErrorCode::ElectionNotNeeded, message));
-        }
-        let mut live = partition.replicas.iter().copied().filter(|broker| self.may_lead(*broker, partition));
-        let Some(whole_or_first) = live.clone().find(|broker| partition.has_all(*broker)).or_else(|| live.next())
-        else {
-            let message = format!("no replica of {}-{index} is available", topic.name);
-            return Err(ApiError::new(ErrorCode::EligibleLeadersNotAvailable, message));
-        };
-        let mut record = change_of(topic.id, index);
-        if partition.has_all(whole_or_first) {
-            record.leader = whole_or_first.get();
-            if !partition.isr.contains(&whole_or_first) {
-                record.isr = Some(vec![whole_or_first.get()]);
-            }
-            self.note_eligible(topic, partition, &mut record, None);
-        } else {
-            lead_unclean(partition, &mut record, whole_or_first);
-        }
-        Ok(record.into())
     }
 }

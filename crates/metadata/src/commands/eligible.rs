@@ -28,7 +28,7 @@ impl Controller {
         let isr = after(&record.isr, &partition.isr);
         let replicas = after(&record.replicas, &partition.replicas);
         let mut eligible = self.eligible_after(topic, partition, &replicas, &isr);
-        let demoted = lost.filter(|lost| eligible.contains(lost) && self.compares_logs());
+        let demoted = lost.filter(|lost| eligible.contains(lost));
         eligible.retain(|replica| Some(*replica) != lost);
         if eligible != partition.eligible_leader_replicas {
             record.eligible_leader_replicas = Some(eligible.iter().map(|replica| replica.get()).collect());
@@ -62,7 +62,7 @@ impl Controller {
         isr: &[NodeId],
     ) -> Vec<NodeId> {
         let outside: Vec<NodeId> = replicas.iter().copied().filter(|replica| !isr.contains(replica)).collect();
-        let counted = replicas.len() - topic.unproven_replicas(&self.image, partition, &outside);
+        let counted = replicas.len() - topic.unproven_replicas(partition, &outside);
         let needed = min_insync_replicas(&self.image, &self.config, &topic.name).min(counted);
         if isr.len() < needed { outside } else { Vec::new() }
     }

@@ -14,7 +14,6 @@ use super::placement::Cost;
 use super::replica_limit::Room;
 use super::{Controller, Decision};
 use crate::config_def::min_insync_replicas;
-use crate::features::is_recovery_enabled;
 use crate::image::{BrokerRegistration, MetadataImage, PartitionImage, SCHEMAS_TOPIC, TopicImage, grows_with_cluster};
 
 /// How many replicas `_schemas` has where there are enough brokers.
@@ -25,13 +24,13 @@ pub const SCHEMAS_REPLICATION_FACTOR: usize = 3;
 pub struct GrowInternalTopics {
     /// `offsets.topic.replication.factor`; fewer while there are fewer brokers.
     pub replication_factor: usize,
-    /// `transaction.state.log.replication.factor`. An older broker sends none, and an older controller ignores it.
+    /// `transaction.state.log.replication.factor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions_replication_factor: Option<usize>,
-    /// `share.coordinator.state.topic.replication.factor`, likewise.
+    /// `share.coordinator.state.topic.replication.factor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share_replication_factor: Option<usize>,
-    /// Whether partitions grow that have several replicas already. An older controller ignores it.
+    /// Whether partitions grow that have several replicas already.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub includes_replicated: bool,
 }
@@ -117,9 +116,8 @@ impl InternalTopicGrowth {
 
     /// The controller has carried out the command on an image at least as new as `image`.
     pub fn completed(&mut self, image: &MetadataImage) {
-        // Work may be left for a fenced broker, or by a controller of an older release.
-        self.command.includes_replicated =
-            image.brokers().any(|broker| !broker.is_active()) || !is_recovery_enabled(image);
+        // Work may be left for a fenced broker.
+        self.command.includes_replicated = image.brokers().any(|broker| !broker.is_active());
     }
 }
 

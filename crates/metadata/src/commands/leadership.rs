@@ -3,8 +3,6 @@
 use stream_types::{NodeId, PartitionIndex, Uuid};
 
 use super::Controller;
-use crate::config_def::effective_topic_config;
-use crate::features::is_recovery_enabled;
 use crate::image::{LeaderRecoveryState, PartitionImage, TopicImage, holds};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::PartitionChangeRecord;
@@ -46,24 +44,17 @@ impl Controller {
         let waited = partition.leader.is_none() && partition.has_all(broker);
         let directory = partition.directory_of(broker).unwrap_or(Uuid::ZERO);
         let is_there = partition.replicas.len() == 1 || holds(log_dirs, directory);
-        // One that lacks records leads only where that is better than nobody.
-        let is_last_hope = partition.leader.is_none()
-            && !waited
-            && partition.replicas.contains(&broker)
-            && self.may_lose_records(topic, partition, broker);
-        let mut record = change_of(topic.id, index);
-        if is_last_hope {
-            lead_unclean(partition, &mut record, broker);
-        } else if (led || waited) && is_there {
-            record.leader = broker.get();
-            if waited && partition.isr != [broker] {
-                // The others have stopped: they join again when they have caught up.
-                record.isr = Some(vec![broker.get()]);
-            }
-            self.note_eligible(topic, partition, &mut record, None);
-        } else {
+        if !(led || waited) || !is_there {
             return None;
         }
+
+        let mut record = change_of(topic.id, index);
+        record.leader = broker.get();
+        if waited && partition.isr != [broker] {
+            // The others have stopped: they join again when they have caught up.
+            record.isr = Some(vec![broker.get()]);
+        }
+        self.note_eligible(topic, partition, &mut record, None);
         Some(record.into())
     }
 
@@ -78,7 +69,7 @@ impl Controller {
     }
 
     /// Takes the broker out of one partition's ISR and leadership; whether that changes anything. The last ISR member stays if it
-    /// `keeps` its records, or if logs cannot be compared.
+    /// `keeps` its records, or if it is the only replica.
     pub(super) fn step_down(
         &self,
         broker: NodeId,
@@ -109,43 +100,17 @@ impl Controller {
                         isr = vec![next];
                     }
                 }
-                None => {
-                    record.leader = NO_LEADER;
-                    let mut behind = partition.replicas.iter().copied().filter(|replica| *replica != broker);
-                    if isr.is_empty()
-                        && self.may_lose_records(topic, partition, broker)
-                        && let Some(next) = behind.find(|replica| self.may_lead(*replica, partition))
-                    {
-                        lead_unclean(partition, record, next);
-                        return true;
-                    }
-                }
+                None => record.leader = NO_LEADER,
             }
         }
-        if isr.is_empty() && !keeps && self.compares_logs() && partition.replicas.len() > 1 {
+        if isr.is_empty() && !keeps && partition.replicas.len() > 1 {
             record.isr = Some(Vec::new());
-        } else if isr.is_empty() && !keeps {
-            // Nobody leads, and so these have as much as any in-sync replica.
-            isr = rest;
         }
         if !isr.is_empty() && (isr.len() != partition.isr.len() || isr.iter().any(|one| !partition.isr.contains(one))) {
             record.isr = Some(isr.iter().map(|member| member.get()).collect());
         }
         self.note_eligible(topic, partition, record, (!keeps).then_some(broker));
         led || record.isr.is_some() || record.eligible_leader_replicas.is_some()
-    }
-
-    /// Whether a partition without a complete replica gets its leader by log comparison.
-    pub(super) fn compares_logs(&self) -> bool {
-        is_recovery_enabled(&self.image)
-    }
-
-    /// Whether a topic wants a leader at any price (`unclean.leader.election.enable`). `broker` is the one that comes or goes: nothing is
-    /// lost where no other replica exists. Where logs are compared, the reports of the replicas decide instead.
-    fn may_lose_records(&self, topic: &TopicImage, partition: &PartitionImage, broker: NodeId) -> bool {
-        !self.compares_logs()
-            && partition.replicas.iter().any(|replica| *replica != broker)
-            && effective_topic_config(&self.image, &self.config, &topic.name).unclean_leader_election_enable
     }
 
     /// Whether a broker may lead this partition: it is there, and so is the directory that holds its replica.

@@ -7,7 +7,6 @@ use stream_types::recovery::DiskClaim;
 use stream_types::{ErrorCode, NodeId, Uuid};
 
 use super::{ApiError, Controller, Decision};
-use crate::features::are_identity_checks_enabled;
 use crate::image::{BrokerRegistration, Endpoint, SupportedVersions, register_broker};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::{BrokerRegistrationChangeRecord, UnregisterBrokerRecord};
@@ -34,13 +33,13 @@ pub struct RegisterBroker {
     /// Whether its logs are as its last process left them: it stopped in order, or the machine has run since.
     #[serde(default)]
     pub is_whole: bool,
-    /// What it found on its disks. Release 2ddb31d neither sends nor reads this.
+    /// What it found on its disks. `None` if it registers again while it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disks: Option<DiskClaim>,
     /// Whether one of its client listeners requires SASL or a certificate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub authenticates_clients: bool,
-    /// `hanzo.replicas.max`. Release 0.8.0 neither sends nor reads this.
+    /// `hanzo.replicas.max`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas_max: Option<u32>,
 }
@@ -146,7 +145,7 @@ impl Controller {
         let has_other_disks =
             !before.log_dirs.is_empty() && !before.log_dirs.iter().any(|id| command.log_dirs.contains(id));
         let differs = before.endpoints != command.endpoints || is_copy || has_other_disks;
-        differs && before.is_active() && command.fenced && are_identity_checks_enabled(&self.image)
+        differs && before.is_active() && command.fenced
     }
 
     /// Fences a broker: it leads nothing and leaves the ISRs.

@@ -1,4 +1,4 @@
-//! How many replicas each broker may hold (`hanzo.replicas.max`). Nothing is recorded below `hanzo.version` 6.
+//! How many replicas each broker may hold (`hanzo.replicas.max`).
 //!
 //! A broker with more replicas than fit into its memory cannot even start, and then nobody can delete them. So new
 //! topics and partitions are refused at the limit. Whatever keeps existing data available may exceed it: restores,
@@ -12,13 +12,12 @@ use stream_types::{ErrorCode, NodeId};
 
 use super::placement::{Wanted, open_brokers};
 use super::{ApiError, BrokerReply, Controller, Decision};
-use crate::features::has_version_6;
 use crate::image::{BrokerRegistration, MetadataImage, register_broker};
 
 /// The broker key of the limit.
 pub const REPLICAS_MAX_KEY: &str = "hanzo.replicas.max";
 
-/// The limit of a broker that registered before the cluster had `hanzo.version` 6.
+/// The limit of a broker that registered before the migration. Only 0.9.0 can have done that, so only it sends this.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReportReplicaLimit {
     /// The broker.
@@ -45,9 +44,9 @@ impl Controller {
         Decision { records: vec![record.into()], reply: Ok(before.epoch) }
     }
 
-    /// What a registration may say of this limit. Release 0.8.0 would drop it from its snapshots, and not honour it.
+    /// What a registration may say of this limit.
     pub(super) fn recorded_limit(&self, replicas_max: Option<u32>) -> Option<u32> {
-        replicas_max.filter(|limit| *limit > 0 && has_version_6(&self.image))
+        replicas_max.filter(|limit| *limit > 0)
     }
 }
 

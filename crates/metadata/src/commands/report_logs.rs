@@ -5,7 +5,7 @@
 //! - Without a leader, it enters the log comparison, and may complete the election (KIP-966).
 //! - From a sole replica whose log is lost, it begins such an election.
 //!
-//! From `hanzo.version` 6 on, any report can also record the replica's restore point, so that the others learn it.
+//! Any report can also record the replica's restore point, so that the others learn it.
 //!
 //! A report for another partition epoch is ignored: the broker repeats it.
 
@@ -20,8 +20,6 @@ use super::register_broker::BrokerReply;
 use super::restarted_replicas::await_sole_replica;
 use super::{ApiError, Controller, Decision};
 use crate::config_def::effective_topic_config;
-use crate::features::has_version_4;
-use crate::features::is_recovery_enabled;
 use crate::image::{
     BrokerRegistration, DiskState, LeaderRecoveryState, PartitionImage, RecordLoss, TopicImage, partition_record,
 };
@@ -57,7 +55,7 @@ pub struct LogReport {
     /// Whether the log is not readable because its files are damaged, so that waiting for it is of no use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_damaged: bool,
-    /// Whether the operator has given up the disk of this sole replica. Release 0.6.0 ignores it.
+    /// Whether the operator has given up the disk of this sole replica.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lost: bool,
     /// The log's restore point, if the metadata lacks it.
@@ -85,10 +83,6 @@ impl LogReport {
 impl Controller {
     /// Records what a broker reports, and elects the leaders that this makes possible.
     pub fn report_logs(&self, now: Now, command: &ReportLogs) -> Decision<BrokerReply> {
-        if !is_recovery_enabled(&self.image) {
-            let refusal = ApiError::new(ErrorCode::UnsupportedVersion, "log reports need hanzo.version 1");
-            return Decision::nothing(Err(refusal));
-        }
         let broker = match self.registration(command.broker_id, command.broker_epoch) {
             Ok(broker) => broker,
             Err(error) => return Decision::nothing(Err(error)),
@@ -259,7 +253,7 @@ impl Controller {
             after.recovery.archive_gap = self.image.archive_gap_after(topic, index, loss);
             // A lost disk whose backup has no records restarts at its last offset. No deletion has put the log start there.
             let skipped = comparison.deleted_below..position.start_offset;
-            if position.start_offset == position.end_offset && !skipped.is_empty() && has_version_4(&self.image) {
+            if position.start_offset == position.end_offset && !skipped.is_empty() {
                 after.recovery.lose_beginning(skipped);
             }
         }

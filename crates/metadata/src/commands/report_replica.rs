@@ -1,4 +1,4 @@
-//! ReportReplica, from `hanzo.version` 4 on: a replica has found something out that changes its partition.
+//! ReportReplica: a replica has found something out that changes its partition.
 //!
 //! A report counts only in the leader epoch in which it was made. The broker repeats it while it holds.
 
@@ -11,7 +11,6 @@ use stream_types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid}
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::{ApiError, Controller, Decision};
-use crate::features::has_version_4;
 use crate::image::{PartitionImage, PartitionRecovery, TopicImage};
 use crate::record::MetadataRecord;
 
@@ -62,9 +61,6 @@ impl Controller {
     }
 
     fn check_report(&self, command: &ReportReplica) -> Result<Vec<MetadataRecord>, ApiError> {
-        if !has_version_4(&self.image) {
-            return Err(ApiError::new(ErrorCode::UnsupportedVersion, "replica reports need hanzo.version 4"));
-        }
         let (replica, index) = (self.registration(command.broker_id, command.broker_epoch)?.id, command.index);
         let topic = self.image.topics().by_id(command.topic_id);
         let (topic, partition) = topic

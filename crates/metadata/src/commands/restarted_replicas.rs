@@ -24,32 +24,32 @@ impl Controller {
         for (topic, index, partition) in self.partitions().filter(|(_, _, one)| one.replicas.contains(&broker)) {
             let restarted = self.check_replica(command, topic, index, partition);
             let is_trusted = self.is_trusted(command, (topic.id, index), partition, restarted);
-            if self.compares_logs() {
-                let mut recovery = partition.recovery.clone();
-                recovery.update(broker, |evidence| {
-                    (evidence.has_reported, evidence.position) = (false, None);
-                    evidence.bound = evidence.bound.filter(|_| command.fenced);
-                    // A later clean restart does not bring back what an earlier one lacked.
-                    let leaves_now = partition.has_all(broker) && !is_trusted;
-                    if leaves_now || !partition.has_all(broker) && restarted.disk < evidence.disk {
-                        evidence.disk = restarted.disk;
-                    }
+
+            let mut recovery = partition.recovery.clone();
+            recovery.update(broker, |evidence| {
+                (evidence.has_reported, evidence.position) = (false, None);
+                evidence.bound = evidence.bound.filter(|_| command.fenced);
+                // A later clean restart does not bring back what an earlier one lacked.
+                let leaves_now = partition.has_all(broker) && !is_trusted;
+                if leaves_now || !partition.has_all(broker) && restarted.disk < evidence.disk {
+                    evidence.disk = restarted.disk;
+                }
+            });
+            // The metadata may come from the same backup, and the other replicas from newer ones.
+            for replica in partition.replicas.iter().filter(|_| is_restored) {
+                recovery.update(*replica, |other| {
+                    (other.has_reported, other.position) = (false, None);
+                    other.bound = other.bound.filter(|_| !partition.has_all(broker));
                 });
-                // The metadata may come from the same backup, and the other replicas from newer ones.
-                for replica in partition.replicas.iter().filter(|_| is_restored) {
-                    recovery.update(*replica, |other| {
-                        (other.has_reported, other.position) = (false, None);
-                        other.bound = other.bound.filter(|_| !partition.has_all(broker));
-                    });
-                }
-                if recovery != partition.recovery {
-                    records.push(recovery.to_record(topic.id, index).into());
-                }
             }
+            if recovery != partition.recovery {
+                records.push(recovery.to_record(topic.id, index).into());
+            }
+
             let mut change = change_of(topic.id, index);
-            if !is_trusted && self.compares_logs() && partition.replicas == [broker] {
+            if !is_trusted && partition.replicas == [broker] {
                 records.push(await_sole_replica(topic.id, index, broker));
-            } else if !command.fenced && (is_trusted || !self.compares_logs()) {
+            } else if !command.fenced && is_trusted {
                 records.extend(self.lead_partition_again(broker, &command.log_dirs, topic, index, partition));
             } else if self.step_down(broker, is_trusted, topic, partition, &mut change) {
                 records.push(change.into());
@@ -61,9 +61,6 @@ impl Controller {
     /// An unfenced broker replicates again, so its logs outgrow their bounds. An empty change drops the bound, and its new partition
     /// epoch invalidates a report of one that is still in flight.
     pub(super) fn expire_bounds(&self, broker: NodeId) -> Vec<MetadataRecord> {
-        if !self.compares_logs() {
-            return Vec::new();
-        }
         let catches_up = |partition: &PartitionImage| {
             partition.leader.is_some() && partition.replicas.contains(&broker) && !partition.isr.contains(&broker)
         };
@@ -101,9 +98,6 @@ impl Controller {
         Restarted { disk, has_log }: Restarted,
     ) -> bool {
         let has_own_log = has_log && disk > DiskState::Stale;
-        if !self.compares_logs() {
-            return command.is_whole && has_own_log;
-        }
         if partition.replicas.len() > 1 {
             return disk == DiskState::Current;
         }

@@ -1,4 +1,4 @@
-//! `topics restore`. Nothing is recorded below `hanzo.version` 3.
+//! `topics restore`.
 //!
 //! The topic is created and marked as being restored in one entry, so no client can use it in between.
 
@@ -7,7 +7,6 @@ use stream_codec::stored::metadata::PartitionEpochsRecord;
 use stream_types::{ArchiveProgress, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::{ApiError, Controller, CreateTopics, Decision, NewTopic, RandomSource};
-use crate::features::require_version_3;
 use crate::image::{TopicRestore, archive_record};
 
 /// A step of a topic's restore.
@@ -42,9 +41,6 @@ impl Controller {
         random: &mut dyn RandomSource,
         command: &RestoreTopic,
     ) -> Decision<Result<(), ApiError>> {
-        if let Err(message) = require_version_3(&self.image, "`topics restore`") {
-            return Decision::nothing(Err(ApiError::new(ErrorCode::UnsupportedVersion, message)));
-        }
         match command {
             RestoreTopic::Begin { topic, plan, archived, validate_only } => {
                 let topic = NewTopic { may_exceed_limits: true, ..topic.clone() };

@@ -2,7 +2,7 @@
 //!
 //! - Only the creation of the first user sets it, so users of a cluster that once required a login are never marked.
 //! - The registration of a broker that authenticates clients clears it.
-//! - It is a ConfigRecord of a broker id that cannot exist: older releases replay and keep it, and clients cannot set it.
+//! - It is a ConfigRecord of a broker id that cannot exist, so clients cannot set it.
 
 use stream_codec::stored::metadata::ConfigRecord;
 use stream_types::NodeId;
@@ -42,9 +42,7 @@ pub(super) fn on_credentials_changed(
 
 /// The record that accompanies a registration.
 pub(super) fn on_registration(image: &MetadataImage, broker: &RegisterBroker) -> Option<MetadataRecord> {
-    // Older releases send only their endpoints.
-    let has_sasl = broker.endpoints.iter().any(|endpoint| endpoint.security_protocol.speaks_sasl());
-    if broker.authenticates_clients || has_sasl { set(image, false) } else { None }
+    if broker.authenticates_clients { set(image, false) } else { None }
 }
 
 fn set(image: &MetadataImage, is_staged: bool) -> Option<MetadataRecord> {

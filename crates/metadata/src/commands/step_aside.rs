@@ -8,7 +8,6 @@ use stream_types::{LeaderEpoch, NodeId, PartitionIndex, Uuid};
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::{Controller, Decision};
-use crate::features::is_recovery_enabled;
 use crate::record::MetadataRecord;
 
 /// A broker can do nothing more for these partitions.
@@ -22,8 +21,7 @@ pub struct StepAside {
     pub has_records: bool,
     /// Those that it leads, or is in sync with.
     pub partitions: Vec<(Uuid, PartitionIndex)>,
-    /// Set if its replicas are intact, and it only cannot lead them. `partitions` then replaces its last such report. Needs
-    /// `hanzo.version` 4: an older controller would ignore it, and elect a dead follower.
+    /// Set if its replicas are intact, and it only cannot lead them. `partitions` then replaces its last such report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unserved: Option<Unserved>,
 }
@@ -94,7 +92,6 @@ impl Controller {
             let mut is_changed = self.step_down(before.id, command.has_records, topic, partition, &mut record);
             if let Some(leader) = partition.leader.filter(|leader| *leader != before.id)
                 && !command.has_records
-                && is_recovery_enabled(&self.image)
             {
                 // A new leader epoch voids the follower's earlier fetches, which could put it back into the ISR with an empty log.
                 record.leader = leader.get();

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::effective::Values;
 use super::{StaticConfig, TieringConfig, list_items};
-use crate::features::require_version_2;
 use crate::{ConfigResource, MetadataImage};
 
 /// Where a record has its id.
@@ -91,7 +90,6 @@ pub(crate) fn check(
     config: &StaticConfig,
     own: &BTreeMap<String, String>,
 ) -> Result<(), String> {
-    require_version_2(image, own, &[ID_KEY, WINDOW_KEY])?;
     let values = Values { image, config, own };
     if values.text(ID_KEY).is_empty() {
         return Ok(());

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::validate::whole_number;
 use super::{StaticConfig, group_key, normalize};
-use crate::features::{are_share_dead_letters_enabled, are_share_groups_enabled, require_version_3};
 use crate::image::{ConfigResource, MetadataImage};
 
 /// The group key that names the dead-letter topic.
@@ -84,7 +83,7 @@ impl DeliveryConfig {
             offset_reset: OffsetReset::parse(text("share.auto.offset.reset")),
             backoff: millis(BACKOFF),
             backoff_max: millis(BACKOFF_MAX).max(millis(BACKOFF)),
-            dead_letter_topic: (!target.is_empty() && are_share_dead_letters_enabled(image)).then(|| target.to_owned()),
+            dead_letter_topic: (!target.is_empty()).then(|| target.to_owned()),
             copies_records: text("errors.deadletterqueue.copy.record.enable").eq_ignore_ascii_case("true"),
         }
     }
@@ -127,13 +126,7 @@ pub(crate) fn check_delivery(
     if number(BACKOFF).zip(number(BACKOFF_MAX)).is_some_and(|(first, max)| first > max) {
         return Err(format!("{BACKOFF} must not be above {BACKOFF_MAX}"));
     }
-    if own.contains_key(RECORDS_MAX) {
-        require_version_3(image, RECORDS_MAX)?;
-    }
     let topic = own.get(DEAD_LETTER_TOPIC_KEY).map_or("", |topic| topic.trim());
-    if !topic.is_empty() && are_share_groups_enabled(image) && !are_share_dead_letters_enabled(image) {
-        return Err(format!("{DEAD_LETTER_TOPIC_KEY} needs share.version 2; run: hanzo-stream cluster upgrade"));
-    }
     check_dead_letter_prefix(image, config, topic)
 }
 

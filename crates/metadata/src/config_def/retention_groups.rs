@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::list_items;
-use crate::features::require_version_2;
 use crate::{ConfigResource, MetadataImage};
 
 /// The groups.
@@ -74,8 +73,4 @@ pub(super) fn check_names(value: &str) -> Result<(), String> {
     } else {
         Ok(())
     }
-}
-
-pub(crate) fn check(image: &MetadataImage, own: &BTreeMap<String, String>) -> Result<(), String> {
-    require_version_2(image, own, &[GROUPS_KEY, MAX_BYTES_KEY])
 }

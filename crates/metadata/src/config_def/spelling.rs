@@ -1,7 +1,7 @@
 //! The spellings that Kafka accepts for a fixed value, reduced to one.
 //!
-//! A value passes here before it is validated or stored. So readers compare with one spelling, and the metadata only gets
-//! values that older releases understand. Kafka is case-sensitive for the other keys, or their parsers ignore case.
+//! A value passes here before it is validated or stored. So readers compare with one spelling.
+//! Kafka is case-sensitive for the other keys, or their parsers ignore case.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::effective::Values;
 use super::{StaticConfig, list_items};
-use crate::features::is_tiered_storage_enabled;
 use crate::image::MetadataImage;
 
 /// The value of `local.retention.*` that stands for the total retention.
@@ -69,11 +68,6 @@ pub(crate) fn check_tiering(
     if !was_tiered && !config.has_tiered_storage() {
         return Err("remote.storage.enable cannot be true: tiered storage is disabled; set hanzo.store.url and \
                     remote.log.storage.system.enable=true on every node"
-            .to_owned());
-    }
-    if !is_tiered_storage_enabled(image) {
-        return Err("remote.storage.enable needs hanzo.version 1: upgrade every node, then run \
-                    'hanzo-stream cluster upgrade'"
             .to_owned());
     }
     if list_items(&values.text("cleanup.policy")).contains(&"compact") {

@@ -112,7 +112,7 @@ pub struct BrokerRegistration {
     pub log_dirs: Vec<Uuid>,
     /// Ids of its log directories that take no new partitions (KIP-1066).
     pub cordoned_log_dirs: Vec<Uuid>,
-    /// `hanzo.replicas.max`, from `hanzo.version` 6.
+    /// `hanzo.replicas.max`. A registration from before the migration has none.
     pub replicas_max: Option<u32>,
 }
 

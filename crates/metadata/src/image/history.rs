@@ -1,4 +1,4 @@
-//! The identity of a cluster's history, from `hanzo.version` 4 on. A standby follows its source only while that has what it last saw.
+//! The identity of a cluster's history. A standby follows its source only while that has what it last saw.
 //!
 //! Each controller term begins with a random id, and counts its records. Metadata that went back to a snapshot begins a new term before
 //! it takes any other record, so it never reaches a position that it has lost. A restore drops all terms.

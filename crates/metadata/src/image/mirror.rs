@@ -47,7 +47,7 @@ pub struct MirrorSource {
     pub first_producer_id: i64,
     /// Counts the switches between two of our clusters. A standby has its primary's, and its promotion adds one.
     pub epoch: i64,
-    /// What was last seen of its history, if both clusters have `hanzo.version` 4. Nothing that was copied is newer.
+    /// What was last seen of its history, if it tells that. Nothing that was copied is newer.
     pub history: Option<HistoryPosition>,
 }
 
@@ -118,7 +118,7 @@ pub enum MirrorMark<'a> {
     Acl(Uuid),
     /// This quota of a sorted entity is a copy.
     Quota(&'a QuotaEntity, &'a str),
-    /// Both clusters had this ACL. Unlike the id, that outlasts its deletion here. This kind and the next need `hanzo.version` 3.
+    /// Both clusters had this ACL. Unlike the id, that outlasts its deletion here.
     SharedAcl(AclBinding<'a>),
     /// This key of a group is a copy.
     GroupKey(&'a str, &'a str),

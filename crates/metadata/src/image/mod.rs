@@ -173,7 +173,7 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// Random, and recorded from `hanzo.version` 2 on.
+    /// Random, and recorded by the first controller that finds none.
     pub fn founding_id(&self) -> Option<Uuid> {
         self.founding_id
     }

@@ -10,7 +10,6 @@ use stream_types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Uuid, WallMillis
 
 use super::{ArchiveGap, MetadataImage, PartitionImage, TopicImage};
 use crate::error::MetadataError;
-use crate::features::{has_version_4, has_version_6, is_recovery_enabled};
 use crate::restore::end_of_earlier_history;
 
 /// The recovery state of one partition. It is empty while all replicas are in sync, and their logs were never compared
@@ -27,7 +26,7 @@ pub struct PartitionRecovery {
     pub archive_gap: Option<ArchiveGap>,
     /// Offsets that the log start has passed because they were lost, and not deleted. A standby keeps them.
     pub lost_beginning: Option<Range<Offset>>,
-    /// The latest that a replica has reported, from `hanzo.version` 6 on.
+    /// The latest that a replica has reported.
     pub restore_point: Option<RestorePoint>,
 }
 
@@ -251,9 +250,7 @@ impl PartitionImage {
 impl MetadataImage {
     /// Whether the leader may send records that it has read to this follower. An offline replica must not outgrow its bound.
     pub fn may_replicate_to(&self, partition: &PartitionImage, follower: NodeId) -> bool {
-        partition.isr.contains(&follower)
-            || self.offline_replicas(partition).all(|offline| offline != follower)
-            || !is_recovery_enabled(self)
+        partition.isr.contains(&follower) || self.offline_replicas(partition).all(|offline| offline != follower)
     }
 
     /// Whether the partition's metadata has to take over a replica's restore point. Without an epoch, other replicas
@@ -262,7 +259,7 @@ impl MetadataImage {
     pub(crate) fn is_new_restore_point(&self, partition: &PartitionImage, point: RestorePoint) -> bool {
         let is_usable =
             (0..=partition.leader_epoch.get()).contains(&point.last_epoch.get()) && point.offset > Offset::ZERO;
-        is_usable && Some(point) > partition.recovery.restore_point && has_version_6(self)
+        is_usable && Some(point) > partition.recovery.restore_point
     }
 
     /// Why `replica` may truncate committed records.
@@ -278,7 +275,7 @@ impl MetadataImage {
         let is_foreign = evidence.disk == DiskState::Stale || mirror.is_some_and(|mirror| mirror.state.is_mirror());
         let permitted_before = accepted_before.max(recovery.election.map(|election| election.leader_epoch));
         TruncationCauses {
-            permitted_before: permitted_before.filter(|_| has_version_4(self) && !is_foreign),
+            permitted_before: permitted_before.filter(|_| !is_foreign),
             accepted_before,
             accepted_loss: evidence.accepted_loss,
         }

@@ -110,8 +110,7 @@ impl MetadataImage {
 
     /// Runs before the topic's configuration is removed: a topic without a commit can have objects too.
     pub(super) fn remove_tiered_topic(&mut self, topic: &TopicImage) {
-        let may_have_uploads = self.is_tiered(&topic.name) && crate::features::is_tiered_storage_enabled(self);
-        if may_have_uploads || self.tiered.topics.contains_key(&topic.id) {
+        if self.is_tiered(&topic.name) || self.tiered.topics.contains_key(&topic.id) {
             let tiered = Arc::make_mut(&mut self.tiered);
             tiered.topics.remove(&topic.id);
             tiered.deleted.insert(topic.id);

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid};
 
 use super::{MetadataImage, PartitionRecovery};
-use crate::features::has_version_5;
 
 /// Whether a partition's leader was elected without loss (KIP-704).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -145,12 +144,7 @@ impl TopicImage {
 
     /// How many of `replicas` do not count for `min.insync.replicas`: a reassignment is adding them, and they have not
     /// been in sync. A partition must not refuse records because it is about to get more replicas.
-    pub fn unproven_replicas(&self, image: &MetadataImage, partition: &PartitionImage, replicas: &[NodeId]) -> usize {
-        // The leader and the controller must agree, and release 0.7.0 exempts only the cluster's own topics.
-        if partition.adding_replicas.is_empty() || !(grows_with_cluster(&self.name) || has_version_5(image)) {
-            return 0;
-        }
-
+    pub fn unproven_replicas(&self, partition: &PartitionImage, replicas: &[NodeId]) -> usize {
         let is_unproven = |replica: &&NodeId| {
             replicas.contains(replica) && !partition.has_all(**replica) && !partition.last_known_elr.contains(replica)
         };

@@ -1,4 +1,4 @@
-//! Leader election when no replica is known to be complete (KIP-966), from `hanzo.version` 1 on.
+//! Leader election when no replica is known to be complete (KIP-966).
 //!
 //! 1. A restarted replica stays in the ISR or the ELR only if its disk is provably current (`disk_state`).
 //! 2. Every replica of a partition without a leader reports its log ([`LogReporter`]).

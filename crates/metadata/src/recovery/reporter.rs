@@ -10,7 +10,6 @@ use stream_types::{LeaderEpoch, NodeId, PartitionIndex, TopicPartition, Uuid};
 
 use crate::Command;
 use crate::commands::{LogReport, ReportLogs};
-use crate::features::{has_version_6, is_recovery_enabled};
 use crate::image::{DiskState, MetadataImage, PartitionImage, RecordLoss, TopicImage};
 
 /// Follows the metadata on one broker.
@@ -62,14 +61,10 @@ impl LogReporter {
         for topic in &changes.changed {
             self.observe(topic, &before, &mut polled);
         }
-        if !is_recovery_enabled(image) {
-            return polled;
-        }
         let mut topic_ids = std::mem::take(&mut self.pending);
         topic_ids.extend(changes.changed.iter().map(|topic| topic.id));
         let has_moved = std::mem::replace(&mut self.moves, moves) != moves;
-        let is_upgraded = !is_recovery_enabled(&before) || has_version_6(image) != has_version_6(&before);
-        if has_moved || image.brokers != before.brokers || is_upgraded {
+        if has_moved || image.brokers != before.brokers {
             topic_ids.extend(image.topics().iter().map(|topic| topic.id));
         }
         let mut partitions = Vec::new();
@@ -145,7 +140,7 @@ impl LogReporter {
         // The replica may take up its role later than the broker publishes the image.
         let is_ready = match partition.leader {
             None => local.position.is_none() || (local.leading_epoch == LeaderEpoch::NONE && !local.is_following),
-            // Only the restore point counts. After a restore below `hanzo.version` 6, the leader may not have it.
+            // Only the restore point counts. After a restore by an earlier release, the leader may not have it.
             Some(leader) if is_assigned && leader != self.node => true,
             Some(_) if is_assigned => local.leading_epoch == partition.leader_epoch,
             Some(_) => directory.is_some() || blocks_others,

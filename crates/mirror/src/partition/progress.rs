@@ -36,7 +36,6 @@ pub struct Progress {
     /// In a sample of the records.
     #[serde(default)]
     pub schema_ids: Vec<i32>,
-    /// Release 0.5.0 sends neither this field nor the next.
     #[serde(default)]
     pub log_start: Offset,
     /// The first offset and the end of the records that the source has lost, and this log keeps.

@@ -51,9 +51,6 @@ pub enum GiveUpError {
         /// Those that are missing.
         missing: String,
     },
-    /// The groups that read its partitions cannot be queried now.
-    #[error("groups that read its partitions cannot be reset to offset 0 now ({}); nothing was changed, retry", .0.name())]
-    Groups(ErrorCode),
     /// The loss of its sole replicas cannot be recorded now.
     #[error("the controller has not recorded the loss of its partitions ({}); the directory is still missing, retry", .0.name())]
     Controller(ErrorCode),

@@ -147,7 +147,7 @@ impl Node {
             if !is_heard_since && self.ticks - since < TWIN_TICKS {
                 return Ok(());
             }
-            // It would take the member's place as soon as that restarts. Release 0.3.0 cannot read this message.
+            // It would take the member's place as soon as that restarts. Without a founding id the cluster is not migrated.
             if self.founding_id.is_some() {
                 self.post(stranger.node, self.envelope(stranger.node, stranger.directory, Body::Duplicate).encode());
             }

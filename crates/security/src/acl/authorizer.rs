@@ -32,7 +32,6 @@ pub struct AuthorizerSettings {
 pub struct Authorizer {
     settings: Arc<AuthorizerSettings>,
     types: BTreeMap<ResourceType, TypeIndex>,
-    allows_subnets: bool,
 }
 
 /// The ACLs on resources of one type.
@@ -74,16 +73,11 @@ const WILDCARD: &str = "*";
 impl Authorizer {
     /// An authorizer over these ACLs. One with a number that Kafka does not know, or without a principal's type, says nothing.
     pub fn new<'a>(settings: AuthorizerSettings, acls: impl IntoIterator<Item = AclBinding<'a>>) -> Authorizer {
-        let mut authorizer = Authorizer { settings: Arc::new(settings), types: BTreeMap::new(), allows_subnets: true };
+        let mut authorizer = Authorizer { settings: Arc::new(settings), types: BTreeMap::new() };
         for acl in acls {
             authorizer.add(acl);
         }
         authorizer
-    }
-
-    /// Sets whether an ALLOW for a subnet applies. A DENY always does.
-    pub fn set_allows_subnets(&mut self, allows_subnets: bool) {
-        self.allows_subnets = allows_subnets;
     }
 
     /// Whether the principal, coming from this host, may do this to the resource with this name.
@@ -98,7 +92,7 @@ impl Authorizer {
         if self.is_super(principal) {
             return true;
         }
-        let asked = Asked { principal, host, operation, allows_subnets: self.allows_subnets };
+        let asked = Asked { principal, host, operation };
         let found = self.types.get(&resource_type).map_or(Found::NoAcl, |index| index.find(&asked, name));
         match found {
             Found::NoAcl => self.settings.allow_everyone_if_no_acl_found,
@@ -128,7 +122,7 @@ impl Authorizer {
         }
         let is_open = self.settings.allow_everyone_if_no_acl_found;
         let Some(index) = self.types.get(&resource_type) else { return is_open };
-        let asked = Asked { principal, host, operation, allows_subnets: self.allows_subnets };
+        let asked = Asked { principal, host, operation };
         let mut named = index.literal.iter().chain(index.prefixed.iter()).map(|(_, entries)| asked.find(entries));
         match asked.find(&index.everything) {
             Found::Allowed => named.all(|found| found != Found::Denied),
@@ -150,7 +144,7 @@ impl Authorizer {
             return true;
         }
         let Some(index) = self.types.get(&resource_type) else { return false };
-        let asked = Asked { principal, host, operation, allows_subnets: self.allows_subnets };
+        let asked = Asked { principal, host, operation };
         if asked.is_said_exactly(&index.everything, Permission::Deny) {
             return false;
         }
@@ -277,7 +271,6 @@ struct Asked<'a> {
     principal: &'a Principal,
     host: IpAddr,
     operation: Operation,
-    allows_subnets: bool,
 }
 
 impl Asked<'_> {
@@ -302,7 +295,7 @@ impl Asked<'_> {
     }
 
     fn is_meant_by(&self, entry: &Entry) -> bool {
-        let is_host = entry.host.matches(self.host, entry.permission == Permission::Deny || self.allows_subnets);
+        let is_host = entry.host.matches(self.host);
         is_host && entry.principal.as_ref().is_none_or(|named| self.principal.is_named_by(named))
     }
 

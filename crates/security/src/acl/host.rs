@@ -37,12 +37,12 @@ impl AclHost {
         }
     }
 
-    /// Whether it stands for a client at this address. Without `with_subnets`, a subnet stands for nobody.
-    pub fn matches(&self, client: IpAddr, with_subnets: bool) -> bool {
+    /// Whether it stands for a client at this address.
+    pub fn matches(&self, client: IpAddr) -> bool {
         match self {
             AclHost::Any => true,
             AclHost::Address(address) => *address == client.to_canonical(),
-            AclHost::Subnet(addresses) => with_subnets && addresses.contains(&client.to_canonical()),
+            AclHost::Subnet(addresses) => addresses.contains(&client.to_canonical()),
             AclHost::Nobody => false,
         }
     }
@@ -53,13 +53,10 @@ impl AclHost {
     }
 
     /// Why an ACL with this host has no effect, and what to do; `None` if it can match a client.
-    pub fn warning(text: &str, with_subnets: bool) -> Option<String> {
+    pub fn warning(text: &str) -> Option<String> {
         let advice = match (AclHost::parse(text), text.parse()) {
             (AclHost::Nobody, Ok(address)) => format!("write it as {}", java_address(address)),
             (AclHost::Nobody, Err(_)) => "write an IP address, a subnet such as 10.0.0.0/24, or *".to_owned(),
-            (AclHost::Subnet(_), _) if !with_subnets => {
-                "an ALLOW for a subnet applies only after 'hanzo-stream cluster upgrade'".to_owned()
-            }
             _ => return None,
         };
         Some(format!("the host '{text}' matches no client: {advice}"))
@@ -115,7 +112,7 @@ mod tests {
     const CLIENTS: [&str; 7] = ["10.1.2.0", "10.1.2.3", "10.1.2.255", "10.1.3.0", "200.0.0.1", "2001:db8::1", "::1"];
 
     fn matched(host: &str) -> Vec<&'static str> {
-        CLIENTS.into_iter().filter(|client| AclHost::parse(host).matches(client.parse().unwrap(), true)).collect()
+        CLIENTS.into_iter().filter(|client| AclHost::parse(host).matches(client.parse().unwrap())).collect()
     }
 
     /// The results are those of `CidrUtils.isInRange` in Kafka 4.4.0.
@@ -137,7 +134,7 @@ mod tests {
             ("::1/128", 6..7),
         ] {
             assert_eq!(matched(host), CLIENTS[clients], "{host}");
-            assert_eq!(AclHost::warning(host, true), None);
+            assert_eq!(AclHost::warning(host), None);
         }
     }
 
@@ -146,13 +143,13 @@ mod tests {
         let ipv4 = ["10.1.2.0/33", "10.1.2/24", "10.1.2.0/024", "10.1.2.0/+24", " 10.1.2.0/24", "10.1.2.0/", "10.1.*"];
         for host in ipv4.into_iter().chain(["::ffff:10.1.2.0/120", "2001:db8::/129", "::1", "localhost"]) {
             assert_eq!(matched(host), [""; 0], "{host}");
-            assert!(AclHost::warning(host, true).is_some(), "{host}");
+            assert!(AclHost::warning(host).is_some(), "{host}");
         }
-        assert!(AclHost::warning("::1", true).unwrap().ends_with("write it as 0:0:0:0:0:0:0:1"));
+        assert!(AclHost::warning("::1").unwrap().ends_with("write it as 0:0:0:0:0:0:0:1"));
     }
 
     #[test]
     fn an_ipv4_client_of_a_dual_stack_listener_is_in_its_ipv4_subnet() {
-        assert!(AclHost::parse("10.1.2.0/24").matches("::ffff:10.1.2.3".parse().unwrap(), true));
+        assert!(AclHost::parse("10.1.2.0/24").matches("::ffff:10.1.2.3".parse().unwrap()));
     }
 }

@@ -50,7 +50,7 @@ pub struct Manifest {
     pub image: Blob,
     /// Sorted by partition.
     pub partitions: Vec<Entry>,
-    /// With a continuous backup. Release 0.4.0 ignores this field and those after it.
+    /// With a continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<TailStart>,
     /// The changes since the previous backup that have deleted records.
@@ -104,7 +104,7 @@ pub struct Entry {
     /// If this state is older than the manifest: the objects that continue it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<TailRange>,
-    /// With deduplication. Release 0.5.0 ignores it.
+    /// With deduplication.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub append_times: AppendTimes,
 }
@@ -134,10 +134,10 @@ pub struct Blob {
     /// Its size in bytes.
     pub size: u32,
     pub(super) checksum: u32,
-    /// From `hanzo.version` 4: who wrote an object that a restored node has inherited.
+    /// Who wrote an object that a restored node has inherited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) inherited_from: Option<Writer>,
-    /// It is in the chain of an earlier process, so the next checkpoint uploads its batches. Release 0.6.0 reuses it instead.
+    /// It is in the chain of an earlier process, so the next checkpoint uploads its batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_in_tail: bool,
 }

@@ -2,7 +2,6 @@
 //! restored from, so the chosen history is the newest at once, and the broker's first checkpoint uploads only what is
 //! new.
 //!
-//! It needs `hanzo.version` 4: release 0.5.0 would neither find those objects nor keep them.
 
 use bytes::Bytes;
 use stream_types::WallMillis;

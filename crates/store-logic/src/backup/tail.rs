@@ -36,8 +36,6 @@ pub struct Tail {
     buffers: BufferPool,
     /// What a stored manifest has recorded.
     window: ChainWindow,
-    /// What the next checkpoint records.
-    next_window: ChainWindow,
     /// At most that of the limits.
     object_bytes: usize,
     /// The number of the next object.
@@ -116,7 +114,6 @@ impl Tail {
             limits,
             buffers: BufferPool::default(),
             window: ChainWindow::NARROW,
-            next_window: ChainWindow::NARROW,
             object_bytes: limits.tail_object_bytes,
             next: 1,
             cuts: 0,
@@ -149,11 +146,6 @@ impl Tail {
     /// How many objects may be in flight. It never shrinks.
     pub fn window(&self) -> ChainWindow {
         self.window
-    }
-
-    /// Has the checkpoints record [`ChainWindow::WIDE`], which applies once one of them is stored.
-    pub fn widen(&mut self) {
-        self.next_window = ChainWindow::WIDE;
     }
 
     /// Ends objects at this size, if that is below the limit: a round takes as long as its largest request.
@@ -222,7 +214,7 @@ impl Tail {
         // Otherwise a change back to the chain's last image would not be uploaded.
         self.image.take_if(|image| *image != cut.metadata.image);
 
-        let start = TailStart { chain: self.chain, next: self.next, is_base, window: self.next_window };
+        let start = TailStart { chain: self.chain, next: self.next, is_base, window: ChainWindow::WIDE };
         self.checkpoint = Some((start, self.cuts));
         cut.tail = Some(TailCut { start, last_objects: self.last_objects.clone(), stored: self.stored.clone() });
     }

@@ -20,9 +20,9 @@ use crate::buffers::Buffer;
 pub struct ChainWindow(u8);
 
 impl ChainWindow {
-    /// Of a chain that records none. From `hanzo.version` 5, a broker uses all of it.
+    /// Of a chain that records none, as until its first checkpoint is stored.
     pub const NARROW: ChainWindow = ChainWindow(4);
-    /// What a broker records from `hanzo.version` 6.
+    /// What a checkpoint records.
     pub const WIDE: ChainWindow = ChainWindow(32);
 
     /// The number of objects.

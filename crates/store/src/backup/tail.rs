@@ -151,9 +151,7 @@ impl<H: Host> Chain<'_, H> {
         };
         let (window, object_bytes) = self.with_tail(size).await?;
 
-        // Release 0.7.0 takes every hole in a chain for damage.
-        let objects = if self.host.may_leave_holes() { window.objects() as usize } else { 1 };
-        Some((objects, object_bytes))
+        Some((window.objects() as usize, object_bytes))
     }
 
     fn note_stored(&self, key: Key) {

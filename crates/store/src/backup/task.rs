@@ -72,15 +72,6 @@ pub trait Host: Send + Sync + 'static {
     /// The last checkpoint's cut is stored. Called on a thread that may block.
     fn checkpoint_stored(&self, manifest: &Manifest);
 
-    /// Whether every release that the cluster can roll back to is known to restore an anchor, and to keep its objects.
-    fn may_write_anchor(&self) -> bool;
-
-    /// Whether every such release restores a chain with holes in its last, unfinished round.
-    fn may_leave_holes(&self) -> bool;
-
-    /// Whether every such release reads the window that a chain records.
-    fn may_widen_chain(&self) -> bool;
-
     /// The partitions in the blob of a stored image. Called on a thread that may block.
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String>;
 
@@ -193,7 +184,7 @@ impl<H: Host> Rounds<'_, H> {
             }
 
             // After the delay, in which a volume that went back gives up the claim.
-            if std::mem::take(&mut resumes) && host.may_write_anchor() {
+            if std::mem::take(&mut resumes) {
                 backup = Box::pin(self.resume(backup)).await?;
             }
 
@@ -446,9 +437,6 @@ fn cut(host: &impl Host, tail: Option<&Mutex<Tail>>) -> Result<Cut, String> {
     let mut tail = tail.map(Mutex::lock);
     let mut cut = host.cut(Scope::Checkpoint)?;
     if let Some(tail) = &mut tail {
-        if host.may_widen_chain() {
-            tail.widen();
-        }
         tail.begin_checkpoint(&mut cut);
     }
     Ok(cut)

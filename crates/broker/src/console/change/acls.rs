@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use stream_client::{Acl, AclFilter, PatternFilter};
 use stream_console::{AclFields, Effect, Refused};
 use stream_metadata::acl::AclBinding;
-use stream_metadata::features::has_version_5;
 use stream_security::Principal;
 use stream_security::acl::{AclHost, Authorizer, Operation, PatternType, Permission, ResourceType, java_address};
 
@@ -29,10 +28,6 @@ pub(super) fn add(pages: &Pages, fields: &[AclFields], executes: bool) -> Result
         effect.says.push(format!("{}: {}.", if exists(pages, acl) { "Exists already" } else { "New ACL" }, text(acl)));
     }
 
-    let allows_subnet = |acl: &Acl| acl.permission == Permission::Allow && AclHost::parse(&acl.host).is_subnet();
-    if !has_version_5(&pages.broker.image()) && acls.iter().any(allows_subnet) {
-        effect.warnings.push("An ALLOW for a subnet applies only after `hanzo-stream cluster upgrade`.".to_owned());
-    }
     compare_all(pages, &acls, [&before, &after], &mut effect);
     if executes {
         run(pages.client_within(CHANGE_WAIT_MAX).create_acls(&acls))?;

@@ -91,10 +91,6 @@ impl GroupMetadata {
 }
 
 impl ClusterMetadata for GroupMetadata {
-    fn is_enabled(&self) -> bool {
-        features::are_consumer_groups_enabled(&self.snapshot.load().image)
-    }
-
     fn may_expire(&self) -> bool {
         self.may_expire.load(Ordering::Relaxed)
     }
@@ -125,15 +121,13 @@ impl ClusterMetadata for GroupMetadata {
         Some((topic.id, i32::try_from(topic.partition_count()).unwrap_or(i32::MAX)))
     }
 
-    fn share_settings(&self, group_id: &str) -> Option<ShareSettings> {
+    fn share_settings(&self, group_id: &str) -> ShareSettings {
         let snapshot = self.snapshot.load();
-        let settings = snapshot.settings.share_by_group.get(group_id).unwrap_or(&snapshot.settings.share_default);
-        features::are_share_groups_enabled(&snapshot.image).then_some(*settings)
+        *snapshot.settings.share_by_group.get(group_id).unwrap_or(&snapshot.settings.share_default)
     }
 
-    fn streams_settings(&self, group_id: &str) -> Option<Arc<StreamsSettings>> {
-        let snapshot = self.snapshot.load();
-        features::are_streams_groups_enabled(&snapshot.image).then(|| snapshot.settings.streams.of(group_id))
+    fn streams_settings(&self, group_id: &str) -> Arc<StreamsSettings> {
+        self.snapshot.load().settings.streams.of(group_id)
     }
 
     fn streams_memory_available(&self) -> usize {

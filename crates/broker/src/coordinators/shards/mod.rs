@@ -6,7 +6,6 @@
 //! gathered, tells its shards, and does what they want done. It computes and never waits: reading a log is a blocking task's,
 //! one partition an owner at a time, and writing one is the partition's worker's.
 
-mod begin_anew;
 mod census;
 mod committed;
 mod group_metadata;

@@ -13,9 +13,6 @@ use super::ShareState;
 use crate::coordinators::shards::SHARE_STATE_TOPIC;
 use crate::storage::partitions::Partition;
 
-/// How long shards that are being loaded are waited for.
-const LOADING_MAX: Duration = Duration::from_secs(20);
-
 impl ShareState {
     /// Tells this broker's shards of elections that lost records, for the groups that no leader is reading.
     pub(crate) fn logs_truncated(&self, logs: &[TruncatedLog]) {
@@ -25,30 +22,6 @@ impl ShareState {
             });
         if !logs.is_empty() {
             self.coordinator.tell_all(&StateCommand::LogsTruncated(Arc::new(truncations.collect())));
-        }
-    }
-
-    /// Sets the start offsets in these partitions back to 0 on this broker's shards, durably.
-    ///
-    /// # Errors
-    /// Why a shard cannot do that now.
-    pub(crate) async fn partitions_emptied(&self, partitions: &[Arc<Partition>]) -> Result<(), ErrorCode> {
-        let truncations =
-            partitions.iter().map(|it| ((it.topic_id, it.id.partition), Truncation::of_all_state(Offset::ZERO)));
-        let command = StateCommand::LogsTruncated(Arc::new(truncations.collect()));
-        let is_lost =
-            |shard| partitions.iter().any(|it| it.id.topic == SHARE_STATE_TOPIC && it.id.partition.get() == shard);
-        let mut backoff = self.backoff(self.context.clock.deadline(LOADING_MAX));
-        loop {
-            let mut result = Ok(());
-            for (shard, reply) in self.coordinator.submit_to_each(&command) {
-                if !is_lost(shard) {
-                    result = result.and(reply.wait().await.map(drop));
-                }
-            }
-            if result.is_ok() || !backoff.wait().await {
-                return result;
-            }
         }
     }
 

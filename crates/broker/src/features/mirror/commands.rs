@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stream_client::Target;
 use stream_metadata::commands::mirror::AlterMirrors;
-use stream_metadata::commands::mirror::{TopicTransition, Transition, check_mirrors_enabled};
+use stream_metadata::commands::mirror::{TopicTransition, Transition};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{MetadataImage, TopicImage};
 use stream_mirror::api::{Change, ChangeRequest, Changed, Refusal, Status};
@@ -53,7 +53,6 @@ impl Mirrors {
             .catch_up()
             .await
             .map_err(|_| Refusal::retriable("this cluster has no active controller"))?;
-        check_mirrors_enabled(&self.context.image()).map_err(|error| error.message)?;
         let changed = match &request.change {
             Change::Start(options) => Box::pin(self.start_topics(request, options, caller)).await,
             Change::Promote { timeout_ms } => {
@@ -73,7 +72,7 @@ impl Mirrors {
             Change::Demote => self.change_states(request, Transition::Demote).await,
             Change::UndoDemote => self.change_states(request, Transition::UndoDemote).await,
             Change::Skip { items, undo } => {
-                skip::check(&self.context.image(), items)?;
+                skip::check(items)?;
                 self.submit_unless_dry_run(request, AlterMirrors::Skip { items: items.clone(), is_skipped: !undo })
                     .await
             }

@@ -7,7 +7,6 @@ use stream_client::{ClientError, ListedGroup, OffsetSpec, ShareOffset};
 use stream_metadata::MetadataImage;
 use stream_metadata::commands::mirror::AlterMirrors;
 use stream_metadata::config_def::topic_key;
-use stream_metadata::features::{has_version_3, has_version_4};
 use stream_metadata::image::ARCHIVE_GROUP_KEY;
 use stream_mirror::api::Refusal;
 use stream_mirror::skip::{self, Skips};
@@ -52,7 +51,7 @@ impl Mirrors {
 
     /// A share group that is marked as a copy delivers nothing of mirror topics.
     pub(super) async fn mark_queues(&self, groups: Vec<String>, are_copies: bool) -> Result<(), Refusal> {
-        if groups.is_empty() || !has_version_4(&self.context.image()) {
+        if groups.is_empty() {
             return Ok(());
         }
         self.submit(AlterMirrors::MarkQueues { groups, are_copies }).await.map(drop)
@@ -68,9 +67,7 @@ impl Mirrors {
         // Now that no batch is accepted any more. A transaction that has committed meanwhile is set aside like any earlier one.
         let responses = self.call_all(PeerQuery::FenceWriters(scope.topics.keys().cloned().collect())).await;
         let fenced: BTreeSet<i32> = responses.into_iter().flat_map(|response| response.fenced).collect();
-        if has_version_3(&image)
-            && image.topic(TRANSACTIONS_TOPIC).is_some_and(|it| fenced.len() < it.partition_count())
-        {
+        if image.topic(TRANSACTIONS_TOPIC).is_some_and(|it| fenced.len() < it.partition_count()) {
             return Err(Refusal::retriable("the open transactions of a rejoin are not aborted yet"));
         }
         let groups = self.local_groups(&scope).await?;

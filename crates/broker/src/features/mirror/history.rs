@@ -6,7 +6,6 @@
 use stream_client::{Target, Topic};
 use stream_metadata::MetadataImage;
 use stream_metadata::commands::mirror::AlterMirrors;
-use stream_metadata::features::has_version_4;
 use stream_metadata::image::HistoryPosition;
 use stream_mirror::api::{RESTORED, Refusal};
 use stream_mirror::peer::{self, Peer, PeerRequest};
@@ -24,7 +23,7 @@ impl Mirrors {
         peer: Option<&Peer>,
     ) -> Result<(), Refusal> {
         let position = peer.and_then(|peer| peer.history).filter(|position| Some(*position) != known);
-        let Some(position) = position.filter(|_| has_version_4(&self.context.image())) else { return Ok(()) };
+        let Some(position) = position else { return Ok(()) };
         let refused = self.submit(AlterMirrors::FollowHistory { known, position }).await?;
         refused.into_iter().next().map_or(Ok(()), |(_, reason)| Err(Refusal::retriable(reason)))
     }

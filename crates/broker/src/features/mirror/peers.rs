@@ -36,9 +36,9 @@ pub(super) enum PeerQuery {
     Logs(Vec<(PartitionKey, Offset)>),
     Groups(GroupScope),
     CopyOffsets(GroupScope, Vec<OffsetCopy>),
-    /// Aborts the open transactions with these topics. Release 0.4.0 does not respond.
+    /// Aborts the open transactions with these topics.
     FenceWriters(BTreeSet<String>),
-    /// The committed transactions that truncating these logs to the offsets would tear. Release 0.5.0 does not respond.
+    /// The committed transactions that truncating these logs to the offsets would tear.
     Torn(Vec<(PartitionKey, Offset)>),
 }
 

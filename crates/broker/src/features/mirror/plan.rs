@@ -6,7 +6,6 @@ use std::sync::Arc;
 use stream_client::{OffsetSpec, Topic};
 use stream_metadata::commands::NewTopic;
 use stream_metadata::commands::mirror::{NewMirror, NewMirrorPartition};
-use stream_metadata::features::require_version_3;
 use stream_metadata::image::{SCHEMAS_TOPIC, SourceObservation};
 use stream_metadata::{ConfigResource, MetadataImage, TopicImage};
 use stream_mirror::api::{PlannedTopic, Refusal, StartOptions};
@@ -216,8 +215,6 @@ impl<'a> Planner<'a> {
         if let Some(failed) = self.image.mirror(own.id).filter(|mirror| mirror.state == MirrorState::Failed) {
             if !SourceTopics::is_same(failed.source_topic_id, topic.id) {
                 let reason = "it mirrors an earlier topic of this name".to_owned();
-                require_version_3(&self.image, "setting it aside")
-                    .map_err(|advice| format!("{reason}, and may have the only copy of its records; {advice}"))?;
                 return Ok(Some(Replacement { reason, common_ends: Vec::new() }));
             }
             if self.replaces_failed {

@@ -6,7 +6,6 @@ use stream_client::Topic;
 use stream_metadata::TopicImage;
 use stream_metadata::commands::mirror::NewMirrorPartition;
 use stream_metadata::config_def::{TopicConfig, effective_topic_config};
-use stream_metadata::features::{has_version_3, has_version_4};
 use stream_mirror::api::{Divergence, PlannedTopic, Refusal};
 use stream_mirror::history::{self, Evidence};
 use stream_mirror::rejoin::{ComparedLogs, PromotedTopic};
@@ -120,8 +119,7 @@ impl Planner<'_> {
         let is_tiered =
             |(index, first, _): &(_, Offset, _)| self.image.tiered(own.id, *index).is_some_and(|it| it.end > *first);
         stored = stored.or(torn.iter().any(is_tiered).then_some("tiered"));
-        // Without `hanzo.version` 3 the controller refuses the topic, and says why.
-        if let Some(place) = stored.filter(|_| has_version_3(&self.image)) {
+        if let Some(place) = stored {
             let common_ends: Vec<Offset> = rejoined.iter().filter_map(|it| Some(it.rejoin?.common_end)).collect();
             // The controller matches them to the partitions by position.
             assert_eq!(common_ends.len(), rejoined.len(), "each compared partition has a common end");
@@ -150,7 +148,7 @@ impl Planner<'_> {
         }
         let responses = self.mirrors.call_all(PeerQuery::Torn(truncated.clone())).await;
         let found: std::collections::BTreeMap<_, _> = responses.into_iter().flat_map(|it| it.torn).collect();
-        if found.len() < truncated.len() && has_version_4(&self.image) {
+        if found.len() < truncated.len() {
             return Err(Refusal::retriable(format!("a partition of {} cannot be read here", own.name)));
         }
         Ok(found

@@ -7,7 +7,6 @@ use std::time::Duration;
 use stream_client::{OffsetSpec, Target, Topic};
 use stream_metadata::MetadataImage;
 use stream_metadata::commands::mirror::{AlterMirrors, TopicTransition, Transition};
-use stream_metadata::features::has_version_3;
 use stream_mirror::api::{RESTORED, Refusal};
 use stream_mirror::peer::{Peer, Role};
 use stream_mirror::review::{self, TopicFacts};
@@ -292,12 +291,7 @@ impl Coordinator {
         round: &mut Round,
     ) -> Result<(), Refusal> {
         let context = &mirrors.context;
-        let image = context.image();
-        // Until the cluster is upgraded, the operator could not leave the schemas out, and is only warned.
-        for topic in facts
-            .iter()
-            .filter(|it| !it.unknown_schema_ids.is_empty() && !skips.has(skip::SCHEMAS) && has_version_3(&image))
-        {
+        for topic in facts.iter().filter(|it| !it.unknown_schema_ids.is_empty() && !skips.has(skip::SCHEMAS)) {
             survey.topic_errors.entry(topic.name.clone()).or_insert_with(review::schemas_obstacle);
         }
         let stops = self.gate.review(context.clock.monotonic(), survey, &round.progress);

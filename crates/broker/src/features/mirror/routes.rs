@@ -84,7 +84,7 @@ async fn check_starts(source: &Source, image: &MetadataImage, copying: &[Arc<Led
     if starts.is_empty() {
         return Ok(());
     }
-    // An older release tells no losses, and the review says so.
+    // A source that has no history tells no losses, and the review says so.
     let peer = source.check_history(Target::Any, image).await?.unwrap_or_default();
     for (led, start) in starts.into_iter().filter(|_| !peer.may_lag) {
         let deleted_below = peer.deleted_below(led.source_topic_id, led.partition.id.partition, start);

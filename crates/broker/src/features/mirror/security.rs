@@ -7,7 +7,6 @@ use stream_client::{AclFilter, ResourceType};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::{AclBinding, CLUSTER, CLUSTER_NAME, NewAcl};
 use stream_metadata::commands::mirror::{AlterMirrors, SecurityCopy};
-use stream_metadata::features::{has_version_3, has_version_5};
 use stream_mirror::api::Refusal;
 use stream_mirror::security::{Quotas, SourceSecurity};
 use stream_mirror::skip::{self, Skips};
@@ -64,7 +63,7 @@ impl Mirrors {
             read.found.quotas =
                 source.quotas().await.map_err(|error| read.unread.push(format!("quotas ({error})"))).ok();
         }
-        if is_all && has_version_3(&image) && !skips.has(skip::GROUP_CONFIGS) {
+        if is_all && !skips.has(skip::GROUP_CONFIGS) {
             let keys = source.group_keys(skips).await;
             read.found.group_keys =
                 keys.map_err(|error| read.unread.push(format!("group configuration ({error})"))).ok().flatten();
@@ -88,8 +87,7 @@ impl Mirrors {
                 Ok(())
             };
         };
-        let mut after = Authorizer::new(settings.clone(), own().chain(copied()));
-        after.set_allows_subnets(has_version_5(image));
+        let after = Authorizer::new(settings.clone(), own().chain(copied()));
         match after.authorize(principal, host, Operation::Alter, acl::ResourceType::Cluster, CLUSTER_NAME) {
             true => Ok(()),
             false => Err(format!(

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use stream_client::client_properties::config_of_file;
 use stream_client::{Client, ClientConfig, ClientError, OffsetSpec, ResourceType, Target, Topic};
 use stream_codec::batch::BatchHeader;
-use stream_metadata::features::{HANZO_VERSION, MIRROR_LEVEL};
+use stream_metadata::features::HANZO_VERSION;
 use stream_mirror::rejoin::PromotedTopic;
 use stream_mirror::{BatchSummary, SourceEnd};
 use stream_types::{ErrorCode, LeaderEpoch, Offset};
@@ -201,6 +201,9 @@ impl Source {
 
     /// Whether `mirror demote` works in it. Its features may change while this client is kept.
     pub(super) async fn has_mirrors(&self) -> Result<bool, String> {
+        // A source that runs 0.9.0 can be below this level.
+        const MIRROR_LEVEL: i16 = 2;
+
         let finalized = self.client.offered_versions(Target::Any).await.map_err(unreadable)?.finalized;
         Ok(finalized.iter().any(|(name, level)| name == HANZO_VERSION && *level >= MIRROR_LEVEL))
     }

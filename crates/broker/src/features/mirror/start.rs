@@ -10,7 +10,6 @@ use stream_codec::batch::{BatchError, BatchHeader};
 use stream_metadata::MetadataImage;
 use stream_metadata::acl::CLUSTER;
 use stream_metadata::commands::mirror::{AlterMirrors, NewMirror, SecurityCopy, StartMirrors};
-use stream_metadata::features::has_version_4;
 use stream_metadata::image::{MarkKey, MirrorMark, SCHEMAS_TOPIC};
 use stream_mirror::api::{ChangeRequest, Changed, Plan, RESTORED, Refusal, StartOptions};
 use stream_mirror::peer::{Peer, PeerRequest, continues};
@@ -292,12 +291,9 @@ impl Mirrors {
                     "it does not exist in the source".to_owned()
                 }
                 Err(error) => unreadable(error),
-                Ok(topic) if state == Some(MirrorState::Mirroring) && is_incomplete(&name) && has_version_4(&image) => {
+                Ok(topic) if state == Some(MirrorState::Mirroring) && is_incomplete(&name) => {
                     selected.push(topic);
                     continue;
-                }
-                Ok(_) if state == Some(MirrorState::Mirroring) && is_incomplete(&name) => {
-                    "setting it aside needs hanzo.version 4: upgrade every node, then run 'hanzo-stream cluster upgrade'".to_owned()
                 }
                 Ok(_) if state.is_some_and(|state| state.is_copying() || state.is_stopping()) => continue,
                 Ok(topic) if self.is_reserved(&topic) => "each cluster has its own".to_owned(),
@@ -383,7 +379,7 @@ impl Mirrors {
 }
 
 fn check_options(image: &MetadataImage, request: &ChangeRequest, options: &StartOptions) -> Result<(), Refusal> {
-    skip::check(image, &options.skip)?;
+    skip::check(&options.skip)?;
     if options.copy_again && request.topics.is_none() {
         return Err("--copy-again needs the names of the topics".to_owned().into());
     }

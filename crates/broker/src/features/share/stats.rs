@@ -7,7 +7,6 @@ use stream_admin::queues::QueueActivity;
 use stream_client::Finding;
 use stream_metadata::ConfigResource;
 use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
-use stream_metadata::features::are_share_dead_letters_enabled;
 use stream_types::{InFlight, ProblemKind};
 
 use super::read::readable_end;
@@ -145,11 +144,6 @@ impl Queues {
     }
 
     fn dead_letter_problem(&self, queue: &Queue) -> Option<String> {
-        let image = self.context.image();
-        let topic = image.configs().value(&ConfigResource::group(&queue.key.group_id), DEAD_LETTER_TOPIC_KEY);
-        if !are_share_dead_letters_enabled(&image) && topic.is_some_and(|topic| !topic.trim().is_empty()) {
-            return Some("and drops them, because share.version is 1; run: hanzo-stream cluster upgrade".to_owned());
-        }
         queue.lock().dead_letter_error.as_ref().map(|reason| format!("and keeps retrying: {reason}"))
     }
 }

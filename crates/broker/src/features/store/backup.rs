@@ -7,7 +7,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stream_admin::time::format_moment;
 use stream_metadata::config_def::{BACKUP_KEY, StaticConfig, effective_topic_config};
-use stream_metadata::features::{has_version_4, has_version_5, has_version_6};
 use stream_metadata::image::SCHEMAS_TOPIC;
 use stream_metadata::{ConfigResource, MetadataImage, MetadataRecord, PartitionImage, encode_entry};
 use stream_store::backup::{Host, Schedule, Scope, read_blob, run};
@@ -215,18 +214,6 @@ impl Host for BrokerHost {
 
     fn writer(&self) -> Writer {
         Writer { generation: self.state.context.image().store_generation(), node: self.state.context.node_id() }
-    }
-
-    fn may_write_anchor(&self) -> bool {
-        has_version_4(&self.state.context.image())
-    }
-
-    fn may_leave_holes(&self) -> bool {
-        has_version_5(&self.state.context.image())
-    }
-
-    fn may_widen_chain(&self) -> bool {
-        has_version_6(&self.state.context.image())
     }
 
     fn partitions_in(&self, blob: &[u8]) -> Result<BTreeSet<PartitionId>, String> {

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use stream_metadata::Command;
 use stream_metadata::commands::ClaimStore;
 use stream_metadata::config_def::StaticConfig;
-use stream_metadata::features::are_identity_checks_enabled;
 use stream_store::backup::{Catalog, read_manifest};
 use stream_store::{Store, StoreError, backoff};
 use stream_types::Monotonic;
@@ -117,9 +116,6 @@ impl StoreState {
             let no_controller = |code| format!("no controller responds: {code}");
             self.context.metadata.catch_up().await.map_err(no_controller)?;
             let image = self.context.image();
-            if !are_identity_checks_enabled(&image) {
-                return Err("a takeover needs hanzo.version 2: run `hanzo-stream cluster upgrade` first".to_owned());
-            }
             // Before anything is written: the new generation would let those backups expire.
             if Box::pin(claims::has_other_founding(store, &image)).await.map_err(|error| error.to_string())? {
                 return Err(format!(

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use stream_metadata::commands::ClaimStore;
-use stream_metadata::features::are_identity_checks_enabled;
 use stream_metadata::{Command, MetadataImage};
 use stream_replication::Phase;
 use stream_store::backup::Backups;
@@ -182,7 +181,6 @@ impl Cluster for OwnCluster {
             owner: owner(&image),
             if_unowned: if has_remote_data || self.needs_backups(&image) { Claim::Never } else { Claim::IfUnowned },
             claim: image.store_claim(),
-            makes_claims: are_identity_checks_enabled(&image),
         }
     }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use stream_client::{RestoreRefusal, RestoreReport, RestoreTopic, RestoredPartition};
 use stream_metadata::commands::{self, NewTopic, REPLICAS_MAX_KEY, check_topic_name, has_room};
 use stream_metadata::config_def::effective_topic_config;
-use stream_metadata::features::require_version_3;
 use stream_metadata::{Command, MetadataImage};
 use stream_store_logic::backup::{self, BackupId, Key, Writer};
 use stream_types::PartitionIndex;
@@ -75,7 +74,7 @@ impl TopicRestores {
         if image.is_clone() {
             return Err(RestoreRefusal::permanent("this cluster is a clone, and never changes the object store"));
         }
-        require_version_3(image, "`topics restore`").map_err(RestoreRefusal::permanent)
+        Ok(())
     }
 
     async fn make_plan(

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stream_codec::Str;
-use stream_metadata::features::are_share_groups_enabled;
 use stream_partition::share::{AcknowledgeType, Acknowledgement};
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, Offset, Uuid, limits};
@@ -70,9 +69,6 @@ impl Member {
         member_id: Option<&str>,
         partition_count: usize,
     ) -> Result<Member, Rejection> {
-        if !are_share_groups_enabled(&broker.image()) {
-            return Err(ErrorCode::UnsupportedVersion.into());
-        }
         let group_id = group_id.filter(|id| id.len() <= limits::SHARE_GROUP_ID_BYTES_MAX);
         let group_id = group_id.ok_or(Rejection::invalid("the group id is missing or too long"))?;
         if !broker.may(&request.session, Operation::Read, ResourceType::Group, group_id) {

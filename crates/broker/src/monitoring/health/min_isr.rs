@@ -27,8 +27,7 @@ pub(crate) fn is_under_min_isr(
     topic: &str,
     partition: &PartitionImage,
 ) -> bool {
-    let unproven =
-        || image.topic(topic).map_or(0, |topic| topic.unproven_replicas(image, partition, &partition.replicas));
+    let unproven = || image.topic(topic).map_or(0, |topic| topic.unproven_replicas(partition, &partition.replicas));
     partition.isr.len() < partition.replicas.len()
         && partition.isr.len() + unproven() < partition.replicas.len()
         && partition.isr.len() < min_insync_replicas(image, &broker.static_config, topic)

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use stream_client::Finding;
 use stream_metadata::MetadataImage;
-use stream_metadata::features::is_recovery_enabled;
 use stream_metadata::recovery::compare_logs;
 use stream_types::{NodeId, ProblemKind};
 
@@ -16,9 +15,6 @@ const NAMES_MAX: usize = 3;
 
 /// One problem for each awaited broker, and one note for each topic with lost records.
 pub(super) fn findings(broker: &Broker, image: &MetadataImage) -> Vec<Finding> {
-    if !is_recovery_enabled(image) {
-        return Vec::new();
-    }
     let shown_from = broker.clock.wall().0.saturating_sub(LOSS_SHOWN_MS);
     let mut awaited: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
     let mut notes = Vec::new();

@@ -3,7 +3,6 @@
 use stream_admin::figure::{duration, size};
 use stream_admin::problems::Note;
 use stream_log::{LogConfig, LogReader};
-use stream_metadata::features::is_tiered_storage_enabled;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::ProblemKind;
 
@@ -77,7 +76,7 @@ impl Reporter<'_> {
         }
 
         let image = self.broker.image();
-        let may_tier = self.broker.static_config.has_tiered_storage() && is_tiered_storage_enabled(&image);
+        let may_tier = self.broker.static_config.has_tiered_storage();
         let (action, key, bytes_max) = if config.local_retention.is_some() {
             ("keep less of it on the disk, which loses nothing", "local.retention.bytes", TIERED_BYTES_MAX)
         } else if may_tier && !image.is_tiered(&usage.topic) {

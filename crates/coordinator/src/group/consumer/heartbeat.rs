@@ -15,11 +15,9 @@ use super::transition::as_millis;
 use super::validate::validate;
 use super::{Durable, JOIN_EPOCH, Member, STATIC_LEAVE_EPOCH, Transition};
 use crate::group::Groups;
+use crate::group::namespace::only_classic_groups;
 use crate::{GroupReply, Step};
 
-/// Why a cluster that was upgraded from an older release rejects the consumer protocol.
-const DISABLED: &str = "Consumer groups (group.protocol=consumer) are not enabled on this cluster. \
-    Run `hanzo-stream cluster upgrade`, or set group.protocol=classic.";
 /// In a group of this size the heartbeats of a rebalance come close enough together to share their syncs.
 const LINGERING_MEMBERS_MIN: usize = 50;
 
@@ -46,8 +44,7 @@ impl<Token> Groups<Token> {
         mut request: ConsumerHeartbeat,
         step: &mut Step<Token>,
     ) -> Result<ConsumerHeartbeatReply, Rejection> {
-        let metadata = self.consumer.metadata.as_ref().filter(|_| self.consumer.is_active);
-        let metadata = metadata.ok_or_else(|| Rejection::new(ErrorCode::UnsupportedVersion, DISABLED))?;
+        let metadata = self.consumer.metadata.as_ref().ok_or_else(only_classic_groups)?;
         let (settings, metadata_version) = (metadata.settings(&request.group_id), metadata.version());
         validate(&request, &settings, self.record_bytes_max)?;
         let group = self.consumer_group(&request.group_id);

@@ -1,4 +1,4 @@
-//! Activation of the replayed groups: when the shard has loaded, or later when the feature is enabled.
+//! Activation of the replayed groups, when the shard has loaded.
 
 use std::sync::Arc;
 
@@ -19,9 +19,6 @@ impl<Token> Groups<Token> {
     }
 
     pub(in crate::group) fn activate_consumer_groups(&mut self, now: Now, step: &mut Step<Token>) {
-        if self.consumer.is_active || !self.consumer.metadata.as_ref().is_some_and(|metadata| metadata.is_enabled()) {
-            return;
-        }
         self.consumer.is_active = true;
         let superseded = std::mem::take(&mut self.consumer.superseded);
         for (group_id, group) in std::mem::take(&mut self.consumer.hidden) {

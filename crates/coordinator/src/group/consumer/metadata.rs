@@ -13,9 +13,6 @@ use crate::group::streams::{MemoryCharge, StreamsSettings};
 /// The cluster's current topics and configuration. Groups get no events: each heartbeat compares [`ClusterMetadata::version`], so a
 /// change during a failover is not missed.
 pub trait ClusterMetadata: fmt::Debug + Send + Sync {
-    /// Whether consumer groups are enabled.
-    fn is_enabled(&self) -> bool;
-
     /// Whether the wall clock may expire committed offsets: not while it may be far ahead.
     fn may_expire(&self) -> bool {
         true
@@ -48,15 +45,11 @@ pub trait ClusterMetadata: fmt::Debug + Send + Sync {
     /// The settings that apply to a group.
     fn settings(&self, group_id: &str) -> Arc<ConsumerSettings>;
 
-    /// The settings that apply to a share group; `None` until share groups are enabled.
-    fn share_settings(&self, _group_id: &str) -> Option<crate::share::ShareSettings> {
-        None
-    }
+    /// The settings that apply to a share group.
+    fn share_settings(&self, group_id: &str) -> crate::share::ShareSettings;
 
-    /// The settings that apply to a streams group; `None` until streams groups are enabled.
-    fn streams_settings(&self, _group_id: &str) -> Option<Arc<StreamsSettings>> {
-        None
-    }
+    /// The settings that apply to a streams group.
+    fn streams_settings(&self, group_id: &str) -> Arc<StreamsSettings>;
 
     /// How many more bytes streams groups may take.
     fn streams_memory_available(&self) -> usize {

@@ -58,7 +58,7 @@ pub(super) struct ConsumerProtocol {
     /// Until activation: the groups that were replayed.
     hidden: BTreeMap<Str, ConsumerGroup>,
     pub(super) metadata: Option<Arc<dyn ClusterMetadata>>,
-    /// False while the shard loads or the feature is off: the groups are then kept, but hidden from all requests.
+    /// False while the shard loads: the groups are then kept, but hidden from all requests.
     is_active: bool,
     /// Until activation: the groups whose newest record is one of a classic group.
     superseded: BTreeSet<Str>,

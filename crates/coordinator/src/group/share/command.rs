@@ -10,9 +10,6 @@ use stream_types::{ErrorCode, Offset, Uuid};
 use crate::assignor::TopicPartition;
 use crate::{AcceptedHeartbeat, AssignedTopic};
 
-/// Why a cluster that was upgraded from an older release rejects share groups.
-pub const DISABLED: &str = "Share groups are not enabled on this cluster. Run `hanzo-stream cluster upgrade`.";
-
 /// The name of the only assignor.
 pub const ASSIGNOR: &str = "simple";
 

@@ -1,4 +1,4 @@
-//! Activation of the replayed groups: when the shard has loaded, or later when the feature is enabled.
+//! Activation of the replayed groups, when the shard has loaded.
 
 use stream_types::Now;
 use stream_types::share::StateOperation;
@@ -10,9 +10,6 @@ use crate::{GroupType, Step};
 
 impl<Token> Groups<Token> {
     pub(in crate::group) fn activate_share_groups(&mut self, now: Now, step: &mut Step<Token>) {
-        if self.share.is_active || self.share_settings("").is_err() {
-            return;
-        }
         self.share.is_active = true;
         for (group_id, durable) in std::mem::take(&mut self.share.hidden) {
             if self.claim_id(now, &group_id, GroupType::Share, step, || durable.tombstones(&group_id)) {

@@ -29,8 +29,9 @@ use stream_types::{ErrorCode, Now, Uuid, WallMillis};
 use super::{Group, Groups};
 use crate::group::epoch::INITIAL_EPOCH;
 use crate::group::memory::{MEMBER_BYTES, text_bytes};
+use crate::group::namespace::only_classic_groups;
 use crate::{GroupReply, Rejection, Step};
-use command::{DISABLED, ShareCommand, ShareReply, ShareSettings};
+use command::{ShareCommand, ShareReply, ShareSettings};
 use transition::Transition;
 
 /// Sorted partitions by topic.
@@ -41,7 +42,7 @@ type Assignment = BTreeMap<Uuid, Vec<i32>>;
 pub(super) struct ShareProtocol {
     /// Until activation: the groups that were replayed.
     hidden: BTreeMap<Str, Durable>,
-    /// False while the shard loads or the feature is off.
+    /// False while the shard loads.
     is_active: bool,
 }
 
@@ -110,8 +111,7 @@ impl<Token> Groups<Token> {
     }
 
     fn share_settings(&self, group_id: &str) -> Result<ShareSettings, Rejection> {
-        let settings = self.consumer.metadata.as_ref().and_then(|metadata| metadata.share_settings(group_id));
-        settings.ok_or_else(|| Rejection::new(ErrorCode::UnsupportedVersion, DISABLED))
+        Ok(self.consumer.metadata.as_ref().ok_or_else(only_classic_groups)?.share_settings(group_id))
     }
 }
 

@@ -27,9 +27,6 @@ impl<Token> Groups<Token> {
         if self.share_group(group_id).is_some() {
             return Ok(());
         }
-        if !self.share.is_active {
-            return Err(Rejection::new(ErrorCode::CoordinatorLoadInProgress, "Share groups are being enabled."));
-        }
         if group_id.is_empty() || group_id.len() > limits::SHARE_GROUP_ID_BYTES_MAX {
             let message = format!("The id of a share group has 1 to {} bytes.", limits::SHARE_GROUP_ID_BYTES_MAX);
             return Err(Rejection::new(ErrorCode::InvalidGroupId, message));
@@ -55,7 +52,7 @@ impl<Token> Groups<Token> {
         run: impl FnOnce(&mut Transition<'_, Token>) -> R,
     ) -> Option<R> {
         let metadata = self.consumer.metadata.as_deref()?;
-        let settings = metadata.share_settings(group_id)?;
+        let settings = metadata.share_settings(group_id);
         let Group::Share(group) = self.groups.get_mut(group_id)? else { return None };
         let first_record = step.records.len();
         let result = run(&mut Transition { now, metadata, settings, timers: &mut self.timers, group, step });

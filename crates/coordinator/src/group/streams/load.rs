@@ -8,12 +8,7 @@ use crate::group::Groups;
 use crate::{GroupType, Step};
 
 impl<Token> Groups<Token> {
-    /// When the shard has loaded, or later when the feature is enabled.
     pub(in crate::group) fn activate_streams_groups(&mut self, now: Now, step: &mut Step<Token>) {
-        if self.streams.is_active || self.consumer.metadata.as_ref().is_none_or(|it| it.streams_settings("").is_none())
-        {
-            return;
-        }
         self.streams.is_active = true;
         for (group_id, durable) in std::mem::take(&mut self.streams.hidden) {
             if self.claim_id(now, &group_id, GroupType::Streams, step, || durable.tombstones(&group_id)) {

@@ -54,7 +54,7 @@ pub const ASSIGNOR: &str = "sticky";
 pub(super) struct StreamsProtocol {
     /// Until activation: the groups that were replayed.
     hidden: BTreeMap<Str, Durable>,
-    /// False while the shard loads or the feature is off.
+    /// False while the shard loads.
     is_active: bool,
 }
 

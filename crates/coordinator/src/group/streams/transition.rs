@@ -12,15 +12,12 @@ use stream_types::{ErrorCode, Now};
 use super::replay::decode;
 use super::tasks::target_to_stored;
 use super::{Assignment, Durable, Member, Soft, StreamsCommand, StreamsGroup, StreamsReply, StreamsSettings, Tasks};
+use crate::group::namespace::only_classic_groups;
 use crate::group::timers::{TimerKey, Timers};
 use crate::group::{Group, Groups, milliseconds};
 use crate::random::Random;
 use crate::record::record;
 use crate::{ClusterMetadata, CoordinatorRecord, GroupReply, Rejection, Step};
-
-/// Why a cluster that was upgraded from an older release rejects the streams protocol.
-const DISABLED: &str = "Streams groups (group.protocol=streams) are not enabled on this cluster. \
-    Run `hanzo-stream cluster upgrade`, or set group.protocol=classic.";
 
 pub(super) struct Transition<'a> {
     pub(super) now: Now,
@@ -42,15 +39,12 @@ impl<Token> Groups<Token> {
         token: Token,
         step: &mut Step<Token>,
     ) {
-        let enabled = match self.streams.is_active {
-            true => Ok(()),
-            false => Err(Rejection::new(ErrorCode::UnsupportedVersion, DISABLED)),
-        };
+        let served = if self.streams.is_active { Ok(()) } else { Err(only_classic_groups()) };
         let reply = match command {
             StreamsCommand::Heartbeat(request) => {
-                StreamsReply::Heartbeat(enabled.and_then(|()| self.streams_heartbeat(now, &request, step)))
+                StreamsReply::Heartbeat(served.and_then(|()| self.streams_heartbeat(now, &request, step)))
             }
-            StreamsCommand::Describe(group_id) => StreamsReply::Describe(enabled.and_then(|()| {
+            StreamsCommand::Describe(group_id) => StreamsReply::Describe(served.and_then(|()| {
                 self.streams_group(&group_id).map(StreamsGroup::describe).ok_or_else(|| self.group_not_found(&group_id))
             })),
             StreamsCommand::NoteCreationFailure(group_id, reason) => {
@@ -86,7 +80,7 @@ impl<Token> Groups<Token> {
         let mut transition = Transition {
             now,
             metadata,
-            settings: metadata.streams_settings(group_id)?,
+            settings: metadata.streams_settings(group_id),
             random: &mut self.random,
             soft: &mut group.soft,
             group_id: &group.id,

@@ -156,7 +156,10 @@ impl Bench {
     }
 
     fn rebuilt(&self) -> Groups<Token> {
-        let mut rebuilt = Groups::new(self.config.clone(), self.loads).with_metadata(self.cluster.clone());
+        let mut rebuilt = Groups::new(self.config.clone(), self.loads);
+        if self.cluster.is_enabled() {
+            rebuilt = rebuilt.with_metadata(self.cluster.clone());
+        }
         for (position, record) in self.log.iter().enumerate() {
             let offset = Offset(i64::try_from(position).unwrap());
             record.replay(&mut rebuilt, offset);

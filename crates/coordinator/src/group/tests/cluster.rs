@@ -14,6 +14,7 @@ pub(super) struct Cluster(Mutex<State>);
 
 #[derive(Debug)]
 pub(super) struct State {
+    /// False has the shard load as an early release did, with classic groups only.
     pub(super) is_enabled: bool,
     /// Partition counts.
     pub(super) topics: BTreeMap<Str, i32>,
@@ -39,6 +40,10 @@ impl Default for Cluster {
 }
 
 impl Cluster {
+    pub(super) fn is_enabled(&self) -> bool {
+        self.0.lock().unwrap().is_enabled
+    }
+
     pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.0.lock().unwrap();
         state.version += 1;
@@ -62,8 +67,12 @@ pub(super) fn name_of(topic_id: Uuid) -> Str {
 }
 
 impl ClusterMetadata for Cluster {
-    fn is_enabled(&self) -> bool {
-        self.0.lock().unwrap().is_enabled
+    fn share_settings(&self, _: &str) -> crate::share::ShareSettings {
+        unreachable!("these tests have no share groups")
+    }
+
+    fn streams_settings(&self, _: &str) -> Arc<crate::streams::StreamsSettings> {
+        unreachable!("these tests have no streams groups")
     }
 
     fn version(&self) -> u64 {

@@ -339,13 +339,6 @@ impl Script {
                     timestamp,
                 }])
             }
-            "partitions-emptied" => {
-                let partitions = words.plain[1..].iter().map(|word| {
-                    let (topic, partition, _) = partition(word);
-                    (topic, Uuid::ZERO, partition)
-                });
-                GroupCommand::PartitionsEmptied(PartitionsEmptied { partitions: partitions.collect() })
-            }
             verb => panic!("{verb}"),
         }
     }

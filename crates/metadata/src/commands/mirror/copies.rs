@@ -10,7 +10,6 @@ use super::Draft;
 use crate::acl::NewAcl;
 use crate::commands::create_topics::Allowance;
 use crate::commands::{AlterClientQuotas, ConfigValue, CreateAcls, NewPartitions, QuotaChange};
-use crate::features::{has_version_3, has_version_4};
 use crate::image::{ConfigResourceType, MirrorMark, MirrorSource, QuotaEntity};
 use crate::{ConfigResource, MetadataRecord, TopicImage};
 
@@ -24,7 +23,6 @@ pub struct SecurityCopy {
     /// In a rejoin, what both clusters have becomes a copy.
     pub shared_acls: Vec<Uuid>,
     pub shared_quotas: Vec<(QuotaEntity, String)>,
-    /// These and the other fields need `hanzo.version` 3.
     #[serde(default)]
     pub shared_group_keys: Vec<(String, String)>,
     /// By group.
@@ -81,19 +79,17 @@ impl Draft<'_> {
             }
         }
         copy.quotas.iter().for_each(|(entity, change)| self.copy_quota(entity, change));
-        if has_version_3(self.image()) {
-            copy.shared_group_keys.iter().for_each(|(group, key)| self.mark(MirrorMark::GroupKey(group, key), true));
-            copy.group_configs.iter().for_each(|(group, values)| self.copy_group_config(group, values));
-            let source = self.image().mirror_source().clone();
-            let raised =
-                (source.epoch < copy.source_epoch).then_some(MirrorSource { epoch: copy.source_epoch, ..source });
-            self.write(raised.map(|source| source.to_record()));
-        }
+        copy.shared_group_keys.iter().for_each(|(group, key)| self.mark(MirrorMark::GroupKey(group, key), true));
+        copy.group_configs.iter().for_each(|(group, values)| self.copy_group_config(group, values));
+
+        let source = self.image().mirror_source().clone();
+        let raised = (source.epoch < copy.source_epoch).then_some(MirrorSource { epoch: copy.source_epoch, ..source });
+        self.write(raised.map(|source| source.to_record()));
     }
 
     fn mark_acl(&mut self, id: Uuid, is_copy: bool) {
         self.mark(MirrorMark::Acl(id), is_copy);
-        if let Some(acl) = self.image().security().acls.get(&id).cloned().filter(|_| has_version_3(self.image())) {
+        if let Some(acl) = self.image().security().acls.get(&id).cloned() {
             self.mark_copy(MirrorMark::SharedAcl((&acl).into()), is_copy);
         }
     }
@@ -101,9 +97,7 @@ impl Draft<'_> {
     /// A removal is remembered: if the source is restored to before it and rejoins, it has to repeat it.
     fn mark_copy(&mut self, mark: MirrorMark<'_>, exists: bool) {
         self.mark(mark, exists);
-        if has_version_4(self.image()) {
-            self.mark(MirrorMark::Removed(&mark.key()), !exists);
-        }
+        self.mark(MirrorMark::Removed(&mark.key()), !exists);
     }
 
     /// All keys at once, because some are valid only together.

@@ -1,4 +1,4 @@
-//! The controller's part in mirroring. Nothing is recorded below `hanzo.version` 2.
+//! The controller's part in mirroring.
 //!
 //! ```text
 //! start, rejoin -> Mirroring <-> Promoting <-> Stopping -> Promoted <-> Demoted
@@ -25,7 +25,6 @@ pub use start::{NewMirror, NewMirrorPartition, RejoinPoint, StartMirrors};
 pub use transitions::{TopicTransition, Transition};
 
 use super::{ApiError, Controller, Decision, RandomSource};
-use crate::features::{are_mirrors_enabled, require_version_3};
 use crate::image::{HistoryPosition, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, mark_record};
 use crate::{MetadataImage, MetadataRecord, TopicImage};
 
@@ -44,9 +43,9 @@ pub enum AlterMirrors {
     CopySecurity(SecurityCopy),
     /// Ends `--all`, if no topic is copied any more.
     EndAll,
-    /// Leaves things out of the copy and the review, or takes them in again. Needs `hanzo.version` 3.
+    /// Leaves things out of the copy and the review, or takes them in again.
     Skip { items: Vec<String>, is_skipped: bool },
-    /// The source's history has gone on from `known`. This variant and the next need `hanzo.version` 4.
+    /// The source's history has gone on from `known`.
     FollowHistory { known: Option<HistoryPosition>, position: HistoryPosition },
     /// These share groups are copies, or no longer are.
     MarkQueues { groups: Vec<String>, are_copies: bool },
@@ -72,9 +71,6 @@ impl Controller {
         random: &mut dyn RandomSource,
         command: &AlterMirrors,
     ) -> Decision<AlterMirrorsReply> {
-        if let Err(error) = check_mirrors_enabled(&self.image) {
-            return Decision::nothing(Err(error));
-        }
         let mut draft =
             Draft { controller: self.clone(), records: Vec::new(), refused: Vec::new(), now: now.wall, random };
         match command {
@@ -98,16 +94,6 @@ impl Controller {
         }
         Decision { records: draft.records, reply: Ok(draft.refused) }
     }
-}
-
-/// Whether every node knows mirror topics.
-///
-/// # Errors
-/// UNSUPPORTED_VERSION, with what to do.
-pub fn check_mirrors_enabled(image: &MetadataImage) -> Result<(), ApiError> {
-    let message =
-        "mirrors are not enabled in this cluster: upgrade every node, then run `hanzo-stream cluster upgrade`";
-    if are_mirrors_enabled(image) { Ok(()) } else { Err(ApiError::new(ErrorCode::UnsupportedVersion, message)) }
 }
 
 impl Draft<'_> {
@@ -134,10 +120,7 @@ impl Draft<'_> {
 
     fn skip(&mut self, items: &[String], is_skipped: bool) {
         for item in items {
-            match require_version_3(self.image(), "leaving something out of a mirror") {
-                Ok(()) => self.mark(MirrorMark::Skipped(item), is_skipped),
-                Err(reason) => self.refused.push((item.clone(), reason)),
-            }
+            self.mark(MirrorMark::Skipped(item), is_skipped);
         }
     }
 

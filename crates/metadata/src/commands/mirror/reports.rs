@@ -9,7 +9,6 @@ use stream_types::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use super::{Draft, Transition, next_epoch, same_epoch};
 use crate::TopicImage;
 use crate::config_def::effective_topic_config;
-use crate::features::has_version_3;
 use crate::image::{MirrorMark, MirrorSource, MirrorTopic, SourceObservation};
 use crate::restore::SKIPPED_EPOCHS;
 
@@ -67,7 +66,7 @@ impl Draft<'_> {
         {
             // This cluster is the primary now, and takes no more topics, ACLs or quotas from the source.
             let source = self.image().mirror_source().clone();
-            let epoch = source.epoch.saturating_add((is_promotion && has_version_3(self.image())).into());
+            let epoch = source.epoch.saturating_add(is_promotion.into());
             self.write([MirrorSource { all_except: None, epoch, ..source }.to_record()]);
         }
     }
@@ -176,7 +175,7 @@ impl Draft<'_> {
             });
             self.raise_epochs(id, *index, leader_epoch);
         }
-        if has_version_3(self.image()) && !mirror.source_topic_id.is_zero() {
+        if !mirror.source_topic_id.is_zero() {
             self.mark(MirrorMark::PromotedSource(mirror.source_topic_id), true);
         }
         let (state, epoch) = (MirrorState::Promoted, mirror.epoch.wrapping_add(1));

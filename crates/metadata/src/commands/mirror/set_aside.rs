@@ -8,7 +8,6 @@ use stream_types::{ArchiveProgress, Offset, Uuid};
 
 use super::{Draft, NewMirror};
 use crate::commands::NewTopic;
-use crate::features::require_version_3;
 use crate::image::{MirrorMark, archive_record};
 use crate::{ConfigResource, TopicImage, deletion_protection};
 
@@ -17,7 +16,10 @@ impl Draft<'_> {
         let Some(topic) = self.topic(id) else { return };
         let result = match self.image().is_deletion_protected(&topic.name) {
             true => Err(deletion_protection::refusal(&topic.name)),
-            false => self.set_aside(&topic),
+            false => {
+                self.set_aside(&topic);
+                Ok(())
+            }
         };
         self.refused.extend(result.err().map(|reason| (topic.name.to_string(), reason)));
     }
@@ -53,7 +55,8 @@ impl Draft<'_> {
 
         // The old topic stays unless the new one can be created.
         let (controller, record_count) = (self.controller.clone(), self.records.len());
-        let created = self.set_aside(topic).and_then(|()| self.create(&settings, new.partitions.len()));
+        self.set_aside(topic);
+        let created = self.create(&settings, new.partitions.len());
         let id = created.inspect_err(|_| {
             self.controller = controller;
             self.records.truncate(record_count);
@@ -62,11 +65,9 @@ impl Draft<'_> {
         Ok(())
     }
 
-    fn set_aside(&mut self, topic: &TopicImage) -> Result<(), String> {
-        require_version_3(self.image(), "setting a topic aside")?;
+    fn set_aside(&mut self, topic: &TopicImage) {
         self.mark(MirrorMark::SetAside(topic.id), true);
         self.write([RemoveTopicRecord { topic_id: topic.id }.into()]);
         self.mark(MirrorMark::SetAside(topic.id), false);
-        Ok(())
     }
 }

@@ -8,7 +8,6 @@ use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, planted
 use super::copies::copied_keys;
 use super::{Draft, next_epoch};
 use crate::commands::{ApiError, CreateTopics, NewTopic};
-use crate::features::{has_version_4, require_version_3};
 use crate::image::{
     HistoryPosition, MarkKey, MirrorMark, MirrorPartition, MirrorSource, MirrorTopic, SourceObservation,
     is_internal_topic, mark_record,
@@ -27,7 +26,7 @@ pub struct StartMirrors {
     pub topics: Vec<NewMirror>,
     /// Decide, but record nothing.
     pub validate_only: bool,
-    /// What is left out from now on. This field and the next need `hanzo.version` 3.
+    /// What is left out from now on.
     #[serde(default)]
     pub skipped: Vec<String>,
     /// Topics that the new primary has deleted. They are set aside first.
@@ -47,7 +46,7 @@ pub struct NewMirror {
     pub existing: Option<(Uuid, Option<i32>)>,
     pub source_topic_id: Uuid,
     pub partitions: Vec<NewMirrorPartition>,
-    /// The existing topic is set aside as a whole, which needs `hanzo.version` 3. It has the source's records below these offsets.
+    /// The existing topic is set aside as a whole. It has the source's records below these offsets.
     #[serde(default)]
     pub replaces: Option<Vec<Offset>>,
 }
@@ -123,7 +122,7 @@ impl Draft<'_> {
             all_except: start.all_except.clone().or(before.all_except.filter(|_| is_same && has_mirrors)),
             first_producer_id: next_producer_id,
             epoch: if is_same { before.epoch } else { 0 },
-            history: start.history.filter(|_| has_version_4(self.image())),
+            history: start.history,
         };
         self.write([ProducerIdsRecord { next_producer_id, ..Default::default() }.into(), source.to_record()]);
     }
@@ -219,13 +218,11 @@ impl Draft<'_> {
             return Err(format!("it has {here} partitions here, and {there} in the source: add the others there"));
         }
         for (index, partition) in topic.partitions.keys().zip(&new.partitions) {
-            // The sender replaces such a topic if it can, so either an upload has just ended or the cluster is not upgraded.
+            // The sender replaces such a topic if it can, so an upload has just ended.
             if let Some(place) = partition.rejoin.and_then(|point| point.stored_beyond(self.image(), topic.id, *index))
             {
-                let advice =
-                    require_version_3(self.image(), "setting them aside").err().unwrap_or("try again".to_owned());
                 return Err(format!(
-                    "records of partition {index} that have to be set aside are already {place}; {advice}"
+                    "records of partition {index} that have to be set aside are already {place}; try again"
                 ));
             }
         }

@@ -165,7 +165,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .high()
         .live()
         .doc("How many connections replicate from each other broker, at least.")
-        .note("The broker takes one for every eight cores, up to 4, if that is more. Above 8 counts as 8. Needs `hanzo.version` 6."),
+        .note("The broker takes one for every eight cores, up to 4, if that is more. Above 8 counts as 8."),
     unset("process.roles", ConfigType::List)
         .check(Check::SomeOf(&["broker", "controller"]))
         .high()
