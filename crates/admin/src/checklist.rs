@@ -38,8 +38,7 @@ pub enum Item {
 #[serde(rename_all = "snake_case")]
 pub enum State {
     Ok,
-    /// What an older broker or the user's rights leave unchecked. It passes. Brokers never send it, because 0.8.0
-    /// could not parse their report.
+    /// What the user's rights leave unchecked. It passes.
     Note,
     /// A forecast that has no history yet. It is shown as unknown, and passes.
     NoHistory,
@@ -219,7 +218,7 @@ impl Verdict {
         Verdict { state: State::Ok, message: message.into(), remedy: None }
     }
 
-    /// One of a broker's values for [`Item::Settings`]. As a verdict, it also passes through a broker of 0.8.0.
+    /// One of a broker's values for [`Item::Settings`].
     pub fn setting(key: &str, value: &str) -> Verdict {
         Verdict::ok(format!("{key}={value}"))
     }

@@ -31,7 +31,7 @@ pub struct GroupHold {
 }
 
 impl GroupHold {
-    /// From a broker's response. Apache Kafka and older releases have no holds.
+    /// From a broker's response. Apache Kafka has no holds.
     ///
     /// # Errors
     /// Any other error of the response.

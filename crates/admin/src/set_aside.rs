@@ -19,7 +19,7 @@ pub async fn deletion_warning(client: &Client, topic: &Topic) -> Option<String> 
     for broker in client.brokers() {
         match client.list_set_aside(&broker).await {
             Ok(found) => copies.extend(found.into_iter().filter(|it| it.name.contains(&id)).map(|it| (broker.id, it))),
-            // Apache Kafka, an older release, or no permission.
+            // Apache Kafka, or no permission.
             Err(error) if error.is_unknown_node_message() => {}
             Err(_) => silent.push(broker.id),
         }

@@ -1,4 +1,4 @@
-//! What nodes exchange stays compatible with every release in both directions. The JSON is derived from Rust names, so a rename
+//! What nodes exchange stays compatible with the previous release in both directions. The JSON is derived from Rust names, so a rename
 //! fails here: keep the old name with `#[serde(rename)]`, and give a new field `#[serde(default)]`.
 
 use std::collections::BTreeSet;
@@ -34,8 +34,8 @@ use crate::security::forwarding;
 
 type RegistryResponse = <ForwardedRequest as NodeRequest>::Response;
 
-/// Every variant of the JSON that 2ddb31d sends.
-const MESSAGES: &str = include_str!("../../../tests/released/2ddb31d/node-messages.txt");
+/// Variants of the JSON that a recording of a healthy cluster lacks, such as refusals.
+const MESSAGES: &str = include_str!("../../../tests/released/bc8b93a/node-message-variants.txt");
 
 #[test]
 fn every_released_message_is_decoded_and_encoded_as_before() {
@@ -54,36 +54,6 @@ fn every_released_message_is_decoded_and_encoded_as_before() {
 }
 
 #[test]
-fn a_request_and_a_response_of_every_kind_are_as_in_7c5f953() {
-    check_exchanges(include_str!("../../../tests/released/7c5f953/node-messages.txt"), 15);
-}
-
-#[test]
-fn a_request_and_a_response_of_every_kind_are_as_in_c134d22() {
-    check_exchanges(include_str!("../../../tests/released/c134d22/node-messages.txt"), 46);
-}
-
-#[test]
-fn a_request_and_a_response_of_every_kind_are_as_in_b86c5f6() {
-    check_exchanges(include_str!("../../../tests/released/b86c5f6/node-messages.txt"), 59);
-}
-
-#[test]
-fn a_request_and_a_response_of_every_kind_are_as_in_10e1386() {
-    check_exchanges(include_str!("../../../tests/released/10e1386/node-messages.txt"), 60);
-}
-
-#[test]
-fn a_request_and_a_response_of_every_kind_are_as_in_7283db2() {
-    check_exchanges(include_str!("../../../tests/released/7283db2/node-messages.txt"), 60);
-}
-
-#[test]
-fn a_request_and_a_response_of_every_kind_are_as_in_c69edbb() {
-    check_exchanges(include_str!("../../../tests/released/c69edbb/node-messages.txt"), 62);
-}
-
-#[test]
 fn a_request_and_a_response_of_every_kind_are_as_in_bc8b93a() {
     check_exchanges(include_str!("../../../tests/released/bc8b93a/node-messages.txt"), 63);
     check_exchanges(include_str!("../../../tests/released/bc8b93a/node-messages-5.txt"), 63);
@@ -91,7 +61,7 @@ fn a_request_and_a_response_of_every_kind_are_as_in_bc8b93a() {
 
 /// Only a node with a full disk sends it, so the recording has none.
 #[test]
-fn replica_has_room_is_as_in_7283db2() {
+fn replica_has_room_is_as_in_bc8b93a() {
     let request = Bytes::from(r#"{"topic_id":[0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15],"partition":1}"#);
 
     check_call::<HasRoomRequest>(MessageKind::from_code(121).unwrap(), &request, &Bytes::from_static(&[1]));
@@ -154,36 +124,20 @@ fn check_exchange(kind: MessageKind, request: &Bytes, response: &Bytes) {
             check::<reports::Query>(open_envelope());
             check::<reports::Report>(response);
         }
-        MessageKind::InspectStore => check_call::<InspectStoreRequest>(kind, request, response),
         MessageKind::ArchiveGroup => check::<ArchiveGroupRequest>(request),
-        _ => check_exchange_of_c134d22(kind, request, response),
-    }
-}
-
-fn check_exchange_of_c134d22(kind: MessageKind, request: &Bytes, response: &Bytes) {
-    match kind {
-        MessageKind::ShareState => check_call::<share_state::StateRequest>(kind, request, response),
-        MessageKind::ShareSubscribe => check_call::<share_state::SubscribeRequest>(kind, request, response),
-        MessageKind::ShareStateReset => check_call::<share_state::ResetNotice>(kind, request, response),
-        MessageKind::ShareArchiving => check_call::<share_state::ArchivingNotice>(kind, request, response),
-        MessageKind::QueueAcquire => check_call::<share::http::AcquireRequest>(kind, request, response),
-        MessageKind::QueueWatch => check_call::<share::http::WatchRequest>(kind, request, response),
-        MessageKind::QueueAcknowledge => check_call::<share::http::AcknowledgeRequest>(kind, request, response),
-        MessageKind::AppendRecords => check_call::<internal_topics::AppendRequest>(kind, request, response),
-        MessageKind::ReadSchemas => check_call::<registry::ReadRequest>(kind, request, response),
-        MessageKind::LeaderLogs => check_call::<LeaderLogsRequest>(kind, request, response),
-        MessageKind::DuplicateBroker => check_call::<DuplicateBrokerRequest>(kind, request, response),
-        MessageKind::RejectedBatch => check_call::<transactions::RejectedBatch>(kind, request, response),
-        MessageKind::GroupPositions => check_call::<retention_groups::PositionsRequest>(kind, request, response),
-        MessageKind::ReleaseHold => check_call::<retention_groups::ReleaseRequest>(kind, request, response),
-        MessageKind::RedundantCredentials => check_call::<RedundantCredentialsRequest>(kind, request, response),
-        MessageKind::MirrorPeer => check_call::<mirror::PeerRequest>(kind, request, response),
         MessageKind::Clock => assert!(request.is_empty() && response.len() == size_of::<i64>()),
         MessageKind::InFlight => check::<Vec<stream_types::InFlight>>(response),
         MessageKind::Symptoms => check::<stream_admin::problems::Symptoms>(response),
         MessageKind::PendingOffsets => check::<Vec<stream_client::PendingOffsets>>(response),
         MessageKind::TopicHolds | MessageKind::GroupHolds => check::<Vec<stream_admin::holds::GroupHold>>(response),
         MessageKind::DeclaredUsers => check::<Vec<String>>(response),
+        _ => check_administration(kind, request, response),
+    }
+}
+
+/// What the command line asks of a broker, and a mirror of its source.
+fn check_administration(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    match kind {
         // Their responses are written with literal keys, which no rename changes.
         MessageKind::ListBackups
         | MessageKind::BackUpNow
@@ -204,15 +158,6 @@ fn check_exchange_of_c134d22(kind: MessageKind, request: &Bytes, response: &Byte
                 api::VerifyRequest::Ranges(_) => check::<Result<api::SourceRanges, api::Refusal>>(json),
             }
         }
-        _ => check_exchange_of_b86c5f6(kind, request, response),
-    }
-}
-
-fn check_exchange_of_b86c5f6(kind: MessageKind, request: &Bytes, response: &Bytes) {
-    match kind {
-        MessageKind::QueueHandover => check_call::<share::Handover>(kind, request, response),
-        MessageKind::TakePlan => check_call::<TakePlanRequest>(kind, request, response),
-        MessageKind::RestorePeer => check_call::<RestorePeerRequest>(kind, request, response),
         MessageKind::QueueActivity => check::<Vec<stream_admin::queues::QueueActivity>>(response),
         MessageKind::GroupBacklogs => check::<Vec<stream_client::GroupBacklog>>(response),
         MessageKind::RestoreProgress => check::<stream_client::RestoreProgress>(response),
@@ -242,22 +187,37 @@ fn check_exchange_of_b86c5f6(kind: MessageKind, request: &Bytes, response: &Byte
             check::<Vec<String>>(request);
             check::<Vec<stream_client::SetAsideCopy>>(response);
         }
-        _ => check_exchange_of_10e1386(kind, request, response),
-    }
-}
-
-fn check_exchange_of_10e1386(kind: MessageKind, request: &Bytes, response: &Bytes) {
-    match kind {
-        MessageKind::LastTransactions => check_call::<transactions::LastTransactionsRequest>(kind, request, response),
-        _ => check_exchange_of_c69edbb(kind, response),
-    }
-}
-
-fn check_exchange_of_c69edbb(kind: MessageKind, response: &Bytes) {
-    match kind {
         MessageKind::DeclaredAcls => check::<Vec<stream_metadata::commands::DeclaredAcl>>(response),
         MessageKind::JaasUsers => check::<Vec<String>>(response),
-        _ => panic!("no release sends {kind:?}"),
+        _ => check_node_request(kind, request, response),
+    }
+}
+
+/// The kinds that have a [`NodeRequest`].
+fn check_node_request(kind: MessageKind, request: &Bytes, response: &Bytes) {
+    match kind {
+        MessageKind::InspectStore => check_call::<InspectStoreRequest>(kind, request, response),
+        MessageKind::ShareState => check_call::<share_state::StateRequest>(kind, request, response),
+        MessageKind::ShareSubscribe => check_call::<share_state::SubscribeRequest>(kind, request, response),
+        MessageKind::ShareStateReset => check_call::<share_state::ResetNotice>(kind, request, response),
+        MessageKind::ShareArchiving => check_call::<share_state::ArchivingNotice>(kind, request, response),
+        MessageKind::QueueAcquire => check_call::<share::http::AcquireRequest>(kind, request, response),
+        MessageKind::QueueWatch => check_call::<share::http::WatchRequest>(kind, request, response),
+        MessageKind::QueueAcknowledge => check_call::<share::http::AcknowledgeRequest>(kind, request, response),
+        MessageKind::AppendRecords => check_call::<internal_topics::AppendRequest>(kind, request, response),
+        MessageKind::ReadSchemas => check_call::<registry::ReadRequest>(kind, request, response),
+        MessageKind::LeaderLogs => check_call::<LeaderLogsRequest>(kind, request, response),
+        MessageKind::DuplicateBroker => check_call::<DuplicateBrokerRequest>(kind, request, response),
+        MessageKind::RejectedBatch => check_call::<transactions::RejectedBatch>(kind, request, response),
+        MessageKind::GroupPositions => check_call::<retention_groups::PositionsRequest>(kind, request, response),
+        MessageKind::ReleaseHold => check_call::<retention_groups::ReleaseRequest>(kind, request, response),
+        MessageKind::RedundantCredentials => check_call::<RedundantCredentialsRequest>(kind, request, response),
+        MessageKind::MirrorPeer => check_call::<mirror::PeerRequest>(kind, request, response),
+        MessageKind::QueueHandover => check_call::<share::Handover>(kind, request, response),
+        MessageKind::TakePlan => check_call::<TakePlanRequest>(kind, request, response),
+        MessageKind::RestorePeer => check_call::<RestorePeerRequest>(kind, request, response),
+        MessageKind::LastTransactions => check_call::<transactions::LastTransactionsRequest>(kind, request, response),
+        _ => panic!("the previous release does not send {kind:?}"),
     }
 }
 

@@ -1,10 +1,6 @@
 //! `hanzo.deletion.protection`: clients can delete neither the topic nor its records until the key is removed.
 
-use std::collections::BTreeMap;
-
-use stream_types::ErrorCode;
-
-use crate::{ApiError, ConfigResource, MetadataImage};
+use crate::{ConfigResource, MetadataImage};
 
 /// The topic key.
 pub const KEY: &str = "hanzo.deletion.protection";
@@ -25,17 +21,5 @@ impl MetadataImage {
     /// Whether the topic has `hanzo.deletion.protection=true`.
     pub fn is_deletion_protected(&self, topic: &str) -> bool {
         self.configs().value(&ConfigResource::topic(topic), KEY).is_some_and(is_on)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn protection_waits_for_the_upgrade() {
-        let check = |value: &str| check(&MetadataImage::empty("c"), &[(KEY.to_owned(), value.to_owned())].into());
-        assert!(check(" TRUE").unwrap_err().message.contains("cluster upgrade"));
-        assert_eq!(check("false"), Ok(()));
     }
 }

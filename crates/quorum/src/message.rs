@@ -219,13 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_of_releases_are_decoded_and_encoded_as_before() {
-        check_recording(include_str!("../../../tests/released/7c5f953/quorum-messages.txt"), (2, 8));
-        check_recording(include_str!("../../../tests/released/c134d22/quorum-messages.txt"), (4, 11));
-        check_recording(include_str!("../../../tests/released/b86c5f6/quorum-messages.txt"), (4, 11));
-        check_recording(include_str!("../../../tests/released/10e1386/quorum-messages.txt"), (4, 11));
-        check_recording(include_str!("../../../tests/released/7283db2/quorum-messages.txt"), (4, 11));
-        check_recording(include_str!("../../../tests/released/c69edbb/quorum-messages.txt"), (4, 11));
+    fn messages_of_the_previous_release_are_decoded_and_encoded_as_before() {
         check_recording(include_str!("../../../tests/released/bc8b93a/quorum-messages.txt"), (4, 11));
         check_recording(include_str!("../../../tests/released/bc8b93a/quorum-messages-5.txt"), (3, 10));
     }

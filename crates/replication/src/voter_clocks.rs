@@ -13,8 +13,8 @@ pub const CLOCK_LEAD_MAX_MS: i64 = 60 * 60 * 1000;
 /// The last reading of each voter's clock.
 #[derive(Debug, Default)]
 pub struct VoterClocks {
-    /// Wall time at monotonic zero. `None` for a release that does not tell it, and is believed to agree.
-    origins: BTreeMap<NodeId, Option<i64>>,
+    /// Wall time at monotonic zero.
+    origins: BTreeMap<NodeId, i64>,
 }
 
 /// This broker's clock, compared with the voters'.
@@ -33,8 +33,8 @@ pub enum ClockCheck {
 
 impl VoterClocks {
     /// A voter's clock showed `wall` just now.
-    pub fn record(&mut self, now: Now, voter: NodeId, wall: Option<WallMillis>) {
-        self.origins.insert(voter, wall.map(|wall| wall.0.saturating_sub(millis(now))));
+    pub fn record(&mut self, now: Now, voter: NodeId, wall: WallMillis) {
+        self.origins.insert(voter, wall.0.saturating_sub(millis(now)));
     }
 
     /// For the broker `node`, which may be one of the `voters`.
@@ -42,7 +42,7 @@ impl VoterClocks {
         let own = now.wall.0.saturating_sub(millis(now));
         let lead = |voter: &NodeId| match *voter == node {
             true => Some(0),
-            false => self.origins.get(voter).map(|origin| origin.map_or(0, |origin| own.saturating_sub(origin))),
+            false => self.origins.get(voter).map(|origin| own.saturating_sub(*origin)),
         };
         let (ahead, agreeing): (Vec<i64>, Vec<i64>) =
             voters.iter().filter_map(lead).partition(|lead| *lead > CLOCK_LEAD_MAX_MS);
@@ -76,8 +76,8 @@ mod tests {
         let mut clocks = VoterClocks::default();
         assert_eq!(clocks.check(at(0, DAY), VOTERS[0], &VOTERS[..1]), ClockCheck::Agrees);
         assert_eq!(clocks.check(at(0, DAY), VOTERS[0], &VOTERS), ClockCheck::Unknown);
-        clocks.record(at(0, DAY), VOTERS[1], Some(WallMillis(DAY)));
-        clocks.record(at(0, DAY), VOTERS[2], Some(WallMillis(0)));
+        clocks.record(at(0, DAY), VOTERS[1], WallMillis(DAY));
+        clocks.record(at(0, DAY), VOTERS[2], WallMillis(0));
         assert_eq!(clocks.check(at(DAY, 2 * DAY), VOTERS[0], &VOTERS), ClockCheck::Agrees);
         assert_eq!(clocks.check(at(5, 3 * DAY + 5), VOTERS[0], &VOTERS), ClockCheck::Ahead { lead_ms: 2 * DAY });
         assert_eq!(
@@ -85,12 +85,5 @@ mod tests {
             ClockCheck::Agrees,
             "a clock that is behind deletes late"
         );
-    }
-
-    #[test]
-    fn an_older_release_agrees() {
-        let mut clocks = VoterClocks::default();
-        clocks.record(at(0, DAY), VOTERS[1], None);
-        assert_eq!(clocks.check(at(0, DAY), VOTERS[0], &VOTERS), ClockCheck::Agrees);
     }
 }

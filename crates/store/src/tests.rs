@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, err, ok};
+use futures_util::future::{BoxFuture, ok};
 use parking_lot::Mutex;
 use stream_types::StoreClaim;
 

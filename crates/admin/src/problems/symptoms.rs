@@ -27,7 +27,7 @@ pub struct Symptoms {
     pub disks: Vec<Disk>,
     /// Broker and path of log directories whose free space shrinks, with the seconds until they are full.
     pub filling: Vec<(i32, String, f64)>,
-    /// What fills them. Brokers up to 0.6.0 do not say.
+    /// What fills them.
     pub filling_causes: Vec<FillingCause>,
     /// Notes about topics. Several brokers may have the same.
     pub notes: Vec<Note>,
@@ -156,7 +156,7 @@ pub enum RefusalKind {
 }
 
 impl Symptoms {
-    /// Requests them from one broker, which collects them from all. An older release has none.
+    /// Requests them from one broker, which collects them from all. Apache Kafka has none.
     ///
     /// # Errors
     /// When the broker is unreachable, or its response is malformed.

@@ -109,7 +109,7 @@ pub async fn describe_queues(
             silent.push(format!("broker {} does not respond", broker.id));
             continue;
         };
-        // Apache Kafka and earlier releases have no such reports.
+        // Apache Kafka has no such reports.
         reports.extend(serde_json::from_slice::<Vec<QueueActivity>>(&activity.unwrap_or_default()).unwrap_or_default());
         in_flight.extend(rows.unwrap_or_default());
     }

@@ -174,7 +174,7 @@ pub async fn begin(client: &Client, moves: &[Move]) -> Result<(), ClientError> {
 
 /// `min.insync.replicas` is capped by the number of replicas, so adding replicas can raise it before they are in sync.
 pub async fn min_isr_warnings(client: &Client, moves: &[Move]) -> Vec<String> {
-    // From this level on, a new replica counts only once it has been in sync.
+    // Unlike in Apache Kafka, a new replica counts only once it has been in sync. Only 0.9.0 can be below this level.
     let offered = client.offered_versions(Target::Any).await;
     if offered.is_ok_and(|offered| offered.hanzo_version() >= Some(5)) {
         return Vec::new();

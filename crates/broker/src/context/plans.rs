@@ -27,9 +27,9 @@ const BYTES_MAX: usize = 8_000_000;
 pub(crate) struct Plan {
     /// Of the requested change, the ids of its topics, and the old and new values.
     pub(crate) digest: String,
-    /// The number of warnings. A broker of 0.5.0 compares only this.
+    /// The number of warnings. A broker of 0.9.0 cannot decode a plan without it.
     pub(crate) warnings: usize,
-    /// The warnings and the loss. A plan of 0.5.0 has none, so it is previewed again if it has a warning.
+    /// The warnings and the loss.
     #[serde(default, skip_serializing_if = "Impact::is_empty")]
     pub(crate) impact: Impact,
     /// The absolute offsets that it applies, by topic and partition.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_log::{Log, LogError};
-use stream_metadata::{MetadataImage, features};
+use stream_metadata::MetadataImage;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, Offset, PartitionIndex, TopicPartition, planted};

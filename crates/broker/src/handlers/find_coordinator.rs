@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stream_codec::Str;
-use stream_coordinator::{partition_for_group, share};
+use stream_coordinator::partition_for_group;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::{ErrorCode, PartitionIndex, Uuid};
 use stream_wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};

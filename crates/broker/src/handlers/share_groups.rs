@@ -6,7 +6,6 @@ use std::sync::Arc;
 use stream_codec::{Message, Str};
 use stream_coordinator::Rejection;
 use stream_coordinator::share::ShareChange;
-use stream_metadata::features;
 use stream_security::acl::{Operation, ResourceType};
 use stream_types::share::{ShareKey, StateOperation, StateResult, StoredState};
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid, limits};

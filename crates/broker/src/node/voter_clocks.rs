@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use stream_replication::ClockCheck;
-use stream_types::{ErrorCode, NodeId, WallMillis};
+use stream_types::{NodeId, WallMillis};
 use stream_wire::node_message::MessageKind;
 use tokio::task::JoinSet;
 
@@ -42,11 +42,11 @@ pub(super) async fn watch(broker: Arc<Broker>) {
 }
 
 async fn read(broker: Arc<Broker>, voter: NodeId) {
-    let wall = match broker.controller.call_node(voter, MessageKind::Clock, Bytes::new(), WAIT_MAX).await {
-        Ok(content) => <[u8; 8]>::try_from(&content[..]).ok().map(|bytes| WallMillis(i64::from_be_bytes(bytes))),
-        // An older release.
-        Err(ErrorCode::InvalidRequest) => None,
-        Err(_) => return,
+    let Ok(content) = broker.controller.call_node(voter, MessageKind::Clock, Bytes::new(), WAIT_MAX).await else {
+        return;
     };
+    let Ok(bytes) = <[u8; 8]>::try_from(&content[..]) else { return };
+
+    let wall = WallMillis(i64::from_be_bytes(bytes));
     broker.voter_clocks.lock().record(broker.clock.now(), voter, wall);
 }

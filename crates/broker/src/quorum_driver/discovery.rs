@@ -31,7 +31,7 @@ impl ControllerHandle {
                 requests.spawn(async move { peers.call(node, MessageKind::Voters, cluster_id, INTERVAL).await });
             }
             while let Some(response) = requests.join_next().await {
-                // Nodes of other clusters and of older releases refuse the request.
+                // Nodes of other clusters refuse the request.
                 if let Ok(Ok(content)) = response
                     && let Ok(voters) = serde_json::from_slice::<Vec<_>>(&content)
                 {

@@ -9,7 +9,6 @@ use stream_codec::batch::BatchIter;
 use stream_log::{Fill, FillError, Isolation, Log, LogError, LogReader, RepairPlan};
 use stream_metadata::PartitionImage;
 use stream_replication::{Observation, Phase, RecoveryState, Search, Source};
-use stream_rpc::CallError;
 use stream_store::read::{Stored, StoredBatches};
 use stream_types::{NodeId, Offset};
 
@@ -339,12 +338,7 @@ impl Pass<'_> {
                 }
                 Holding::Unknown => Offer::Unknown(format!("{source} cannot tell yet whether it has them")),
             },
-            Err(error) => {
-                if is_leader && matches!(error, CallError::Unsupported) {
-                    self.search.note(Observation::NeedsCopy);
-                }
-                Offer::Unknown(format!("{source} has not answered: {error}"))
-            }
+            Err(error) => Offer::Unknown(format!("{source} has not answered: {error}")),
         }
     }
 

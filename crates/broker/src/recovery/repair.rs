@@ -15,7 +15,6 @@ use stream_log::LogError;
 use stream_metadata::commands::ReplicaReport;
 use stream_metadata::{PartitionImage, TopicChanges};
 use stream_replication::{Absent, Observation, PartitionKey, Phase, Repair, RepairStep, Search, Verdict};
-use stream_rpc::CallError;
 use stream_types::{NodeId, Offset, planted};
 use tokio::sync::oneshot;
 
@@ -23,7 +22,7 @@ use super::staged_copy::{StagedCopy, StagingError};
 use super::{LossCause, compare_backup, end_restore, has_lost_disk, report_replica, tiered_state, verdict};
 use crate::broker::Broker;
 use crate::features::store::restore_log::RestoreError;
-use crate::replication::{leader_logs, log_ranges};
+use crate::replication::log_ranges;
 use crate::storage::partitions::{Partition, WorkerEvent, blocking};
 
 /// How soon a damaged log is looked after.
@@ -299,10 +298,9 @@ impl Repairer {
     async fn yield_leadership(&self, assigned: &PartitionImage) -> bool {
         let candidates = assigned.isr.iter().chain(&assigned.eligible_leader_replicas);
         for node in candidates.filter(|node| **node != self.broker.node_id()) {
-            // A damaged replica of an older release leaves the ISR by itself. Any replica serves more than a log that does not open.
+            // Any replica serves more than a log that does not open.
             let is_intact = log_ranges::is_intact(&self.broker, *node, &self.partition, false).await;
-            if self.condition == LogCondition::Unopenable || matches!(is_intact, Ok(true) | Err(CallError::Unsupported))
-            {
+            if self.condition == LogCondition::Unopenable || matches!(is_intact, Ok(true)) {
                 self.step_aside().await;
                 return true;
             }
@@ -438,14 +436,7 @@ impl Repairer {
     async fn is_leader_intact(&self, leader: Option<NodeId>, surveys: bool) -> bool {
         let (broker, partition) = (&self.broker, &self.partition);
         let Some(leader) = leader.filter(|leader| *leader != broker.node_id()) else { return false };
-        match log_ranges::is_intact(broker, leader, partition, surveys).await {
-            Err(CallError::Unsupported) => {
-                // Release 0.4.0 answers this only with a log that it takes for intact.
-                let query = leader_logs::Query::new(&broker.image(), partition.topic_id, partition.id.partition, None);
-                !leader_logs::request(broker, Vec::from_iter(query.map(|query| ((), query)))).await.is_empty()
-            }
-            is_intact => is_intact.unwrap_or(false),
-        }
+        log_ranges::is_intact(broker, leader, partition, surveys).await.unwrap_or(false)
     }
 }
 

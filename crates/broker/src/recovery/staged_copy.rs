@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stream_log::{FillError, LogError, SampleAge, StagedLog};
-use stream_rpc::CallError;
 use stream_types::{Monotonic, NodeId, Offset};
 
 use crate::context::Context;
@@ -41,7 +40,7 @@ impl AppendTimes {
 /// Why there is no complete copy.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StagingError {
-    /// Only replication can copy this log: the leader runs 0.4.0, or has moved records to tiered storage.
+    /// Only replication can copy this log: the leader has moved records to tiered storage.
     #[error("its log cannot be staged")]
     Unsupported,
     #[error("{0}")]
@@ -61,10 +60,9 @@ impl StagedCopy {
         let mut staged = earlier.filter(|copy| copy.leader == leader).map(|copy| copy.log);
         let (mut from, mut goal) = (staged.as_ref().map_or(Offset::ZERO, |log| log.offsets().end), None);
         loop {
-            let range = match log_ranges::request_copy(context, leader, partition, from).await {
-                Err(CallError::Unsupported) => return Err(StagingError::Unsupported),
-                range => range.map_err(|error| StagingError::Source(error.to_string()))?,
-            };
+            let range = log_ranges::request_copy(context, leader, partition, from).await;
+            let range = range.map_err(|error| StagingError::Source(error.to_string()))?;
+
             // Of the first response, or a busy partition would never be complete.
             let goal = *goal.get_or_insert(range.high_watermark);
             match range.holding {

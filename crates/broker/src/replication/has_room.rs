@@ -12,7 +12,6 @@ use crate::storage::partitions::Partition;
 
 const ROUTE: Route = Route { lane: Lane::LeaderLogs, timeout: Duration::from_secs(2) };
 
-/// Release 0.6.0 rejects it, which counts as having no room.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HasRoomRequest {
     topic_id: Uuid,

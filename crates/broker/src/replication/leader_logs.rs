@@ -16,7 +16,6 @@ use crate::context::Context;
 const QUERIES_MAX: usize = 1_000;
 const ROUTE: Route = Route { lane: Lane::LeaderLogs, timeout: Duration::from_secs(10) };
 
-/// Release 0.3.0 rejects it, which counts as no response.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct LeaderLogsRequest(Vec<Query>);

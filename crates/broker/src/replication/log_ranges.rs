@@ -19,7 +19,6 @@ const ROUTE: Route = Route { lane: Lane::Repair, timeout: Duration::from_secs(10
 /// The replica reads its whole log.
 const SURVEY_ROUTE: Route = Route { lane: Lane::Survey, timeout: Duration::from_secs(3600) };
 
-/// Releases up to 0.4.0 reject it, which counts as no response.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct LogRangeRequest {
     topic_id: Uuid,

@@ -14,7 +14,7 @@ use stream_admin::text::escaped;
 use stream_metadata::acl::AclBinding;
 use stream_metadata::{Acls, MetadataImage};
 use stream_security::Principal;
-use stream_security::acl::{AclHost, Authorizer, AuthorizerSettings, Operation, Permission, ResourceType};
+use stream_security::acl::{AclHost, Authorizer, AuthorizerSettings, Operation, ResourceType};
 use stream_types::cow_map::Change;
 use tokio::sync::SetOnce;
 

@@ -105,7 +105,6 @@ fn io_error(error: CallError) -> io::Error {
         CallError::Unreachable(ClientError::Disconnected { .. }) => {
             io::Error::new(ErrorKind::ConnectionReset, "connection closed")
         }
-        CallError::Unsupported => unsupported("it runs an older release, which does not serve other brokers' consoles"),
         CallError::Rejected(ErrorCode::ClusterAuthorizationFailed, _) => {
             unsupported("it denies ClusterAction to the forwarding broker")
         }
@@ -118,7 +117,7 @@ pub(crate) fn timed_out() -> io::Error {
     io::Error::new(ErrorKind::TimedOut, "no response in time")
 }
 
-/// The response to an envelope. A failure is never INVALID_REQUEST, by which the sender recognizes an older release.
+/// The response to an envelope. A failure is never INVALID_REQUEST, which stands for an unknown kind of message.
 pub(crate) fn response(result: io::Result<Bytes>) -> NodeMessageResponse {
     match result {
         Ok(content) => NodeMessageResponse { content, ..NodeMessageResponse::default() },

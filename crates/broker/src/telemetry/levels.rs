@@ -1,6 +1,6 @@
 //! Which lines are logged: `hanzo.log.level`, and on top of it the changes at run time, which last until a restart (KIP-412).
 //!
-//! Users filter by the names that modules had when the broker was one crate, `stream_server`. Those names stay.
+//! The logger `stream_server` covers the crates `broker` and `server`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -31,21 +31,6 @@ const LOGGERS: [&str; 11] = [
     SERVER,
     "stream_store",
 ];
-/// The beginning of a module's path, and what users know it as. The first match counts.
-const RELEASED_NAMES: [(&str, &str); 12] = [
-    ("stream_broker::coordinators::shards", "stream_server::coordinator"),
-    ("stream_broker::exporter", "stream_server::monitoring"),
-    ("stream_broker::telemetry::clients", "stream_server::clients"),
-    ("stream_broker::telemetry::history", "stream_server::history"),
-    ("stream_broker::telemetry::large_work", "stream_server::large_work"),
-    ("stream_broker::coordinators", "stream_server"),
-    ("stream_broker::features", "stream_server"),
-    ("stream_broker::monitoring", "stream_server"),
-    ("stream_broker::security", "stream_server"),
-    ("stream_broker::storage", "stream_server"),
-    ("stream_broker", "stream_server"),
-    ("stream_server::process", "stream_server::node"),
-];
 
 static LEVELS: LazyLock<RwLock<Levels>> = LazyLock::new(|| RwLock::new(Levels::new("info")));
 
@@ -72,13 +57,15 @@ impl<S: Subscriber> Layer<S> for LevelLayer {
 }
 
 fn is_enabled(metadata: &Metadata<'_>) -> bool {
-    LEVELS.read().effective.would_enable(&released_name(metadata.target()), metadata.level())
+    LEVELS.read().effective.would_enable(&logger_name(metadata.target()), metadata.level())
 }
 
 /// The target of a line, as filters and the JSON format have it.
-pub(super) fn released_name(target: &str) -> Cow<'_, str> {
-    let renamed = RELEASED_NAMES.iter().find_map(|(path, name)| Some(format!("{name}{}", target.strip_prefix(path)?)));
-    renamed.map_or(Cow::Borrowed(target), Cow::Owned)
+pub(super) fn logger_name(target: &str) -> Cow<'_, str> {
+    match target.strip_prefix("stream_broker") {
+        Some(module) => Cow::Owned(format!("{SERVER}{module}")),
+        None => Cow::Borrowed(target),
+    }
 }
 
 /// Each logger and its level, in Kafka's spelling.
@@ -173,13 +160,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modules_keep_their_released_names() {
-        assert_eq!(released_name(module_path!()), "stream_server::telemetry::levels::tests");
-        assert_eq!(released_name("stream_broker::net::connection"), "stream_server::net::connection");
-        assert_eq!(released_name("stream_broker::coordinators::shards::owner"), "stream_server::coordinator::owner");
-        assert_eq!(released_name("stream_broker::telemetry::clients::visit"), "stream_server::clients::visit");
-        assert_eq!(released_name("stream_broker::exporter::http"), "stream_server::monitoring::http");
-        assert_eq!(released_name("audit"), "audit");
+    fn the_modules_of_the_broker_log_as_the_server() {
+        assert_eq!(logger_name(module_path!()), "stream_server::telemetry::levels::tests");
+        assert_eq!(logger_name("stream_broker::net::connection"), "stream_server::net::connection");
+        assert_eq!(logger_name("audit"), "audit");
     }
 
     #[test]

@@ -16,7 +16,7 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 
-use super::levels::{LevelLayer, SERVER, released_name};
+use super::levels::{LevelLayer, SERVER, logger_name};
 use super::line_limit::LineLimit;
 use super::standard_error;
 use crate::clock::Clock;
@@ -100,7 +100,7 @@ impl Lines {
         match self.format {
             LogFormat::Text => writeln!(writer, "{time} {level:5} {fields}"),
             LogFormat::Json => {
-                let target = released_name(target);
+                let target = logger_name(target);
                 writeln!(writer, r#"{{"timestamp":"{time}","level":"{level}","target":"{target}"{fields}}}"#)
             }
         }

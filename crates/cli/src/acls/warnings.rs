@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use stream_client::{Acl, AclFilter, Client, ConfigEntry, ConfigResource, Target};
+use stream_client::{Acl, AclFilter, Client, ConfigEntry, ConfigResource};
 use stream_security::Principal;
-use stream_security::acl::{AclHost, PatternType, Permission};
+use stream_security::acl::{AclHost, PatternType};
 use tokio::time::timeout;
 
 use super::plan::{looks_like_pattern, probable_prefix};

@@ -29,7 +29,7 @@ Examples:
 
 const WAIT_PAUSE: Duration = Duration::from_secs(1);
 const LOGIN_WAIT_MAX: Duration = Duration::from_secs(10);
-const NO_VERDICTS: &str = "this needs Describe and DescribeConfigs on the cluster, and hanzo-stream 0.8.0 or later";
+const NO_VERDICTS: &str = "this needs Describe and DescribeConfigs on the cluster";
 
 /// Arguments of `cluster check`.
 #[derive(Debug, Args)]
@@ -103,7 +103,7 @@ async fn collect(client: &Client, skipped: &[String]) -> Result<Results, CliErro
     Ok(Results(Item::ALL.map(|item| (item, verdicts(item))).into()))
 }
 
-/// One broker collects the verdicts of all, unless it has just died or runs an older release.
+/// One broker collects the verdicts of all, unless it has just died.
 async fn request_checklists(client: &Client, cluster: &DescribedCluster) -> Result<Checklists, String> {
     let mut checklists = Err("no broker is available".to_owned());
     for broker in &cluster.brokers {

@@ -354,7 +354,7 @@ async fn problems_of_fenced(client: &Client, cluster: &DescribedCluster, wait: D
     problems
 }
 
-/// The findings of a broker that has just described its log directories, which needs the same permission. An older release has none.
+/// The findings of a broker that has just described its log directories, which needs the same permission. Apache Kafka has none.
 async fn findings(client: &Client, broker: &Broker, patience: Duration) -> Result<Vec<Finding>, ClientError> {
     let findings = client.findings(broker, patience * 2 / 3).await;
     findings.or_else(|error| if error.is_unknown_node_message() { Ok(Vec::new()) } else { Err(error) })

@@ -113,7 +113,7 @@ pub(crate) async fn partitions(
     Ok(rows)
 }
 
-/// Replaces counts of deleted offsets by counts of deleted records. Apache Kafka and older releases cannot tell them apart.
+/// Replaces counts of deleted offsets by counts of deleted records. Apache Kafka cannot tell them apart.
 pub(crate) async fn confirm_losses(client: &Client, group: &DescribedGroup, rows: &mut [PartitionRow]) {
     if rows.iter().all(|row| row.lost() <= Some(0)) {
         return;

@@ -63,10 +63,6 @@ fn moment(text: &str) -> Result<i64, String> {
 pub(super) async fn run(arguments: &StartArguments) -> Result<(), CliError> {
     let session = Session::new(&arguments.connection, "starting the mirror")?;
     let StartArguments { except, from, rejoin, skip, copy_again, .. } = arguments;
-    if !skip.is_empty() {
-        // Release 0.4.0 refuses this request, and would ignore the option.
-        session.change(&arguments.selection.request(Change::Skip { items: skip.clone(), undo: false }, true)).await?;
-    }
     let options = StartOptions {
         except: except.clone(),
         from_timestamp: *from,
@@ -102,16 +98,7 @@ fn own_warnings(arguments: &StartArguments, changed: &Changed, steps: &[CopyBack
         warnings.push(copy_back::OVERWRITE_WARNING.to_owned());
     }
 
-    let is_older_broker = changed.plan.source_bootstrap.is_empty();
-    if is_older_broker && arguments.rejoin && changed.plan.topics.iter().any(|topic| topic.set_aside_records > 0) {
-        let warning = "the broker runs a release before 0.7.0, which gives no command to copy records back; what it sets aside \
-            can include records that the source has (docs/standby.md)";
-        warnings.push(warning.to_owned());
-    }
-
-    if arguments.copy_again && is_older_broker {
-        warnings.push("the broker runs a release before 0.7.0, and has ignored --copy-again".to_owned());
-    } else if arguments.copy_again {
+    if arguments.copy_again {
         for name in &arguments.selection.topics {
             if !changed.topics.contains(name) && !changed.refused.contains_key(name) {
                 warnings.push(format!("the mirror of {name} has not failed, so it is not copied again"));

@@ -24,7 +24,7 @@ struct DeclaredAcl {
 }
 
 impl Client {
-    /// The users that any reachable broker declares for PLAIN and SCRAM. Older releases and Apache Kafka report none.
+    /// The users that any reachable broker declares for PLAIN and SCRAM. Apache Kafka reports none.
     ///
     /// # Errors
     /// When no broker responds.

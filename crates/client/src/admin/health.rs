@@ -94,8 +94,7 @@ impl Client {
     /// The findings of one broker, which tries for `probe_wait` to connect to the others, and not at all if that is zero.
     ///
     /// # Errors
-    /// When it cannot be reached or refuses. Older releases refuse with INVALID_REQUEST or CLUSTER_AUTHORIZATION_FAILED, and Apache Kafka
-    /// closes the connection.
+    /// When it cannot be reached or refuses. Apache Kafka closes the connection.
     pub async fn findings(&self, broker: &Broker, probe_wait: Duration) -> Result<Vec<Finding>, ClientError> {
         let connection = self.connection_to(&broker.address(), self.config().timeout).await?;
         let content = Bytes::from(probe_wait.as_millis().to_string());

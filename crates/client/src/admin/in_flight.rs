@@ -20,7 +20,7 @@ pub struct GroupBacklog {
     pub lag: u64,
     /// Of the oldest unread record, if it is known.
     pub age_seconds: Option<f64>,
-    /// Of the committed offset, if a record is unread. Brokers up to 0.8.0 do not say.
+    /// Of the committed offset, if a record is unread.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standstill: Option<Standstill>,
     /// The oldest unread record, if the group is stuck there.

@@ -6,9 +6,6 @@ use stream_wire::node_message::MessageKind;
 use crate::client::{Client, Target};
 use crate::error::ClientError;
 
-/// Brokers that support this level serve the request. Others would log it as unknown, or audit a denial.
-const HANZO_VERSION: i16 = 2;
-
 /// The offsets of one open transaction. Sent as JSON.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PendingOffsets {
@@ -30,8 +27,8 @@ impl Client {
     /// # Errors
     /// As [`Client::findings`].
     pub async fn pending_offsets(&self, group: &str, coordinator: i32) -> Result<Vec<PendingOffsets>, ClientError> {
-        let features = self.offered_versions(Target::Node(coordinator)).await?.features;
-        if !features.iter().any(|(name, _, highest)| name == "hanzo.version" && *highest >= HANZO_VERSION) {
+        // Apache Kafka would log an error and close the connection.
+        if self.offered_versions(Target::Node(coordinator)).await?.hanzo_version().is_none() {
             return Ok(Vec::new());
         }
         let content = self.group_report(MessageKind::PendingOffsets, group, coordinator).await?;

@@ -22,7 +22,7 @@ messages! {
         @1 next_producer_id: i64 = -1, since 1;
         @2 client_transaction_version: i16, since 1;
         @3 next_producer_epoch: i16 = -1, since 1;
-        // Not in Apache Kafka, which skips it, as release 0.3.0 does.
+        // Not in Apache Kafka, which skips it.
         @10000 rejection: i8, since 1, ignorable;
     }
     PartitionsSchema {

@@ -56,7 +56,7 @@ impl fmt::Display for Cursor {
                 write!(f, "_{end}")?;
             }
         }
-        // Earlier releases read this as a count of zero, so a search can continue on any broker during an upgrade.
+        // A count of zero stands for the cut.
         if self.is_cut_at_time {
             f.write_str(".s0")?;
         }

@@ -13,7 +13,7 @@ pub(super) enum Rejection {
     None = 0,
     InOpenTransaction = 1,
     InEarlierTransaction = 2,
-    /// In the previous epoch, whose commit was therefore refused. Older releases read this as `None`.
+    /// In the previous epoch, whose commit was therefore refused.
     CommitRefused = 3,
 }
 

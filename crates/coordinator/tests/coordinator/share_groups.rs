@@ -23,7 +23,7 @@ const SESSION: Duration = Duration::from_secs(45);
 struct Cluster(i32);
 
 impl ClusterMetadata for Cluster {
-    fn streams_settings(&self, _: &str) -> Arc<stream_coordinator::streams::StreamsSettings> {
+    fn streams_settings(&self, _: &str) -> Arc<stream_coordinator::group::streams::StreamsSettings> {
         unreachable!("these tests have no streams groups")
     }
 

@@ -11,13 +11,11 @@ use stream_codec::Str;
 use stream_types::{ErrorCode, NodeId};
 
 use super::{ApiError, Controller, Decision, dead_letters};
-use crate::config_def::BACKUP_KEY;
 use crate::config_def::{
     BrokerRefusal, ConfigKey, ConfigType, broker_key, check_broker_change, check_delivery, check_group_change,
     check_group_relations, check_topic_change, check_topic_relations, client_metrics_key, dedup, group_key, list_items,
-    normalize, retention_groups, topic_key,
+    normalize, topic_key,
 };
-use crate::deletion_protection;
 use crate::image::{ConfigResource, ConfigResourceType, MirrorMark, SCHEMAS_TOPIC, TopicImage};
 use crate::record::MetadataRecord;
 use stream_codec::stored::metadata::ConfigRecord;

@@ -46,8 +46,8 @@ mod tests {
     use stream_types::NodeId;
 
     use super::*;
+    use crate::MetadataImage;
     use crate::config_def::StaticConfig;
-    use crate::{MetadataImage, features};
 
     /// Whether the command was recorded.
     fn apply(image: &mut MetadataImage, command: ClaimStore) -> bool {

@@ -125,10 +125,8 @@ mod tests {
     }
 
     #[test]
-    fn an_unfinished_upgrade_and_internal_topics_are_refused() {
+    fn internal_topics_are_refused() {
         let configs = BTreeMap::from([(ARCHIVE_KEY.to_owned(), "jsonl".to_owned())]);
-        let error = controller(&MetadataImage::empty("c")).check_archive("t", &configs).unwrap_err();
-        assert!(error.message.contains("hanzo-stream cluster upgrade"), "{error}");
         assert!(controller(&image()).check_archive("__consumer_offsets", &configs).is_err());
         assert_eq!(controller(&image()).check_archive("t", &configs), Ok(()));
     }

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::{ConsoleSessionRecord, RemoveConsoleSessionRecord};
-use stream_types::{ErrorCode, Now};
+use stream_types::Now;
 
 use super::{ApiError, Controller, Decision};
 use crate::record::MetadataRecord;
@@ -179,12 +179,5 @@ mod tests {
         copy.replay_all(&image.to_records()).unwrap();
         assert_eq!(copy.security(), image.security());
         assert!(ids(&crate::restore::skip_ahead(&image, WallMillis(1), 0).unwrap()).is_empty());
-    }
-
-    #[test]
-    fn nothing_is_recorded_before_the_upgrade() {
-        let mut image = MetadataImage::empty("c");
-        assert!(apply(&mut image, 0, &create("a", "ada", 100)).is_err());
-        assert!(ids(&image).is_empty());
     }
 }

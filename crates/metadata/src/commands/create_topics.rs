@@ -19,7 +19,6 @@ use super::replica_limit::Room;
 use super::topic_name::{can_collide, check_topic_name, metric_name};
 use super::{ApiError, Controller, Decision, RandomSource, dead_letters};
 use crate::config_def::{check_topic_change, check_topic_relations, min_insync_replicas_of, normalize, topic_key};
-use crate::deletion_protection;
 use crate::image::{ConfigResourceType, MetadataImage, PartitionImage, SCHEMAS_TOPIC, partition_record};
 use crate::record::MetadataRecord;
 

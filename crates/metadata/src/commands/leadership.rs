@@ -9,8 +9,6 @@ use stream_codec::stored::metadata::PartitionChangeRecord;
 
 /// The record of no leader.
 pub(super) const NO_LEADER: i32 = -1;
-/// Its leader may lack records that were acknowledged (KIP-704).
-const RECOVERING: i8 = 1;
 /// It leads as any other.
 pub(super) const RECOVERED: i8 = 0;
 
@@ -158,14 +156,4 @@ impl Controller {
 /// A record that changes nothing yet.
 pub(super) fn change_of(topic_id: Uuid, index: PartitionIndex) -> PartitionChangeRecord {
     PartitionChangeRecord { topic_id, partition_id: index.get(), ..PartitionChangeRecord::default() }
-}
-
-/// A replica leads that may lack committed records. Those that have them will cut them off.
-pub(super) fn lead_unclean(partition: &PartitionImage, record: &mut PartitionChangeRecord, leader: NodeId) {
-    record.leader = leader.get();
-    record.isr = Some(vec![leader.get()]);
-    record.leader_recovery_state = RECOVERING;
-    if !partition.eligible_leader_replicas.is_empty() {
-        record.eligible_leader_replicas = Some(Vec::new());
-    }
 }

@@ -13,12 +13,12 @@ use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
 use stream_types::recovery::{AcceptedLoss, Election, LogPosition, RestorePoint};
-use stream_types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
+use stream_types::{LeaderEpoch, NodeId, Now, Offset, PartitionEpoch, PartitionIndex, Uuid};
 
 use super::leadership::change_of;
 use super::register_broker::BrokerReply;
 use super::restarted_replicas::await_sole_replica;
-use super::{ApiError, Controller, Decision};
+use super::{Controller, Decision};
 use crate::config_def::effective_topic_config;
 use crate::image::{
     BrokerRegistration, DiskState, LeaderRecoveryState, PartitionImage, RecordLoss, TopicImage, partition_record,

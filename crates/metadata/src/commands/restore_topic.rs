@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::PartitionEpochsRecord;
-use stream_types::{ArchiveProgress, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
+use stream_types::{ArchiveProgress, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::{ApiError, Controller, CreateTopics, Decision, NewTopic, RandomSource};
 use crate::image::{TopicRestore, archive_record};

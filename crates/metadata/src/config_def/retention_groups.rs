@@ -1,7 +1,5 @@
 //! The topic keys of retention that waits for named groups.
 
-use std::collections::BTreeMap;
-
 use super::list_items;
 use crate::{ConfigResource, MetadataImage};
 

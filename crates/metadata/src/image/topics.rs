@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stream_types::{LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Uuid};
 
-use super::{MetadataImage, PartitionRecovery};
+use super::PartitionRecovery;
 
 /// Whether a partition's leader was elected without loss (KIP-704).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

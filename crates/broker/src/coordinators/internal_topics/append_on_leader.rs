@@ -1,6 +1,6 @@
 //! Appends the broker's own records to a partition, whichever broker leads it.
 //!
-//! Another leader gets a NodeMessage, which needs only ClusterAction and counts for no quota. One of an older release gets Produce.
+//! Another leader gets a NodeMessage, which needs only ClusterAction and counts for no quota.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +8,10 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use stream_codec::batch::BatchBuilder;
 use stream_log::CheckedBatch;
-use stream_rpc::{Backoff, Call, CallError, Content, KafkaRequest, NodeRequest, Peer, Route};
+use stream_rpc::{Backoff, Call, CallError, Content, NodeRequest, Peer, Route};
 use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, PartitionIndex, TopicPartition};
 use stream_wire::node_message::MessageKind;
-use stream_wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use tokio::task::spawn_blocking;
 
 use super::append::{build, submit, trusted};
@@ -20,8 +19,6 @@ use super::{InternalTopic, Writers};
 use crate::context::Context;
 use crate::storage::partitions::{Partition, error_map};
 
-/// The newest version that names topics.
-const PRODUCE_VERSION: i16 = 12;
 /// The leader of a topic that was just created may learn of it later than this broker.
 const NEW_TOPIC_RETRIES: u32 = 100;
 const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(50);
@@ -71,7 +68,7 @@ impl NodeRequest for PriorityAppend {
     type Response = ();
 }
 
-/// Either request, with the fallbacks for older releases.
+/// Either request.
 #[derive(Clone)]
 struct Append {
     request: AppendRequest,
@@ -154,16 +151,9 @@ impl Call for Append {
 
     async fn send(&self, peer: Peer<'_>) -> Result<(), CallError> {
         if self.has_priority {
-            match PriorityAppend(self.request.clone()).send(peer).await {
-                // That release has no headroom either.
-                Err(CallError::Unsupported) => {}
-                result => return result,
-            }
-        }
-
-        match self.request.send(peer).await {
-            Err(CallError::Unsupported) => self.request.produce(peer).await,
-            result => result,
+            PriorityAppend(self.request.clone()).send(peer).await
+        } else {
+            self.request.send(peer).await
         }
     }
 }
@@ -177,26 +167,5 @@ impl PriorityAppend {
 impl AppendRequest {
     pub(crate) async fn serve(self, context: Arc<Context>) -> Result<(), ErrorCode> {
         serve_append(context, Append { request: self, has_priority: false }).await
-    }
-
-    async fn produce(&self, peer: Peer<'_>) -> Result<(), CallError> {
-        let records = Some(self.batch.clone());
-        let partition_data = vec![PartitionProduceData { index: self.partition.partition.get(), records }];
-        let request = ProduceRequest {
-            acks: -1,
-            timeout_ms: i32::try_from(peer.timeout.as_millis()).unwrap_or(i32::MAX),
-            topic_data: vec![TopicProduceData {
-                name: (&self.partition.topic).into(),
-                partition_data,
-                ..Default::default()
-            }],
-            ..ProduceRequest::default()
-        };
-        let response = KafkaRequest { request, version: PRODUCE_VERSION }.send(peer).await?;
-        let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
-        match result.and_then(|result| ErrorCode::from_code(result.error_code)) {
-            Some(ErrorCode::None) => Ok(()),
-            error => Err(CallError::rejected(error.unwrap_or(ErrorCode::UnknownServerError))),
-        }
     }
 }

@@ -11,7 +11,7 @@ use stream_coordinator::group::streams::{MemoryCharge, StreamsSettings};
 use stream_coordinator::share::ShareSettings;
 use stream_coordinator::{Assignor, ClusterMetadata, ConsumerSettings};
 use stream_metadata::config_def::{StaticConfig, effective_consumer_group_config, effective_membership_config};
-use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage, features};
+use stream_metadata::{ConfigResourceType, MetadataImage, TopicChanges, TopicImage};
 use stream_types::{PartitionIndex, Uuid, WallMillis};
 
 use super::streams_settings::AllStreamsSettings;

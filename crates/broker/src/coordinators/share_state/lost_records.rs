@@ -1,17 +1,14 @@
 //! Data partitions that have lost records assign those offsets again. Their share state must not call the new records finished.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use stream_coordinator::TruncatedLog;
 use stream_coordinator::share_state::StateCommand;
 use stream_metadata::MetadataImage;
 use stream_types::share::{ShareKey, Truncation};
-use stream_types::{ErrorCode, LeaderEpoch, Offset};
+use stream_types::{ErrorCode, LeaderEpoch};
 
 use super::ShareState;
-use crate::coordinators::shards::SHARE_STATE_TOPIC;
-use crate::storage::partitions::Partition;
 
 impl ShareState {
     /// Tells this broker's shards of elections that lost records, for the groups that no leader is reading.

@@ -41,7 +41,7 @@ impl NodeRequest for LastTransactionsRequest {
 }
 
 impl Transactions {
-    /// The last transaction of each of these producers that a coordinator knows. A broker of release 0.5.0 knows none.
+    /// The last transaction of each of these producers that a coordinator knows.
     ///
     /// # Errors
     /// For the operator, if a coordinator that may know one has not answered.
@@ -58,13 +58,9 @@ impl Transactions {
                 true => self.serve_last_transactions(&request).await.map_err(CallError::rejected),
                 false => self.context.router.call(node, ROUTE, &request).await,
             };
-            match response {
-                Ok(response) => {
-                    unanswered.retain(|shard, _| !response.shards.contains(shard));
-                    found.extend(response.found);
-                }
-                Err(CallError::Unsupported) => unanswered.retain(|_, leader| *leader != Some(node)),
-                Err(_) => {}
+            if let Ok(response) = response {
+                unanswered.retain(|shard, _| !response.shards.contains(shard));
+                found.extend(response.found);
             }
         }
         match unanswered.keys().next().filter(|_| found.len() < request.producer_ids.len()) {

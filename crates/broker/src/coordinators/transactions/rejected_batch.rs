@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use stream_coordinator::TxnProducer;
 use stream_coordinator::transaction::{RejectBatch, RejectCause, TxnCommand};
-use stream_rpc::{CallError, NodeRequest, json_content};
+use stream_rpc::{NodeRequest, json_content};
 use stream_types::{ErrorCode, ProducerEpoch, ProducerId};
 use stream_wire::node_message::MessageKind;
 
@@ -28,10 +28,9 @@ impl NodeRequest for RejectedBatch {
 }
 
 impl Transactions {
-    /// Returns false if the coordinator may not know yet. One of release 0.3.0 never will.
+    /// Returns false if the coordinator may not know yet.
     pub(crate) async fn report_rejected(&self, batch: &RejectedBatch) -> bool {
-        let response = self.call_coordinator(&batch.transactional_id, batch, || self.serve_rejected(batch)).await;
-        matches!(response, Ok(()) | Err(CallError::Unsupported))
+        self.call_coordinator(&batch.transactional_id, batch, || self.serve_rejected(batch)).await.is_ok()
     }
 
     /// Tells this broker's coordinator, at the call.

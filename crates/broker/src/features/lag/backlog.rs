@@ -40,7 +40,7 @@ pub(crate) struct Backlog {
     pub(crate) lag: u64,
     /// Records that were deleted unread; `None` if unknown.
     pub(crate) lost: Option<u64>,
-    /// Those of them that a consumer has asked for since. Always 0 from brokers up to 0.6.0.
+    /// Those of them that a consumer has asked for since.
     #[serde(default)]
     pub(crate) missed: u64,
     /// Age of the oldest unread record, 0 without one; `None` if unknown.
@@ -55,7 +55,7 @@ pub(crate) struct Backlog {
     /// The transaction at which `read_committed` consumers will stop, if it has been open for a while.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) open_transaction: Option<OpenTransaction>,
-    /// The oldest unread record, if there is one and it is known. Brokers up to 0.8.0 do not say.
+    /// The oldest unread record, if there is one and it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) first_unread: Option<FirstUnread>,
 }

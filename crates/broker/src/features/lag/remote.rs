@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
+use stream_rpc::{Lane, NodeRequest, Route, json_content};
 use stream_types::{ErrorCode, NodeId};
 use stream_wire::node_message::MessageKind;
 
@@ -52,12 +52,6 @@ impl Measurement<'_> {
         for (node, (BacklogsRequest(positions), response)) in nodes.into_iter().zip(responses) {
             match response {
                 Ok(backlogs) => add(&positions, backlogs),
-                // Until that broker is upgraded, a local replica stands in for it, as in its release.
-                Err(CallError::Unsupported) => {
-                    let mut backlogs = measure(lag, &positions, self.started);
-                    backlogs.iter_mut().flatten().for_each(|backlog| backlog.is_leader = true);
-                    add(&positions, backlogs);
-                }
                 Err(_) => self.unreachable.push(node),
             }
         }

@@ -45,6 +45,6 @@ fn no_skip_reason(image: &MetadataImage, committed: &Committed, backlog: Backlog
     match backlog.first_unread {
         Some(first) if first.is_stable => None,
         Some(_) => Some("the record is behind an open transaction, for which read_committed consumers wait"),
-        None => Some("the partition's leader runs an older release, which does not locate the record"),
+        None => Some("the partition's leader has not located the record"),
     }
 }

@@ -168,7 +168,7 @@ fn is_writable(image: &MetadataImage, promoted: &PromotedTopic) -> bool {
 }
 
 impl Source {
-    /// `None` from Apache Kafka, and from release 0.4.0.
+    /// `None` from Apache Kafka.
     pub(super) async fn peer(&self, broker: Target, request: &PeerRequest) -> Result<Option<Peer>, String> {
         if !self.is_ours {
             return Ok(None);

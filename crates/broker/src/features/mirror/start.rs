@@ -38,7 +38,7 @@ impl Mirrors {
         caller: Caller<'_>,
     ) -> Result<Changed, Refusal> {
         let (image, is_all) = (self.context.image(), request.topics.is_none());
-        check_options(&image, request, options)?;
+        check_options(request, options)?;
         let (source, skips) = (Source::connect_to_any(&self.context).await?, Skips::of(&image, &options.skip));
         let mut security = self.read_security(&source, &skips, is_all, Some(caller)).await;
         security.acl_error.take().map_or(Ok(()), Err)?;
@@ -378,7 +378,7 @@ impl Mirrors {
     }
 }
 
-fn check_options(image: &MetadataImage, request: &ChangeRequest, options: &StartOptions) -> Result<(), Refusal> {
+fn check_options(request: &ChangeRequest, options: &StartOptions) -> Result<(), Refusal> {
     skip::check(&options.skip)?;
     if options.copy_again && request.topics.is_none() {
         return Err("--copy-again needs the names of the topics".to_owned().into());

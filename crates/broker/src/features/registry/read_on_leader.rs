@@ -1,6 +1,6 @@
 //! Reads the committed records of `_schemas` from its leader.
 //!
-//! The request is a NodeMessage, which needs only ClusterAction and counts for no quota. A leader of an older release gets Fetch.
+//! The request is a NodeMessage, which needs only ClusterAction and counts for no quota.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +8,9 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 use stream_log::ReadBound;
-use stream_rpc::{Call, CallError, Content, KafkaRequest, NodeRequest, Peer, json_content};
+use stream_rpc::{Content, NodeRequest, json_content};
 use stream_types::panics::isolated_fn;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
-use stream_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use stream_wire::node_message::MessageKind;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -19,8 +18,7 @@ use tokio::time::timeout;
 use super::{Schemas, SchemasPartition};
 use crate::storage::partitions::error_map;
 
-const FETCH_VERSION: i16 = 17;
-const READ_BYTES_MAX: i32 = 4 * 1024 * 1024;
+const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// How long the leader waits for new records.
 const WAIT: Duration = Duration::from_millis(500);
 
@@ -55,20 +53,6 @@ impl NodeRequest for ReadRequest {
     type Response = ReadResponse;
 }
 
-/// The request, with the fallback to Fetch.
-pub(super) struct Read(pub(super) ReadRequest);
-
-impl Call for Read {
-    type Response = ReadResponse;
-
-    async fn send(&self, peer: Peer<'_>) -> Result<ReadResponse, CallError> {
-        match self.0.send(peer).await {
-            Err(CallError::Unsupported) => self.0.fetch(peer).await,
-            result => result,
-        }
-    }
-}
-
 impl Schemas {
     /// Serves another broker's request.
     ///
@@ -92,7 +76,7 @@ impl Schemas {
         if offset >= high_watermark {
             return Ok(ReadResponse { high_watermark, batches: Bytes::new() });
         }
-        let read = move || reader.read_intact(offset, READ_BYTES_MAX as usize, ReadBound::HighWatermark);
+        let read = move || reader.read_intact(offset, READ_BYTES_MAX, ReadBound::HighWatermark);
         let batches = spawn_blocking(isolated_fn(read)).await.map_err(error_map::task_error)?;
         let batches = batches.map_err(|error| {
             partition.read_failed(&error);
@@ -100,32 +84,5 @@ impl Schemas {
         })?;
         let batches: Vec<&[u8]> = batches.iter().map(|batch| &batch.bytes()[..]).collect();
         Ok(ReadResponse { high_watermark, batches: batches.concat().into() })
-    }
-}
-
-impl ReadRequest {
-    async fn fetch(&self, peer: Peer<'_>) -> Result<ReadResponse, CallError> {
-        let partition = FetchPartition {
-            fetch_offset: self.offset.get(),
-            partition_max_bytes: READ_BYTES_MAX,
-            ..FetchPartition::default()
-        };
-        let request = FetchRequest {
-            max_wait_ms: WAIT.as_millis() as i32,
-            min_bytes: 1,
-            max_bytes: READ_BYTES_MAX,
-            topics: vec![FetchTopic { topic_id: self.topic_id, partitions: vec![partition], ..FetchTopic::default() }],
-            ..FetchRequest::default()
-        };
-        let response = KafkaRequest { request, version: FETCH_VERSION }.send(peer).await?;
-        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-        let code = data.as_ref().map_or(response.error_code, |data| data.error_code);
-        match (ErrorCode::from_code(code), data) {
-            (Some(ErrorCode::None), Some(data)) => Ok(ReadResponse {
-                high_watermark: Offset(data.high_watermark),
-                batches: data.records.and_then(|records| records.to_bytes()).unwrap_or_default(),
-            }),
-            (code, _) => Err(CallError::rejected(code.unwrap_or(ErrorCode::UnknownServerError))),
-        }
     }
 }

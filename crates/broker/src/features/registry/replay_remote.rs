@@ -8,7 +8,7 @@ use stream_rpc::{CallError, Lane, Route};
 use stream_schema::registry::Registry;
 use stream_types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
-use super::read_on_leader::{Read, ReadRequest, ReadResponse};
+use super::read_on_leader::{ReadRequest, ReadResponse};
 use super::replay_local::replay_batch;
 use super::{Replayed, Schemas, SchemasPartition};
 use crate::context::Context;
@@ -28,7 +28,7 @@ pub(super) async fn replay(schemas: &Schemas, topic: Uuid) {
         if std::mem::replace(&mut epoch, truncating_epoch(context, topic)) != epoch {
             (registry, next) = (Registry::default(), Offset::ZERO);
         }
-        let read = Read(ReadRequest { topic_id: topic, offset: next });
+        let read = ReadRequest { topic_id: topic, offset: next };
         // A broker that leads has a replica, which ends this loop.
         let local = || async { Err(ErrorCode::NotLeaderOrFollower) };
         match context.router.call_leader(&partition, ROUTE, None, &read, local).await {

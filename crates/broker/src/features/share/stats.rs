@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use stream_admin::queues::QueueActivity;
 use stream_client::Finding;
-use stream_metadata::ConfigResource;
-use stream_metadata::config_def::DEAD_LETTER_TOPIC_KEY;
 use stream_types::{InFlight, ProblemKind};
 
 use super::read::readable_end;

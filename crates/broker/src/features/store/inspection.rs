@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use stream_rpc::{CallError, Lane, NodeRequest, Route, json_content};
+use stream_rpc::{Lane, NodeRequest, Route, json_content};
 use stream_store::{Inspection, PeerViews, StoreView};
 use stream_types::NodeId;
 use stream_wire::node_message::MessageKind;
@@ -36,7 +36,6 @@ pub(super) async fn inspect_others(context: &Context, inspection: Inspection) ->
     let calls = others.iter().map(|node| (*node, InspectStoreRequest(inspection.clone()))).collect();
     let results = context.router.call_all(ROUTE, calls).await.into_iter().map(|(_, result)| match result {
         Ok(InspectStoreResponse(view)) => view,
-        Err(CallError::Unsupported) => Err("it runs an older release".to_owned()),
         Err(_) => Err("it does not respond".to_owned()),
     });
 

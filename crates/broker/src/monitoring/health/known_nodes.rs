@@ -98,14 +98,8 @@ pub async fn ask(node: NodeId, config: &ServerConfig, address: &str, voter: &Nod
 }
 
 async fn knows_sender(peer: Peer<'_>) -> Result<bool, CallError> {
-    match peer.node_message(MessageKind::KnownNode, Bytes::new()).await {
-        // An older release describes the quorum if it leads it.
-        Err(CallError::Unsupported) => {
-            let status = peer.node_message(MessageKind::QuorumStatus, Bytes::new()).await?;
-            Ok(serde_json::from_slice::<QuorumStatus>(&status).is_ok_and(|status| is_voter(&status, peer.sender)))
-        }
-        response => Ok(bool::decode(response?) == Some(true)),
-    }
+    let response = peer.node_message(MessageKind::KnownNode, Bytes::new()).await?;
+    Ok(bool::decode(response) == Some(true))
 }
 
 pub(super) fn is_voter(status: &QuorumStatus, node: NodeId) -> bool {

@@ -93,7 +93,7 @@ async fn request(broker: Arc<Broker>, session: Session, node: NodeId, query: Que
 }
 
 impl Reports {
-    /// Unfenced brokers that could not be reached, and why. A broker of an older release is not among them.
+    /// Unfenced brokers that could not be reached, and why. One that denies the request is not among them.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = (NodeId, &io::Error)> {
         let failures = self.failures.iter().map(|(node, error)| (*node, error));
         failures.filter(|(_, error)| error.kind() != ErrorKind::Unsupported)
@@ -114,7 +114,7 @@ impl Reports {
             (None, _) => "it is not registered".to_owned(),
             (_, Some(error)) => error.to_string(),
             (Some(known), None) if known.fenced => "it is fenced".to_owned(),
-            (Some(_), None) => "it runs an older release, or denies the request".to_owned(),
+            (Some(_), None) => "it denies the request".to_owned(),
         };
         Missing { broker: Some(node.get()), what: format!("{what} of broker {node} are missing: {reason}.") }
     }

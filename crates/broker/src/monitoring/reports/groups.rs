@@ -40,7 +40,7 @@ pub(crate) struct GroupReport {
     /// By topic. A map in JSON, but a map in memory would be larger than the offsets of most groups.
     #[serde(serialize_with = "as_map", deserialize_with = "from_map")]
     pub(crate) committed: Vec<(Box<str>, Offsets)>,
-    /// One for each offset of `committed`, in that order. Empty for a share group, and from brokers up to 0.8.0.
+    /// One for each offset of `committed`, in that order. Empty for a share group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) activity: Vec<ReportedActivity>,
     /// Topics that its members subscribe to, and in which it has no committed offset.

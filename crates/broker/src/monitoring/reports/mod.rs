@@ -63,10 +63,10 @@ pub(crate) struct Viewer {
 pub(crate) struct Query {
     pub(crate) topics: Option<TopicScope>,
     pub(crate) groups: Option<GroupScope>,
-    /// With `groups`: also the subscriptions without committed offsets. 0.6.0 ignores it.
+    /// With `groups`: also the subscriptions without committed offsets.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) subscriptions: bool,
-    /// Instead of `groups`: these groups with their members, and without offsets. 0.8.0 ignores it.
+    /// Instead of `groups`: these groups with their members, and without offsets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) members_of: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -81,7 +81,7 @@ pub(crate) struct Query {
     pub(crate) client_instance: Option<String>,
     /// With the number of hours.
     pub(crate) history: Option<(HistoryOf, u32)>,
-    /// The broker's own history, for this number of hours. Not a [`HistoryOf`], whose new variants 0.3.0 would reject.
+    /// The broker's own history, for this number of hours.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) broker_history: Option<u32>,
     /// Its replicas and its configuration.

@@ -31,7 +31,7 @@ pub(crate) struct Status {
     pub(crate) notes: Vec<Note>,
     pub(crate) certificates: Vec<Certificate>,
     pub(crate) refusals: Vec<TurnedAway>,
-    /// None from 0.5.0 and older.
+    /// `None` unless the status was requested.
     pub(crate) tokens: Option<TokensSeen>,
 }
 

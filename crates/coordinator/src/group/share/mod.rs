@@ -24,7 +24,7 @@ use stream_codec::Str;
 use stream_codec::stored::share_group::{
     ShareGroupMemberMetadataValue, ShareGroupMetadataValue, ShareGroupTargetAssignmentMetadataValue,
 };
-use stream_types::{ErrorCode, Now, Uuid, WallMillis};
+use stream_types::{Now, Uuid, WallMillis};
 
 use super::{Group, Groups};
 use crate::group::epoch::INITIAL_EPOCH;

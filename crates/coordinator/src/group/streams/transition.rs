@@ -7,7 +7,7 @@ use stream_codec::stored::CoordinatorKey;
 use stream_codec::stored::streams_group::{
     StreamsGroupCurrentMemberAssignmentKey, StreamsGroupMemberMetadataKey, StreamsGroupTargetAssignmentMemberKey,
 };
-use stream_types::{ErrorCode, Now};
+use stream_types::Now;
 
 use super::replay::decode;
 use super::tasks::target_to_stored;
@@ -17,7 +17,7 @@ use crate::group::timers::{TimerKey, Timers};
 use crate::group::{Group, Groups, milliseconds};
 use crate::random::Random;
 use crate::record::record;
-use crate::{ClusterMetadata, CoordinatorRecord, GroupReply, Rejection, Step};
+use crate::{ClusterMetadata, CoordinatorRecord, GroupReply, Step};
 
 pub(super) struct Transition<'a> {
     pub(super) now: Now,

@@ -71,7 +71,7 @@ impl ClusterMetadata for Cluster {
         unreachable!("these tests have no share groups")
     }
 
-    fn streams_settings(&self, _: &str) -> Arc<crate::streams::StreamsSettings> {
+    fn streams_settings(&self, _: &str) -> Arc<crate::group::streams::StreamsSettings> {
         unreachable!("these tests have no streams groups")
     }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use stream_codec::stored::metadata::PartitionEpochsRecord;
-use stream_types::{ErrorCode, LeaderEpoch, Now, PartitionIndex, Uuid, WallMillis};
+use stream_types::{LeaderEpoch, Now, PartitionIndex, Uuid, WallMillis};
 
 pub use copies::SecurityCopy;
 pub use reports::{LeaderEvent, LeaderReport, NEEDS_NEW_COPY};

@@ -1,6 +1,6 @@
 //! The file `queue-handovers`: what a clean stop could not hand to another broker. It has a CRC-32C in four bytes, and then JSON.
 //!
-//! The next start reads and removes it. It lies beside the metadata log, where earlier releases, Apache Kafka and backups ignore it.
+//! The next start reads and removes it. It lies beside the metadata log, where Apache Kafka and backups ignore it.
 //! It is disposable, so no failure here fails a stop or a start.
 
 use std::io;

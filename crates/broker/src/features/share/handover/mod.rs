@@ -31,7 +31,7 @@ pub(crate) struct Handover {
     state_epoch: i32,
     /// Of the leader that had the queue loaded.
     leader_epoch: LeaderEpoch,
-    /// Of the leader that it was last sent to. Release 0.5.0 neither sets nor reads it.
+    /// Of the leader that it was last sent to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     receiver_epoch: Option<LeaderEpoch>,
     entries: Vec<Entry>,

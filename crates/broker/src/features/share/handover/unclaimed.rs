@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stream_rpc::{CallError, Lane, Route};
+use stream_rpc::{Lane, Route};
 use stream_types::share::ShareKey;
 use stream_types::{InFlight, LeaderEpoch, Monotonic, NodeId};
 use tokio::sync::Notify;
@@ -149,8 +149,7 @@ impl Queues {
 
     /// The handover stays here until the leader has it, so that a stop in between saves it.
     async fn send_handover(self: Arc<Self>, leader: NodeId, handover: Handover) {
-        let result = self.context.router.call(leader, ROUTE, &handover).await;
-        let is_done = matches!(result, Ok(()) | Err(CallError::Unsupported));
+        let is_done = self.context.router.call(leader, ROUTE, &handover).await.is_ok();
         if !is_done {
             sleep(RETRY_BACKOFF).await;
         }

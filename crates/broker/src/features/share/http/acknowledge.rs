@@ -18,7 +18,7 @@ use crate::features::share::fetch::LOAD_WAIT_MAX;
 use crate::features::share::{AcknowledgeFailure, Closed, PartitionId, Queues};
 
 const ROUTE: Route = Route { lane: Lane::QueueAcknowledge, timeout: Duration::from_secs(8) };
-/// The records did not reach their worker. A leader of release 0.4.0 refuses it, and their locks expire.
+/// The records did not reach their worker.
 const CANCEL: i8 = -1;
 /// How long this broker's metadata may lag behind a leader that has resigned.
 const ELECTION_WAIT: Duration = Duration::from_secs(1);
