@@ -63,7 +63,7 @@ def test_a_request_to_a_frozen_controller_goes_to_its_successor(own_cluster):
     assert response.error_code == 0, "waiting for the frozen controller ends in an error"
 
 
-def test_features_are_enabled_by_a_command_once_every_node_is_known(own_cluster):
+def test_transactions_are_enabled_by_a_command_once_every_node_is_known(own_cluster):
     """The cluster began with an old release. Nodes 2 and 3 are controller-only nodes, which register no features."""
     cluster = patient(own_cluster(settings=released.SETTINGS))
     first, *controllers = cluster.brokers.values()
@@ -81,31 +81,31 @@ def test_features_are_enabled_by_a_command_once_every_node_is_known(own_cluster)
     def status() -> str:
         return cluster.command("cluster", "status", "--wait", "60s", broker=1)
 
-    assert "can be raised from 0 to 1" in cluster.command("cluster", "upgrade", "--dry-run", broker=1)
+    assert "transaction.version can be raised from 0 to 2" in cluster.command("cluster", "upgrade", "--dry-run", broker=1)
     (note,) = [line for line in status().splitlines() if "hanzo-stream cluster upgrade" in line]
-    assert all(name in note for name in FEATURES)
+    assert [name for name in FEATURES if name in note] == ["transaction.version"]
     cluster.command("cluster", "quorum", "--remove", "3", broker=1)
     wait_for(lambda: any(row["role"] == "observer" for row in describe(cluster, 1)["replicas"]), 60, "node 3 is an observer")
     cluster.kill(3)
     wait_for(lambda: cluster.run("cluster", "upgrade", "--dry-run", broker=1).returncode == 1, 60, "node 3 is missed")
     assert "node 3 does not respond" in cluster.refusal("cluster", "upgrade", broker=1)
     with Connection(first.bootstrap) as connection:
-        for name, level in FEATURES.items():
-            update = {"feature": name, "max_version_level": level, "upgrade_type": 1}
-            response = connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False)
-            assert "node 3 does not respond" in response.error_message
+        update = {"feature": "transaction.version", "max_version_level": 2, "upgrade_type": 1}
+        response = connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False)
+        assert "node 3 does not respond" in response.error_message
 
     cluster.command("cluster", "brokers", "--forget", "3", broker=1)
     raised = json.loads(cluster.command("cluster", "upgrade", "--output", "json", broker=1))
-    features = [{"feature": name, "from": 0, "to": level} for name, level in FEATURES.items()]
-    assert raised == {"feature": "hanzo.version", "from": 0, "to": 6, "dry_run": False, "features": features}
+    features = [{"feature": name, "from": released.MIGRATED.get(name, 0), "to": level} for name, level in FEATURES.items()]
+    assert raised == {"feature": "hanzo.version", "from": 6, "to": 6, "dry_run": False, "features": features}
     assert "cluster upgrade" not in status()
 
 
 def test_a_new_cluster_has_its_features_enabled(shared_cluster):
     assert shared_cluster.command("cluster", "upgrade") == "".join(f"{name} is {level} already\n" for name, level in FEATURES.items())
     with Connection(shared_cluster.brokers[1].bootstrap) as connection:
-        for version, is_listed in [(3, False), (4, True)]:
+        # As in Apache Kafka, version 3 leaves out the features whose lowest level is 0.
+        for version, listed in [(3, {"hanzo.version"}), (4, FEATURES.keys())]:
             response = connection.ask("ApiVersions", version, client_software_name="test", client_software_version="1")
-            assert FEATURES.keys() & {feature.name for feature in response.supported_features} == (FEATURES.keys() if is_listed else set())
+            assert FEATURES.keys() & {feature.name for feature in response.supported_features} == listed
             assert FEATURES.items() <= {feature.name: feature.max_version_level for feature in response.finalized_features}.items()

@@ -1,7 +1,6 @@
 """The routine procedures of the operator's pages in docs/, with their commands, under load and with the history checker."""
 
 import json
-import re
 import shlex
 import shutil
 from collections import Counter
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from lib import released, strace
+from lib import strace
 from lib.batch import Batch
 from lib.broker import REPOSITORY, wait_for
 from lib.cluster import Cluster
@@ -139,35 +138,6 @@ def test_one_broker_grows_to_three_while_acks_all_continues(nodes, under_load):
     workload.wait_for_progress()
     first.start()
     finish(workload)
-
-
-def test_growth_before_cluster_upgrade_needs_a_lower_min_isr(own_cluster):
-    cluster = own_cluster(settings=released.SETTINGS | {"min.insync.replicas": "2", "broker.session.timeout.ms": "60000"})
-    first = cluster.brokers[1]
-    released.unpack(released.RELEASES / "7283db2", first.data)
-    [cluster_id] = re.findall(r"^cluster\.id=(.*)$", (first.data / "meta.properties").read_text(), re.MULTILINE)
-    for broker in cluster.brokers.values():
-        broker.settings["hanzo.cluster.id"] = cluster_id
-    cluster.start()
-
-    throttled = "leader.replication.throttled.replicas=*"
-    cluster.command("kafka-topics", "--create", "--topic", "large", "--replica-assignment", "1", "--config", throttled)
-    cluster.command("perf", "produce", "large", "--records", "8000", "--record-size", "1000")
-    cluster.command("configs", "alter", "--broker", "1", "--set", "leader.replication.throttled.rate=1000")
-    started = cluster.run("cluster", "reassign", "--topic", "large", "--replication-factor", "3", "--no-wait")
-    assert "NOT_ENOUGH_REPLICAS" in started.stderr
-
-    def is_accepted() -> bool:
-        with Connection(first.bootstrap, timeout=30) as connection:
-            return produce(connection, "large", Batch([b"during the copy"]).encode()).error_code == 0
-
-    assert not is_accepted()
-    follow(cluster, "configs alter --all-brokers --set min.insync.replicas=1")
-    assert is_accepted()
-    follow(cluster, "configs alter --all-brokers --delete min.insync.replicas")
-    assert not is_accepted()
-    cluster.command("cluster", "upgrade")
-    assert is_accepted()
 
 
 def test_add_a_broker_and_decommission_it(nodes, under_load, tmp_path):

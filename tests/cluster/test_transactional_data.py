@@ -183,9 +183,7 @@ def test_what_older_releases_left_is_migrated(own_broker, tmp_path):
         assert "hanzo-stream cluster upgrade" in stranger.response.responses[0].partition_responses[0].error_message
         assert stranger.write_marker(ledger, False, 0) == "UNSUPPORTED_VERSION"
         update = {"feature": "transaction.version", "max_version_level": 2, "upgrade_type": 1}
-        updates = [update | {"feature": "hanzo.version", "max_version_level": 1}, update]
-        for one in updates:
-            assert router.ask(1, "UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[one], validate_only=False).error_code == 0
+        assert router.ask(1, "UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False).error_code == 0
         wait_for(lambda: router.end_offset(ledger) == 5, SECONDS, "the abort marker")
         (marker,) = batches_of(router.fetch(ledger, 4))
         assert (marker.producer_id, is_commit(marker)) == (8, False)

@@ -3,10 +3,8 @@
 import pytest
 from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialDeletion, UserScramCredentialUpsertion
 
-from lib import released
-from lib.broker import REPOSITORY, release_binary, wait_for
+from lib.broker import wait_for
 from lib.cluster import Cluster
-from lib.commands import run
 from lib.production import ADMIN, password
 from lib.proxy import Visitor
 
@@ -108,24 +106,3 @@ def test_without_a_quorum_a_login_is_local_and_a_logout_is_retried(own_productio
     Cluster.start(cluster, 2, 3)
     wait_for_status(cluster, shared, 401)
     assert local.log_out(console).status == 303 and status(cluster, local, 1) == 401
-
-
-def test_no_session_is_stored_until_the_upgrade_is_finished(own_broker, tmp_path):
-    """The previous release could not read the record."""
-    released.unpack(REPOSITORY / "tests/released/2ddb31d", tmp_path / "released")
-    users = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_ada="of-ada-2041";'
-    logins = {"sasl.enabled.mechanisms": "PLAIN", "sasl.jaas.config": users}
-    broker = own_broker(released.SETTINGS | logins, data=tmp_path / "released", listeners={"CLIENTS": "SASL_PLAINTEXT"})
-    console, visitor = f"http://127.0.0.1:{broker.http_port}", Visitor()
-
-    def status_after_a_restart() -> int:
-        visitor.log_in(console, "ada", "of-ada-2041")
-        assert visitor.request(f"{console}/api/v1").status == 200
-        broker.stop()
-        broker.start()
-        return visitor.request(f"{console}/api/v1").status
-
-    broker.start()
-    assert status_after_a_restart() == 401
-    run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
-    assert status_after_a_restart() == 200

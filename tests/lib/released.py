@@ -3,12 +3,15 @@
 import gzip
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 from lib.broker import REPOSITORY, TOOLS
 from lib.cluster import Cluster
+from lib.quorum import digests
+from lib.wire import Connection
 
 RELEASES = REPOSITORY / "tests" / "released"
 
@@ -18,8 +21,11 @@ def binary(commit: str) -> Path:
     return TOOLS / f"released-{commit}" / "hanzo-stream"
 
 
-# Of 0.2.0, the last release without a journal and without transactions.
-BINARY = binary("2ddb31d")
+# The only release that this one runs beside, mirrors with and rolls back to.
+PREVIOUS = "bc8b93a"
+BINARY = binary(PREVIOUS)
+# The levels that every start leaves behind. `transaction.version` waits for `cluster upgrade`.
+MIGRATED = {"hanzo.version": 6, "group.version": 1, "share.version": 2, "streams.version": 1}
 
 SETTINGS = {
     # The directories have ACLs and users, which nothing is opened without.
@@ -65,10 +71,25 @@ def found(cluster: Cluster, founder: Path | None) -> None:
     cluster.start()
 
 
+def levels(connection: Connection) -> dict[str, int]:
+    features = connection.ask("ApiVersions", 3, client_software_name="tests", client_software_version="1").finalized_features
+    return {feature.name: feature.max_version_level for feature in features}
+
+
 def hanzo_version(cluster: Cluster) -> int:
-    with cluster.connect() as connection:
-        features = connection.ask("ApiVersions", 3, client_software_name="tests", client_software_version="1").finalized_features
-    return next(feature.max_version_level for feature in features if feature.name == "hanzo.version")
+    with cluster.connect(1) as connection:
+        return levels(connection).get("hanzo.version", 0)
+
+
+def is_migrated(bootstrap: str) -> bool:
+    with Connection(bootstrap) as connection:
+        return MIGRATED.items() <= levels(connection).items()
+
+
+def log_digests(data: Path) -> dict[Path, str]:
+    """Of the partitions' files, and of the mark of a clean stop."""
+    found = digests(data).items()
+    return {path: digest for path, digest in found if re.fullmatch(r".+-\d+", path.parent.name) or path.name == ".kafka_cleanshutdown"}
 
 
 def save(recording: Path, directory: Path, members: list[str], facts: dict) -> None:

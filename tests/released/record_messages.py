@@ -36,7 +36,7 @@ NODE_MESSAGE = 10_000
 QUORUM, COMMAND, COLLECT, QUEUE_ACKNOWLEDGE, READ_SCHEMAS, FORWARDED = 0, 1, 4, 47, 68, 72
 KINDS = {*range(8), *range(40, 44), *range(45, 52), *range(64, 79), *range(80, 93), *range(94, 98)}
 KINDS |= {*range(100, 104), *range(110, 116), 126, 127}
-# Commands that 2ddb31d did not have. Its own file has the others.
+# node-message-variants.txt has the other commands.
 COMMANDS = {"ReportLogs", "CommitManifest", "CommitArchive", "AlterConsoleSession", "ClaimStore", "AlterMirrors", "RestoreTopic"}
 SETTINGS = {
     **released.SETTINGS,

@@ -20,6 +20,7 @@ def test_the_directories_of_a_cluster_open_whole(tmp_path, recording):
     expected = released.load(recording, tmp_path)
     with three_nodes(tmp_path) as cluster:
         assert client_view(cluster) == expected
+        assert released.is_migrated(cluster.brokers[1].bootstrap)
 
         # The other replicas are complete too, and accept records.
         leader = cluster.leader_of("orders")

@@ -34,13 +34,12 @@ def check_that_the_archive_goes_on(cluster: Deployment, recorded: dict) -> None:
     assert read_committed(cluster.client(), AUDIT_LOG) == [*COMMITTED, b"new"]
 
 
-def test_its_nodes_start_with_every_record_and_can_be_upgraded(cluster, recorded):
+def test_its_nodes_start_with_every_record(cluster, recorded):
     cluster.start()
     wait_until_in_sync(cluster)
-    assert released.hanzo_version(cluster) == recorded["hanzo.version"]
+    assert released.is_migrated(cluster.brokers[1].bootstrap)
     assert client_view(cluster) == recorded["seen"]
 
-    cluster.command("cluster", "upgrade")
     check_that_the_archive_goes_on(cluster, recorded)
     backups.wait_for_tail(cluster)
     cluster.command("cluster", "status", "--wait")

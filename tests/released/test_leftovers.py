@@ -14,7 +14,6 @@ from released.record_leftovers import ALLOW_READ, EXTENT_SETTINGS, Lz4WithoutEnd
 from released.record_node import SETTINGS
 from released.test_restart import for_each_recording
 
-OUT_OF_ORDER_SEQUENCE_NUMBER = 45
 INVALID_RECORD = 87
 
 
@@ -66,11 +65,6 @@ def test_a_replica_that_is_added_after_a_restore_gets_the_restore_point(recordin
         # Sequence 1 stands for a batch that the backup lacks.
         def send_after_gap() -> int:
             return send_sequence(cluster, 2, 2, timestamp_ms=int(recorded["time"] * 1000))
-
-        if released.hanzo_version(cluster) < 6:
-            wait_for(lambda: send_after_gap() == OUT_OF_ORDER_SEQUENCE_NUMBER, 60, "broker 2 leads")
-            assert not list(added.data.rglob("*.restored"))
-            cluster.command("cluster", "upgrade")
 
         wait_for(lambda: list(added.data.rglob("orders-0/*.restored")), 60, "broker 2 has the restore point")
         assert cluster.leader_of("orders") == 2

@@ -1,7 +1,6 @@
-"""What a release promised to every later one: its data directory opens whole, and its flags and metrics are still there.
+"""The data directory of every release opens whole, and the flags, metrics and routes of the previous one (`interface.json`) are still there.
 
-Each release has a folder: `stopped.tar.xz` is a data directory that it left, `interface.json` its flags, metrics and routes, and `seen.json` what its
-own binary showed to clients in that directory:
+Each release has a folder: `stopped.tar.xz` is a data directory that it left, and `seen.json` what its own binary showed to clients in that directory:
 
     HANZO_STREAM_BINARY=the-released-binary UPDATE_SEEN=1 .tools/python/bin/pytest tests/released -k whole
 """
@@ -15,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from lib import released, seen
-from lib.broker import HanzoStream, release_binary, wait_for
+from lib.broker import HanzoStream, release_binary
 from lib.commands import run
 from lib.prometheus import scrape
 from lib.rest import Rest
@@ -24,7 +23,8 @@ from lib.streams_group import StreamsGroup
 from lib.transactional import TransactionalProducer
 
 HERE = Path(__file__).resolve().parent
-RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "interface.json").exists())
+RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "stopped.tar.xz").exists())
+of_the_previous_release = pytest.mark.parametrize("release", [HERE / released.PREVIOUS], ids=lambda release: release.name)
 UPDATE = "UPDATE_SEEN" in os.environ
 METRICS_DOCUMENT = HERE.parents[1] / "docs" / "metrics.md"
 
@@ -56,37 +56,26 @@ def cluster(broker: HanzoStream) -> dict:
 
 @pytest.mark.parametrize("killed", (False, True), ids=("stopped", "killed"))
 def test_its_data_directory_opens_whole(release, broker_on_its_data, killed):
-    now = cluster(broker_on_its_data(killed))
+    broker = broker_on_its_data(killed)
+    now = cluster(broker)
     if UPDATE:
         (release / "seen.json").write_text(json.dumps(now, indent=1, sort_keys=True) + "\n")
     assert now == json.loads((release / "seen.json").read_text())
-
-
-@pytest.mark.parametrize("release", [HERE / "7c5f953"], ids=lambda release: release.name)
-def test_deduplication_and_retention_groups_wait_for_the_upgrade_command(release, broker_on_its_data):
-    broker = broker_on_its_data()
-    keys = ("hanzo.dedup.id", "hanzo.retention.groups")
-    topics = [{"name": key, "num_partitions": 1, "replication_factor": 1, "configs": [{"name": key, "value": "key"}]} for key in keys]
-    with Router.of_address(broker.bootstrap) as router:
-        for refused in router.ask(1, "CreateTopics", 7, topics=topics, timeout_ms=30_000).topics:
-            assert refused.error_code == 40 and "hanzo-stream cluster upgrade" in refused.error_message, refused
-        run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
-        assert [topic.error_code for topic in router.ask(1, "CreateTopics", 7, topics=topics, timeout_ms=30_000).topics] == [0, 0]
+    assert released.is_migrated(broker.bootstrap)
 
 
 @pytest.mark.parametrize("release", [HERE / "f9cd4f0", HERE / "2ddb31d"], ids=lambda release: release.name)
-def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, broker_on_its_data):
+def test_only_transactions_wait_for_the_upgrade_command(release, broker_on_its_data):
     broker = broker_on_its_data()
     broker.expect_complaint("hanzo-stream cluster upgrade")
-    before = cluster(broker)
     with Router.of_address(broker.bootstrap) as router:
-        found = router.ask(1, "FindCoordinator", 3, key="writer", key_type=TRANSACTION)
         join = {"member_id": "m", "member_epoch": 0, "rebalance_timeout_ms": 1000, "subscribed_topic_names": ["t"], "topic_partitions": []}
-        joined = router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)
-        streams = StreamsGroup(router, "application", "t")
-        for response in (found, joined, streams.join("m")):
-            assert response.error_code != 0 and "hanzo-stream cluster upgrade" in response.error_message, response
-        wait_for(lambda: any("a consumer was rejected" in line for line in broker.log_lines()), 30, broker.log_tail)
+        assert router.query(lambda: router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)).error_code == 0
+        assert StreamsGroup(router, "application", "t").join("m").error_code == 0
+
+        before = cluster(broker)
+        found = router.ask(1, "FindCoordinator", 3, key="writer", key_type=TRANSACTION)
+        assert found.error_code != 0 and "hanzo-stream cluster upgrade" in found.error_message, found
         assert "transaction.version raised from 0 to 2" in run([release_binary(), "cluster", "upgrade", "--bootstrap-server", broker.bootstrap])
         assert cluster(broker) == before
         router.create_internal_topics()
@@ -94,15 +83,15 @@ def test_transactions_and_consumer_groups_wait_for_the_upgrade_command(release, 
         producer.must(producer.init)
         producer.must(producer.produce, *router.create_topic("after-the-upgrade", 1), b"record")
         producer.must(producer.end, True)
-        assert router.query(lambda: router.ask(1, "ConsumerGroupHeartbeat", 1, group_id="readers", **join)).error_code == 0
-        assert streams.join("m").error_code == 0
 
 
+@of_the_previous_release
 def test_every_section_of_its_interface_has_a_test(release):
     tested = {"flags", "metrics", "metrics_once_there_is_something_to_count", "routes"}
     assert set(json.loads((release / "interface.json").read_text())) <= tested
 
 
+@of_the_previous_release
 def test_its_flags_are_taken(release):
     for command, flags in json.loads((release / "interface.json").read_text())["flags"].items():
         done = subprocess.run([release_binary(), *command.split(), "--help"], capture_output=True, text=True, timeout=10)
@@ -111,6 +100,7 @@ def test_its_flags_are_taken(release):
         assert set(flags) <= there, f"{command}: {sorted(set(flags) - there)}"
 
 
+@of_the_previous_release
 def test_its_metrics_are_there(release, broker_on_its_data):
     interface = json.loads((release / "interface.json").read_text())
     broker = broker_on_its_data()
@@ -126,7 +116,7 @@ def test_its_metrics_are_there(release, broker_on_its_data):
         assert documented.get(name) == set(labels), name
 
 
-@pytest.mark.parametrize("release", [HERE / name for name in RELEASES if name != "f9cd4f0"], ids=lambda release: release.name)
+@of_the_previous_release
 def test_its_routes_are_there(release, broker_on_its_data):
     """The suite console holds the OpenAPI document to what is served."""
     paths = Rest(f"http://127.0.0.1:{broker_on_its_data().http_port}").get("/api/v1/openapi.json")["paths"]

@@ -1,12 +1,12 @@
-"""On the data of 0.8.0, `hanzo.replicas.max` takes effect with `cluster upgrade`, without a restart."""
+"""On the data of 0.8.0, `hanzo.replicas.max` takes effect at the first start."""
 
 import subprocess
 
 from lib import released
-from lib.broker import release_binary, wait_for
+from lib.broker import release_binary
 
 
-def test_the_limit_applies_after_the_upgrade(own_broker, tmp_path):
+def test_the_limit_applies_after_the_migration(own_broker, tmp_path):
     released.unpack(released.RELEASES / "c69edbb", tmp_path / "data")
     broker = own_broker(released.SETTINGS | {"hanzo.replicas.max": "2"}, data=tmp_path / "data")
     broker.expect_complaint("its limit is 2")
@@ -19,10 +19,4 @@ def test_the_limit_applies_after_the_upgrade(own_broker, tmp_path):
     # A broker that is above its limit starts, and says so.
     assert any("its limit is 2" in line for line in broker.log_lines())
     assert "replica-limit" in run("cluster", "status", "--output", "json").stdout
-    assert run("topics", "create", "before-the-upgrade", "--partitions", "1").returncode == 0
-
-    assert run("cluster", "upgrade").returncode == 0
-    grow = ("topics", "alter", "before-the-upgrade", "--partitions", "2", "--dry-run")
-    wait_for(lambda: "hanzo.replicas.max" in run(*grow).stderr, 60, "the broker has registered its limit")
-    assert "its limit is 2" in run("topics", "create", "after-the-upgrade").stderr
-    assert run("perf", "produce", "before-the-upgrade", "--records", "10").returncode == 0
+    assert "its limit is 2" in run("topics", "create", "one-more").stderr

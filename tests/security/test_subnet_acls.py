@@ -1,12 +1,10 @@
 """An ACL's host can be a subnet (KIP-1276). The clients here connect from 127.0.0.1."""
 
-import re
-import subprocess
 
 import pytest
 
-from lib import mirror, released
-from lib.broker import REPOSITORY, wait_for
+from lib import mirror
+from lib.broker import wait_for
 from lib.production import OneNode, deployed
 from lib.router import SECONDS
 from lib.wire import Connection
@@ -48,31 +46,6 @@ def test_subnets_allow_and_deny(own_broker):
         assert {result.error_code for result in connection.ask("CreateAcls", 3, creations=creations).results} == {0}
     wait_for(lambda: not is_allowed(broker.bootstrap, "allow-5"), SECONDS, "the ACLs are in force")
     assert {topic: is_allowed(broker.bootstrap, topic) for topic in expected} == expected
-
-
-def test_on_the_data_of_0_7_0_a_deny_applies_at_once_and_an_allow_after_the_upgrade(tmp_path):
-    released.load(released.RELEASES / "7283db2" / "failed-mirror-recreated", tmp_path)
-    with deployed(OneNode(tmp_path / "source", OPEN | {"hanzo.cluster.id": "released-source"})) as node:
-        node.start()
-        add(node, "denied", "*")
-        assert add(node, "denied", "127.0.0.0/8", "--deny") == ""
-        assert "cluster upgrade" in add(node, "allowed", "127.0.0.0/8")
-        [grep] = re.findall(r"acls list \| (grep .*)", (REPOSITORY / "docs/upgrade.md").read_text())
-        listed = subprocess.check_output(["sh", "-c", grep], input=node.command("acls", "list"), text=True)
-        assert ["127.0.0.0/8" in line for line in listed.splitlines()] == [True, True]
-
-        node.stop()
-        node.brokers[1].log_file.unlink()
-        node.start()
-        assert [is_allowed(node.bootstrap, topic) for topic in ("denied", "allowed")] == [False, False]
-        wait_for_line(node, "INFO", "DENY", "127.0.0.0/8")
-        wait_for_line(node, "WARN", "ALLOW", "127.0.0.0/8", "cluster upgrade")
-
-        for flags in (["--dry-run"], []):
-            assert not is_allowed(node.bootstrap, "allowed")
-            [warning] = node.run("cluster", "upgrade", *flags).stderr.splitlines()
-            assert "User:* on topic allowed from 127.0.0.0/8" in warning
-        assert [is_allowed(node.bootstrap, topic) for topic in ("denied", "allowed")] == [False, True]
 
 
 def test_a_mirrored_deny_denies(tmp_path):

@@ -194,7 +194,7 @@ def test_a_new_cluster_with_the_old_id_and_another_node_id_writes_nothing(node_o
     assert digests(directory.path) == before
 
 
-def test_a_store_of_0_3_0_gets_claims_with_the_upgrade_and_refuses_a_stale_copy_before_it(tmp_path):
+def test_a_store_of_0_3_0_gets_claims_at_once_and_refuses_a_stale_copy(tmp_path):
     released.load(next(one for one in released.having("store") if one.parent.name == "7c5f953"), tmp_path)
     store = Directory(tmp_path / "store")
     with deployed(OneNode(tmp_path, store_settings(store))) as node, beside(node, tmp_path / "copy", with_disk=True) as copy:
@@ -202,10 +202,6 @@ def test_a_store_of_0_3_0_gets_claims_with_the_upgrade_and_refuses_a_stale_copy_
         wait_for_backup(node)
         copy.start()
         refusal(copy, store)
-        assert "run `hanzo-stream cluster upgrade` first" in copy.refusal("backup", "takeover")
-        assert store.keys("claims/") == []
-        node.command("cluster", "upgrade")
-        wait_for_backup(node)
         assert store.keys("claims/") and node.unexpected_complaints() == []
 
 

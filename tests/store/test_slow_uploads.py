@@ -5,12 +5,11 @@ import json
 
 import pytest
 
-from lib import archive, released
+from lib import archive
 from lib.backups import CONTINUOUS, lose_volume, manifests, objects_of, run, wait_for_tail
-from lib.broker import REPOSITORY, wait_for
+from lib.broker import wait_for
 from lib.metrics import metric
 from lib.old_topic import MIB
-from lib.production import OneNode, deployed
 from lib.rehearsal import read
 from lib.s3_gateway import Profile
 from lib.uploads import HEARTBEAT, SEAL, Uploads, append_events, heartbeat, round_with_a_hole
@@ -80,22 +79,6 @@ def test_a_lost_object_is_damage_if_the_next_last_one_is_within_the_window(node_
     for key in (HEARTBEAT, *(uploads.key(number) for number in range(lost, lost + 9))):
         bucket.delete(key)
     assert uploads.key(lost) in run(node.brokers[1], "restore", "--if-empty", status=4)
-
-
-@pytest.mark.parametrize(("version", "window"), [(4, 1), (5, 4)])
-def test_a_cluster_that_can_roll_back_keeps_the_window_of_that_release(tmp_path, bucket, version, window):
-    with deployed(OneNode(tmp_path, released.SETTINGS | SETTINGS | bucket.settings())) as node:
-        released.unpack(REPOSITORY / "tests/released/f9cd4f0", node.brokers[1].data)
-        del node.brokers[1].settings["hanzo.cluster.id"]
-        node.start()
-        with node.connect() as connection:
-            update = {"feature": "hanzo.version", "max_version_level": version, "upgrade_type": 1}
-            assert connection.ask("UpdateFeatures", 2, timeout_ms=30_000, feature_updates=[update], validate_only=False).error_code == 0
-
-        uploads, hole = round_with_a_hole(prepare(node), bucket, 52)
-        wait_for(lambda: len(uploads.stored_after(hole)) >= window - 1, 60, "the window is full")
-        uploads.wait_for_retries(hole)
-        assert max(uploads.attempts) == hole + window - 1
 
 
 def test_a_manifest_waits_for_the_uploads_that_run_beside_each_other(node_on, bucket):

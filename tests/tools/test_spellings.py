@@ -1,4 +1,4 @@
-"""Fixed values in the other spellings that Kafka accepts. They are stored in the one that older releases read."""
+"""Fixed values in the other spellings that Kafka accepts. They are stored in one."""
 
 import subprocess
 

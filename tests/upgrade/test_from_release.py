@@ -1,6 +1,6 @@
-"""Three nodes of a release are upgraded one by one, rolled back and upgraded for good, beside transactions, tiering, archive and backups.
+"""Three nodes of the previous release are upgraded one by one, rolled back and upgraded for good.
 
-From 0.4.0 on, a share group also consumes a topic that deduplicates. From 0.5.0 on, the backup is continuous.
+Meanwhile they have transactions, tiering, an archive, a continuous backup, and a share group on a topic that deduplicates.
 """
 
 import re
@@ -24,8 +24,6 @@ from lib.tiered import first_local_offset, last_tiered, wait_until_tiered
 from lib.transactional import TransactionalProducer
 from released.record_features import work_queue
 
-RELEASES = {"0.3.0": "7c5f953", "0.4.0": "c134d22", "0.5.0": "b86c5f6", "0.6.0": "10e1386", "0.7.0": "7283db2", "0.8.0": "c69edbb"}
-RELEASES["0.9.0"] = "bc8b93a"
 NEW = None
 SETTINGS = {**plain.SETTINGS, **backups.SETTINGS, **transactions.SETTINGS, "log.retention.check.interval.ms": "200"}
 SETTINGS["hanzo.backup.interval.ms"] = "1000"
@@ -132,13 +130,9 @@ def errors(cluster: Deployment) -> list[str]:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("version", RELEASES)
-def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name, seed, version):
-    old = released.binary(RELEASES[version])
-    has_queues = version != "0.3.0"
-    settings = queues.SETTINGS | SETTINGS if has_queues else SETTINGS
-    if version not in ("0.3.0", "0.4.0"):
-        settings = settings | {"hanzo.backup.continuous": "true"}
+def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name, seed):
+    old = released.BINARY
+    settings = queues.SETTINGS | SETTINGS | {"hanzo.backup.continuous": "true"}
     store = Directory(tmp_path / "store")
     with (
         deployed(Deployment(tmp_path, 3, settings | store.settings(), WithVariables)) as cluster,
@@ -155,10 +149,9 @@ def test_upgrade_and_rollback_with_transactions_and_tiering(tmp_path, topic_name
         cluster.command("configs", "alter", "--topic", "ledger", "--set", "remote.storage.enable=true", "--set", "segment.ms=1000", "--yes")
         workload.start()
         upgrade = Upgrade(cluster, store, router, (ledger, workload))
-        if has_queues:
-            cluster.create_topic("tasks", 1, 3, {"hanzo.dedup.id": "key", "hanzo.dedup.window.ms": "3600000"})
-            upgrade.tasks = Tasks(cluster, stack.enter_context(work_queue(cluster)))
-            upgrade.check_tasks(1)
+        cluster.create_topic("tasks", 1, 3, {"hanzo.dedup.id": "key", "hanzo.dedup.window.ms": "3600000"})
+        upgrade.tasks = Tasks(cluster, stack.enter_context(work_queue(cluster)))
+        upgrade.check_tasks(1)
 
         for number in (1, 2, 3):
             upgrade.replace_binary(number, NEW)

@@ -1,4 +1,4 @@
-"""A log keeps its hole through a rollback to 0.8.0 and the next upgrade, and either release can give it up."""
+"""A log keeps its hole through a rollback to the previous release and the next upgrade, and either release can give it up."""
 
 import json
 import time
@@ -11,7 +11,7 @@ from lib.health import wait_for_problems
 from lib.produce import end_offset, fetch, produce
 from lib.production import OneNode, deployed
 
-OLD = released.binary("c69edbb")
+OLD = released.BINARY
 HOUR_MS = 3_600_000
 KAFKA_STORAGE_ERROR = 56
 DAMAGED = [("damaged-log", "1:orders-0")]
@@ -32,7 +32,7 @@ def read_errors(node: OneNode) -> list[int]:
         return [fetch(connection, "orders", offset).error_code for offset in (0, 10, 20)]
 
 
-@pytest.mark.parametrize("accepts", ["0.8.0", "this release"])
+@pytest.mark.parametrize("accepts", ["previous release", "this release"])
 @pytest.mark.parametrize("stop", ["stop", "kill"])
 @pytest.mark.parametrize("lost", [10, 20], ids=["middle", "tail"])
 def test_a_hole_outlives_a_rollback(tmp_path, lost, stop, accepts):
@@ -55,7 +55,7 @@ def test_a_hole_outlives_a_rollback(tmp_path, lost, stop, accepts):
         wait_for_problems(node, DAMAGED)
         assert "\ncrc " in (broker.data / "orders-0" / "hanzo-holes").read_text()
 
-        for binary in [OLD] if accepts == "0.8.0" else [OLD, None]:
+        for binary in [OLD] if accepts == "previous release" else [OLD, None]:
             replace(binary)
             wait_for_problems(node, DAMAGED)
             assert read_errors(node) == [KAFKA_STORAGE_ERROR if offset == lost else 0 for offset in (0, 10, 20)]

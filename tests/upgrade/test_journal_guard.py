@@ -1,8 +1,8 @@
-"""2ddb31d and Apache Kafka refuse a directory whose segments may lack records of its journal, and accept it after a replay."""
+"""Apache Kafka refuses a directory whose segments may lack records of its journal, and accepts it after a replay."""
 
 import pytest
 
-from lib import journal, released
+from lib import journal
 from lib.admin import create_topic
 from lib.apache_kafka import ApacheKafka
 from lib.broker import HanzoStream, release_binary
@@ -18,17 +18,14 @@ def end_of(broker) -> int:
         return end_offset(connection, "events")
 
 
-@pytest.mark.parametrize("other", ["2ddb31d", "kafka"])
-def test_another_broker_starts_only_after_the_replay(tmp_path, other):
+def test_kafka_starts_only_after_the_replay(tmp_path):
     ours = HanzoStream(tmp_path / "ours")
-    theirs = (ApacheKafka if other == "kafka" else HanzoStream)(tmp_path / "theirs", data=ours.data)
-    theirs.binary = released.BINARY
+    theirs = ApacheKafka(tmp_path / "theirs", data=ours.data)
     try:
         theirs.start()
         create_topic(theirs.bootstrap, "events")
         theirs.stop()
-        if other == "kafka":
-            run([release_binary(), "adopt", ours.data])
+        run([release_binary(), "adopt", ours.data])
         ours.start()
         journal.write_until_journaled(ours, "events")
         end = end_of(ours)
@@ -39,9 +36,9 @@ def test_another_broker_starts_only_after_the_replay(tmp_path, other):
 
         theirs.launch()
         assert theirs.process.wait(120) != 0
-        assert (journal.GUARD if other == "kafka" else "does not say version=1") in theirs.log_tail(100)
+        assert journal.GUARD in theirs.log_tail(100)
 
-        run([release_binary(), *(["adopt", "--undo"] if other == "kafka" else ["replay-journal", "--data-dir"]), ours.data])
+        run([release_binary(), "adopt", "--undo", ours.data])
         theirs.start()
         assert end_of(theirs) == end
     finally:

@@ -1,4 +1,4 @@
-"""A cluster of 0.4.0 or later is the primary of this release, and then its standby."""
+"""A cluster of the previous release is the primary of this release, and then its standby."""
 
 import subprocess
 
@@ -6,16 +6,14 @@ import pytest
 
 from lib import mirror as m
 from lib import released
-from lib.broker import wait_for
 from lib.mirror import mirror
 from lib.production import OneNode, deployed
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("commit", ["c134d22", "b86c5f6", "10e1386", "7283db2", "c69edbb", "bc8b93a"])
-def test_the_clusters_switch_in_both_directions(tmp_path, commit):
+def test_the_clusters_switch_in_both_directions(tmp_path):
     old, new = (OneNode(tmp_path / name, m.mirror_settings(tmp_path / f"{name}.source")) for name in ("old", "new"))
-    old.brokers[1].binary = released.binary(commit)
+    old.brokers[1].binary = released.BINARY
     with deployed(old), deployed(new):
         for name, node, source in (("old", old, new), ("new", new, old)):
             m.write_source_file(tmp_path / f"{name}.source", source)
@@ -23,17 +21,9 @@ def test_the_clusters_switch_in_both_directions(tmp_path, commit):
         m.write(old, old.create_topic("events"), "ab")
         m.commit(old, "billing", "events", 1)
         mirror(new, "start", "--all")
-        if commit == "c134d22":
-            assert "without this command" in old.refusal("mirror", "start", "--all", "--skip", "acls")
-        if commit not in ("c134d22", "b86c5f6"):
-            assert m.catch_up(new)["differences"] == []
-        else:
-            [unchecked] = wait_for(lambda: m.catch_up(new)["differences"], m.SECONDS, "the review names what it cannot check")
-            assert "snapshots" in unchecked["message"] and ("its demotion" in unchecked["message"]) == (commit == "c134d22")
-        if commit != "c134d22":
-            assert "has not confirmed its demotion" in new.refusal("mirror", "promote", "--all", "--timeout", "2s")
-        preview = new.run("mirror", "promote", "--all", "--dry-run").stderr
-        assert ("has not counted them" in preview) == (commit in ("c134d22", "b86c5f6", "10e1386"))
+        assert m.catch_up(new)["differences"] == []
+        assert "has not confirmed its demotion" in new.refusal("mirror", "promote", "--all", "--timeout", "2s")
+        assert "has not counted them" not in new.run("mirror", "promote", "--all", "--dry-run").stderr
         for primary, standby, value in ((old, new, "c"), (new, old, "d")):
             mirror(primary, "demote", "--all")
             mirror(standby, "promote", "--all", "--quiet-time", "1s")
@@ -46,7 +36,7 @@ def test_the_clusters_switch_in_both_directions(tmp_path, commit):
         # That release's own restore shows in the leader epochs too.
         old.stop()
         data = old.brokers[1].data
-        restore = [released.binary(commit), "restore", "--in-place", "--data-dir", data]
+        restore = [released.BINARY, "restore", "--in-place", "--data-dir", data]
         subprocess.run(restore, check=True, capture_output=True, timeout=60)
         old.start()
         m.wait_for_finding(new, "mirror-failed", "restored")

@@ -7,7 +7,7 @@ use stream_embedded::{
 use stream_types::ErrorCode;
 use stream_wire::fetch::FetchRequest;
 
-/// As with a leader of 0.4.0. A staged copy would keep the fetcher away by itself.
+/// As with a leader that has tiered records. A staged copy would keep the fetcher away by itself.
 const UNSTAGED: &str = "a-whole-copy-is-not-staged";
 pub(crate) const EMPTY_REPLICA: &str =
     "a-whole-copy-is-not-staged,a-follower-fetches-during-a-reset,an-incomplete-follower-stays-in-sync";
