@@ -273,7 +273,7 @@ pub(super) static KEYS: &[ConfigKey] = &[
         .from(1)
         .honoured()
         .doc("How many replicas this broker may hold; one for each 48 KiB of the machine or container if not set.")
-        .note("After `cluster upgrade`, new partitions that do not fit are refused (docs/reference/cluster.md)."),
+        .note("New partitions that do not fit are refused (docs/reference/cluster.md)."),
     boolean("hanzo.rest.fail.uncommitted", "false")
         .honoured()
         .doc("Whether REST produce responds with 503 instead of 200 if no record was committed and a retry may help.")
