@@ -85,7 +85,7 @@ pub(crate) fn parse(text: &str) -> Result<Node, CatalogError> {
         return Err(CatalogError::new(Position::START, problem));
     }
     let mut tree = Tree { open: Vec::new(), root: None };
-    for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
+    for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| {
             CatalogError::new(Position::of(*error.marker()), format!("this is not YAML: {}", error.info()))
         })?;
@@ -203,7 +203,6 @@ mod tests {
             ("# nothing\n", "~"),
             ("a: [1, 'null', ~]\nb: {c: \"d e\"}\nc:\n", r#"{a=["1" "null" ~] b={c="d e"} c=~}"#),
             ("---\n- yes\n- 08\n...\n", r#"["yes" "08"]"#),
-            ("\u{feff}a: b", r#"{a="b"}"#),
         ] {
             assert_eq!(show(&parse(text).unwrap()), expected, "{text:?}");
         }

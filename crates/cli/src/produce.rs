@@ -379,7 +379,7 @@ async fn send_lines(
         while let Some(mut line) = lines.next() {
             let number = input.line_of(input.records + 1);
             if number == 1 {
-                let text = without_byte_order_mark(&line, arguments.key_separator.is_some())?;
+                let text = without_byte_order_mark(&line, builder.parses_lines())?;
                 if ended {
                     // An empty file may consist of the mark alone.
                     if text.is_empty() && !line.is_empty() {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::placeholders::{Outside, Providers};
-use crate::{ClientConfig, Security, librdkafka, parse_bootstrap, properties};
+use crate::{ClientConfig, Security, librdkafka, parse_bootstrap, properties, text_file};
 
 /// How long an operation may take if nothing else is configured.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
@@ -120,8 +120,7 @@ pub fn config_of_file(path: &Path, default_client_id: &str) -> Result<ClientConf
 /// filled in.
 pub fn filled(properties: &BTreeMap<String, String>, needed: &[&str]) -> Result<BTreeMap<String, String>, String> {
     let variable = |name: &str| std::env::var(name).ok();
-    let read_file = |path: &Path| std::fs::read_to_string(path);
-    let outside = Outside { variable: &variable, read_file: &read_file };
+    let outside = Outside { variable: &variable, read_file: &text_file::read };
     let providers = Providers::new(|key| properties.get(key).map(String::as_str), outside);
     let mut filled = BTreeMap::new();
     for (key, value) in properties {
@@ -142,7 +141,7 @@ pub fn filled(properties: &BTreeMap<String, String>, needed: &[&str]) -> Result<
 pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, String> {
     let bytes = std::fs::read(path).map_err(|error| format!("reading {}: {error}", path.display()))?;
     properties::decode(&bytes)
-        .map_err(str::to_owned)
+        .map_err(|error| error.to_string())
         .and_then(|text| pairs(&text))
         .map_err(|reason| format!("{}: {reason}", path.display()))
 }

@@ -32,6 +32,7 @@ mod read_batches;
 mod registry;
 mod retry;
 mod security;
+pub mod text_file;
 mod wire_out;
 
 pub use admin::accept_loss::{AcceptLoss, LossReport, LostOffsets};

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use crate::login_file::escape;
+use crate::text_file;
 
 type Properties = BTreeMap<String, String>;
 
@@ -83,7 +84,7 @@ pub(crate) fn verification_warning(given: &Properties) -> Option<String> {
 /// kcat's files have no escapes, so a backslash in its credentials must survive Java's syntax.
 pub(crate) fn escape_credentials(file: &str) -> String {
     let mut escaped = String::with_capacity(file.len());
-    for line in file.trim_start_matches('\u{feff}').split_inclusive(['\n', '\r']) {
+    for line in file.split_inclusive(['\n', '\r']) {
         if line.split_once('=').is_some_and(|(key, _)| matches!(key.trim(), USERNAME | PASSWORD)) {
             escaped.push_str(&line.replace('\\', "\\\\"));
         } else {
@@ -104,22 +105,21 @@ fn login_module(username: &str, password: &str) -> String {
 
 /// A file, or the certificates that OpenSSL finds in a directory: those with names such as `5ed36f99.0`.
 fn read_pem(path: &Path) -> io::Result<String> {
-    let mut pem = Vec::new();
+    let mut pem = String::new();
     if path.is_dir() {
         for entry in std::fs::read_dir(path)? {
             let file = entry?.path();
             let is_hashed = file.extension().is_some_and(|end| end.to_string_lossy().parse::<u32>().is_ok());
             if is_hashed && file.is_file() {
-                pem.extend(std::fs::read(file)?);
-                pem.push(b'\n');
+                pem.push_str(&text_file::read(&file)?);
+                pem.push('\n');
             }
         }
     } else {
-        pem = std::fs::read(path)?;
+        pem = text_file::read(path)?;
     }
 
     // An empty value would count as unset, and the client would trust the system's certificates instead.
-    let pem = String::from_utf8_lossy(&pem).into_owned();
     if !pem.contains("-----BEGIN") {
         return Err(io::Error::other("it is neither a PEM file nor a directory that 'openssl rehash' has indexed"));
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use stream_security::sasl::jaas;
 
-use crate::properties::decode;
+use crate::text_file;
 
 const FILE_PROPERTY: &str = "java.security.auth.login.config";
 const SECTION: &str = "KafkaClient";
@@ -62,9 +62,8 @@ fn system_properties(options: &str) -> BTreeMap<&str, &str> {
 
 /// Unlike `sasl.jaas.config`, a section may have several modules. The first one with the right kind of credentials counts.
 fn client_module(path: &Path, is_bearer: bool) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-    let text = decode(&bytes)?.replace('\r', "\n");
-    let sections = jaas::sections(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
+    let text = text_file::read(path).map_err(|error| error.to_string())?.replace('\r', "\n");
+    let sections = jaas::sections(&text).map_err(|error| error.to_string())?;
     let Some((_, section)) = sections.iter().find(|(name, _)| name == SECTION) else {
         return Err(format!("it has no section {SECTION}; add one, or set {JAAS}"));
     };

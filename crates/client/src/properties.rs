@@ -8,6 +8,8 @@
 
 use std::borrow::Cow;
 
+use stream_types::text::{self, MalformedText};
+
 /// One `key=value` of a properties file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Property {
@@ -28,29 +30,16 @@ pub struct PropertiesError {
     pub problem: &'static str,
 }
 
-/// The text of a file. Java takes each byte for one character (Latin-1); people write UTF-8, and what is valid as that is that. UTF-16
-/// is read where the file is marked as it.
+/// The text of a file. Java takes each byte for one character (Latin-1), but people write UTF-8. So only a file that is
+/// not valid UTF-8 is read as Java reads it.
 ///
 /// # Errors
-/// For UTF-16 without its mark, or that breaks off: its keys would be none that anybody knows.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, &'static str> {
-    let unit: Option<fn([u8; 2]) -> u16> = match bytes {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        _ => None,
-    };
-    if let Some(unit) = unit {
-        let units: Vec<u16> = bytes.chunks(2).filter_map(|pair| Some(unit(pair.try_into().ok()?))).collect();
-        let text = String::from_utf16(&units).ok().filter(|_| bytes.len().is_multiple_of(2));
-        return text.map(Cow::Owned).ok_or("it is marked as UTF-16 and is not; save it as UTF-8");
+/// For bytes that contradict their byte order mark.
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, MalformedText> {
+    match text::decode(bytes) {
+        Err(error) if !error.has_byte_order_mark() => Ok(Cow::Owned(as_java(bytes))),
+        decoded => decoded,
     }
-    if bytes.contains(&0) {
-        return Err("it is not text, or is UTF-16 without a byte order mark; save it as UTF-8");
-    }
-    Ok(match std::str::from_utf8(bytes) {
-        Ok(text) => Cow::Borrowed(text),
-        Err(_) => Cow::Owned(as_java(bytes)),
-    })
 }
 
 /// The text that Java reads from these bytes, whatever they were meant to be.
@@ -61,7 +50,7 @@ pub fn as_java(bytes: &[u8]) -> String {
 /// Reads all properties of `text` in their order, repeated keys included.
 pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
     let mut properties = Vec::new();
-    let mut lines = lines(text.trim_start_matches('\u{feff}')).enumerate();
+    let mut lines = lines(text).enumerate();
     while let Some((index, first)) = lines.next() {
         let first = first.trim_start_matches(is_space);
         if first.is_empty() || first.starts_with(['#', '!']) {
@@ -73,7 +62,14 @@ pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
             let Some((_, next)) = lines.next() else { break };
             logical.push_str(next.trim_start_matches(is_space));
         }
-        properties.push(split(&logical, index + 1)?);
+
+        // Unknown keys are ignored, so a file of garbled keys would silently count as empty.
+        let property = split(&logical, index + 1)?;
+        if property.key.contains('\0') {
+            let problem = "the key has a NUL character; save the file as UTF-8";
+            return Err(PropertiesError { line: property.line, problem });
+        }
+        properties.push(property);
     }
     Ok(properties)
 }
@@ -197,9 +193,10 @@ mod tests {
     fn what_is_no_utf_8_is_what_java_reads() {
         assert_eq!(decode("é".as_bytes()).unwrap(), "é");
         assert_eq!(decode(b"# N\xfamero\nb=\xe9").unwrap(), "# Número\nb=é");
-        assert_eq!(decode(b"\xff\xfea\0=\0\xe9\0").unwrap(), "\u{feff}a=é");
-        assert_eq!(decode(b"\xfe\xff\0a").unwrap(), "\u{feff}a");
-        assert!(decode(b"\xff\xfea").is_err() && decode(b"a\0=\0").is_err());
+        assert_eq!(decode(b"\xff\xfea\0=\0\xe9\0").unwrap(), "a=é");
+        assert_eq!(decode(b"\xfe\xff\0a").unwrap(), "a");
+        assert!(decode(b"\xff\xfea").is_err() && decode(b"\xef\xbb\xbfa=\xe9").is_err());
+        assert!(parse(&decode(b"a\0=\0").unwrap()).is_err());
         assert_eq!(as_java("é".as_bytes()), "Ã©");
     }
 

@@ -5,6 +5,7 @@ use std::{env, fs};
 
 use stream_capture::{CaptureConfig, StaticSource};
 use stream_catalog::dead_letter_retention_ms;
+use stream_client::text_file;
 use stream_metadata::commands::check_topic_name;
 use stream_metadata::image::{SCHEMAS_TOPIC, is_internal_topic};
 
@@ -147,7 +148,7 @@ fn read_settings(arguments: &Arguments, machine: &Machine) -> Result<Settings, C
     };
     let file = arguments.config_file.as_ref().map(read).transpose()?;
     let variables = env::vars_os().filter_map(|(name, text)| Some((name.into_string().ok()?, text.into_string().ok())));
-    let environment = environment::read(variables, |path| fs::read_to_string(path))?;
+    let environment = environment::read(variables, text_file::read)?;
     let mut settings = load::layer(arguments, file.as_deref(), environment, machine)?;
     let outside = Outside { variable: &|name| env::var(name).ok(), read_file: &declared::read_file };
     placeholders::fill(&mut settings, &mut [], &outside)?;

@@ -7,7 +7,7 @@
 
 use std::cell::RefCell;
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use std::sync::Arc;
 use stream_catalog::{
     AccessResource, Catalog, CatalogWarning, Credential, DeclaredOperation, NameRules, PasswordSource,
 };
+use stream_client::text_file;
 use stream_metadata::commands::DeclaredAcl;
 use stream_security::Secret;
 use stream_security::acl::{Operation, ResourceType};
@@ -232,7 +233,7 @@ fn password(
             if file.others_read {
                 open_files.borrow_mut().push(path);
             }
-            without_line_end(file.text.trim_start_matches('\u{feff}')).to_owned()
+            without_line_end(&file.text).to_owned()
         }
     };
     if text.is_empty() {
@@ -271,9 +272,7 @@ fn declared_acl(acl: stream_catalog::DeclaredAcl) -> DeclaredAcl {
 pub(crate) fn read_file(path: &Path) -> io::Result<FileText> {
     let file = File::open(path)?;
     let others_read = file.metadata().is_ok_and(|metadata| is_open(&metadata));
-    let mut text = String::new();
-    // One byte more shows that there is more.
-    file.take(CATALOG_BYTES_MAX as u64 + 1).read_to_string(&mut text)?;
+    let text = text_file::read_from(file, CATALOG_BYTES_MAX as u64)?;
     Ok(FileText { text, others_read })
 }
 

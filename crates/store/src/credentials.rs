@@ -8,6 +8,7 @@ use std::path::Path;
 
 use object_store::azure::AzureAccessKey;
 use object_store::gcp::ServiceAccountKey;
+use stream_types::text;
 
 use crate::config::Provider;
 
@@ -116,7 +117,9 @@ impl Variables<'_> {
             (None, None) => return Err(self.missing(GOOGLE_KEY_FILE)),
         };
 
-        let json: serde_json::Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+        // The variable may come from a Kubernetes secret that was made from a file, with its byte order mark.
+        let text = text::decode(text.as_bytes()).unwrap_or_default();
+        let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
         let fields = ["private_key", "private_key_id", "client_email"].map(|field| json[field].as_str());
         match fields {
             // Only these, because others would make the library change the endpoint, or send no token.

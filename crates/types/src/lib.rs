@@ -1,6 +1,6 @@
 //! Nouns with little behaviour: ids, offsets, epochs, error codes, time values, consumer lag and limits.
 //!
-//! Every other crate may use these; this crate uses nothing. What can be swapped by mistake
+//! Every other crate may use these; this crate uses none of them. What can be swapped by mistake
 //! (an offset for a sequence, a topic id for a cluster id) is a type of its own here.
 
 mod archive;
@@ -24,6 +24,7 @@ pub mod planted;
 pub mod platform;
 pub mod recovery;
 pub mod share;
+pub mod text;
 
 pub use archive::ArchiveProgress;
 pub use error_code::ErrorCode;

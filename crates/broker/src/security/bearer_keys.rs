@@ -5,12 +5,13 @@
 //! - A reading that fails keeps the keys that are there.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use stream_client::{Finding, http};
+use stream_client::{Finding, http, text_file};
 use stream_config::ServerConfig;
 use stream_security::sasl::KeySet;
 use stream_types::{NodeId, ProblemKind};
@@ -57,9 +58,9 @@ impl BearerKeys {
         for bearer in config.sasl.listeners.values().filter_map(|listener| listener.bearer.as_ref()) {
             let url = &bearer.keys_url;
             let set = match url.strip_prefix("file://") {
-                Some(path) => std::fs::read(path)
+                Some(path) => text_file::read(Path::new(path))
                     .map_err(|error| error.to_string())
-                    .and_then(|json| KeySet::parse(&json))
+                    .and_then(|json| KeySet::parse(json.as_bytes()))
                     .map_err(|problem| format!("sasl.oauthbearer.jwks.endpoint.url={url}: {problem}"))?,
                 None => KeySet::default(),
             };
@@ -154,7 +155,7 @@ async fn read(url: &str, proxy: Option<&str>) -> Result<KeySet, String> {
     let json = match url.strip_prefix("file://") {
         Some(path) => {
             let path = path.to_owned();
-            let read = tokio::task::spawn_blocking(move || std::fs::read(path));
+            let read = tokio::task::spawn_blocking(move || text_file::read(Path::new(&path)));
             read.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?.into()
         }
         None => http::get(url, proxy, SET_BYTES_MAX).await?,

@@ -8,6 +8,7 @@ use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use brotli_decompressor::{BrotliDecoderParameter, Decompressor};
 use bytes::Bytes;
+use encoding_rs::Encoding;
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use percent_encoding::percent_decode;
 
@@ -15,7 +16,6 @@ use super::DecodeError;
 use crate::memory::Charge;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
@@ -46,8 +46,8 @@ pub(super) fn unwrap_layers(
         _ => return Err(malformed("the Content-Encoding is none of gzip, deflate, br and zstd".to_owned())),
     };
     content = gunzip(content, bytes_max, charge)?;
-    if content.starts_with(BYTE_ORDER_MARK) {
-        content = content.slice(BYTE_ORDER_MARK.len()..);
+    if let Some((_, mark_len)) = Encoding::for_bom(&content) {
+        content = content.slice(mark_len..);
     }
     if is_json(&content) {
         return Ok(content);

@@ -4,11 +4,11 @@ use std::io;
 use std::path::Path;
 
 use stream_catalog::{Catalog, SchemaSource};
+use stream_client::text_file;
 use stream_schema::{Schema, SchemaError, SchemaType};
 use stream_types::limits::CATALOG_BYTES_MAX;
 
 use crate::error::CliError;
-use crate::text_file;
 
 /// Most bytes of a schema's file: what one record of the registry can hold.
 const SCHEMA_BYTES_MAX: u64 = 1024 * 1024;

@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 
 use stream_catalog::{Credential, PasswordSource};
 use stream_client::placeholders::left_over;
-use stream_client::{Client, ScramUser};
+use stream_client::{Client, ScramUser, text_file};
 use stream_security::Secret;
 use stream_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 use stream_types::ErrorCode;
@@ -16,7 +16,6 @@ use super::file;
 use super::kind::{Comparison, Context, Kind, Work};
 use super::needed;
 use crate::error::{CliError, Tried};
-use crate::text_file;
 
 /// Most bytes of a file with a password.
 const PASSWORD_BYTES_MAX: u64 = 64 * 1024;

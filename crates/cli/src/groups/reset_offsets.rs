@@ -10,14 +10,13 @@ use serde_json::{Value, json};
 use stream_admin::holds::{GroupHold, reset_warning};
 use stream_admin::offset_reset::{Destination, IfOffline, OffsetReset, Planned, ResetPlan, check_inactive};
 use stream_admin::share_config::has_share_keys;
-use stream_client::{Client, CommittedOffset, wall_millis};
+use stream_client::{Client, CommittedOffset, text_file, wall_millis};
 
 use crate::completions;
 use crate::connection::ConnectionArguments;
 use crate::error::{CliError, Tried};
 use crate::offsets_csv;
 use crate::output::{Rows, cell, escaped, print, print_json};
-use crate::text_file;
 use crate::time::{parse_duration, parse_moment};
 
 const EXAMPLES: &str = "\

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use serde_json::Value;
+use stream_client::text_file;
 
 use super::error::ToolError;
-use crate::text_file;
 
 /// A file's contents; a mistake in it is told with the file's name.
 pub(super) fn read<T>(path: &Path, parse: impl Fn(&Value) -> Result<T, String>) -> Result<T, ToolError> {

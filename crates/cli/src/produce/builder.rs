@@ -57,6 +57,12 @@ impl<'a> RecordBuilder<'a> {
         }
     }
 
+    /// Whether a line is more than a record's raw value.
+    pub(super) fn parses_lines(&self) -> bool {
+        let is_text = matches!(self.arguments.format, RecordFormat::Text);
+        !is_text || self.arguments.key_separator.is_some() || self.encoder.encodes_values()
+    }
+
     /// Whether a line is skipped. In plain text, an empty line is a record with an empty value.
     pub(super) fn is_blank(&self, line: &[u8]) -> bool {
         match self.arguments.format {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clap::Args;
 use stream_client::{Client, ConfigResource, ProducerRecord, Registry, SchemaType, VersionChoice};
 use stream_schema::{Encoded, KEY_SCHEMA_HEADER, MessageType, VALUE_SCHEMA_HEADER, Validator, Violation};
-use stream_types::ErrorCode;
+use stream_types::{ErrorCode, text};
 
 use crate::catalog::{find_registry, parse_version};
 use crate::connection::ConnectionArguments;
@@ -134,8 +134,8 @@ impl<'a> WriterSchema<'a> {
     }
 
     fn encode(&self, json: &[u8]) -> Result<Encoded, String> {
-        let json = std::str::from_utf8(json).map_err(|_| "is not UTF-8")?.trim_start_matches('\u{feff}');
-        self.validator.encode(json, self.message).map_err(|violation| {
+        let json = text::decode(json).map_err(|_| "is not UTF-8")?;
+        self.validator.encode(&json, self.message).map_err(|violation| {
             let at = if violation.path.is_empty() { "" } else { " at " };
             // The parser's line number would contradict that of standard input.
             let message = violation.message.replace(" at line 1 column ", " at column ");

@@ -5,12 +5,12 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use encoding_rs::{Encoding, UTF_8};
 
 use crate::error::{CliError, Tried};
 
 /// The default of `socket.request.max.bytes`. A broker closes the connection on a larger request, without an error.
 const VALUE_BYTES_MAX: u64 = 100 * 1024 * 1024;
-const UTF8_BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Every byte of a file, or of standard input for `-`.
 pub(super) fn read_value(path: &Path) -> Result<Bytes, CliError> {
@@ -26,18 +26,20 @@ pub(super) fn read_value(path: &Path) -> Result<Bytes, CliError> {
     Ok(value.into())
 }
 
-/// The first line without its byte order mark. Warns of UTF-16, and refuses it where it would corrupt every key.
-pub(super) fn without_byte_order_mark(line: &Bytes, has_keys: bool) -> Result<Bytes, CliError> {
-    if matches!(line[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && line.contains(&0) {
-        let problem = "standard input looks like UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8'";
-        if has_keys {
-            return Err(CliError::usage(problem));
-        }
-        eprintln!("hanzo-stream: warning: {problem}");
+/// The first line without a UTF-8 byte order mark. Lines are split as bytes, which breaks UTF-16. So that gets a
+/// warning, or an error if the line `is_parsed`.
+pub(super) fn without_byte_order_mark(line: &Bytes, is_parsed: bool) -> Result<Bytes, CliError> {
+    let Some((encoding, mark_len)) = Encoding::for_bom(line) else { return Ok(line.clone()) };
+    if encoding == UTF_8 {
+        return Ok(line.slice(mark_len..));
     }
 
-    let start = if line.starts_with(UTF8_BYTE_ORDER_MARK) { UTF8_BYTE_ORDER_MARK.len() } else { 0 };
-    Ok(line.slice(start..))
+    let problem = "standard input looks like UTF-16; convert it with 'iconv -f UTF-16 -t UTF-8'";
+    if is_parsed {
+        return Err(CliError::usage(problem));
+    }
+    eprintln!("hanzo-stream: warning: {problem}");
+    Ok(line.clone())
 }
 
 /// For input without any line feed.

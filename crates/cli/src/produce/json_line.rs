@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde_json::value::RawValue;
 use stream_client::ProducerRecord;
 use stream_codec::batch::RecordHeader;
+use stream_types::text;
 
 /// Where a record was: a copy gets a place of its own.
 const PLACE: [&str; 3] = ["topic", "partition", "offset"];
@@ -34,9 +35,8 @@ pub(super) fn parse_with_partition(line: &[u8], partition_count: usize) -> Resul
 }
 
 fn fields(line: &[u8]) -> Result<Fields, String> {
-    // The UTF-8 byte order mark.
-    let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
-    serde_json::from_slice(line).map_err(|error| format!("it is not a JSON object: {error}"))
+    let line = text::decode(line).map_err(|error| error.to_string())?;
+    serde_json::from_str(&line).map_err(|error| format!("it is not a JSON object: {error}"))
 }
 
 fn record(mut object: Fields) -> Result<ProducerRecord, String> {

@@ -1,10 +1,10 @@
 //! A schema as the command line names it: a file, its type, and what it refers to.
 
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use stream_client::{NewSchema, SchemaReference, SchemaType};
+use stream_client::{NewSchema, SchemaReference, SchemaType, text_file};
 
 use crate::error::CliError;
 
@@ -48,12 +48,10 @@ impl SchemaArguments {
             true => Box::new(std::io::stdin()),
             false => Box::new(std::fs::File::open(&self.file).map_err(|error| wrong(&error.to_string()))?),
         };
-        let mut text = String::new();
-        let read = source.take(BYTES_MAX + 1).read_to_string(&mut text).map_err(|error| wrong(&error.to_string()))?;
-        if read as u64 > BYTES_MAX {
-            return Err(wrong("it is larger than the limit of 4 MiB"));
-        }
-        let text = text.trim_start_matches('\u{feff}').to_owned();
+        let text = text_file::read_from(source, BYTES_MAX).map_err(|error| match error.kind() {
+            ErrorKind::FileTooLarge => wrong("it is larger than the limit of 4 MiB"),
+            _ => wrong(&error.to_string()),
+        })?;
         if text.trim().is_empty() {
             return Err(wrong("it is empty"));
         }

@@ -6,11 +6,14 @@ use std::path::Path;
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use stream_client::placeholders::left_over;
+use stream_client::text_file;
 use stream_security::Secret;
+use stream_types::text;
 
 use crate::error::{CliError, Tried};
 
 const TERMINAL: &str = "/dev/tty";
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) fn from_environment(variable: &str) -> Result<Secret, CliError> {
     let value = std::env::var(variable)
@@ -20,10 +23,11 @@ pub(super) fn from_environment(variable: &str) -> Result<Secret, CliError> {
 
 /// The first line of a file; `-` is standard input.
 pub(super) fn from_file(path: &Path) -> Result<Secret, CliError> {
+    // Standard input may stay open after the line, so it is not read to its end.
     let line = if path == Path::new("-") {
         first_line(&mut io::stdin().lock())
     } else {
-        File::open(path).and_then(|file| first_line(&mut BufReader::new(file)))
+        text_file::read_at_most(path, FILE_BYTES_MAX).and_then(|text| first_line(&mut text.as_bytes()))
     };
     let line = line.map_err(|error| CliError::usage(format!("--password-file {}: {error}", path.display())))?;
     checked(line)
@@ -60,10 +64,9 @@ fn checked(text: String) -> Result<Secret, CliError> {
 }
 
 fn first_line(reader: &mut impl BufRead) -> io::Result<String> {
-    let mut line = String::new();
-    reader.read_line(&mut line)?;
-    // The mark with which some editors begin a file cannot be typed.
-    Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\n', '\r']).to_owned())
+    let mut line = Vec::new();
+    reader.read_until(b'\n', &mut line)?;
+    Ok(text::decode(&line)?.trim_end_matches(['\n', '\r']).to_owned())
 }
 
 fn read_hidden(mut terminal: &File, prompt: &str) -> io::Result<String> {

@@ -6,6 +6,7 @@ use std::path::Path;
 use stream_security::Secret;
 
 use super::SecurityError;
+use crate::text_file;
 
 /// Keys of TLS that are obeyed.
 pub const TLS_KEYS: &[&str] = &[
@@ -98,12 +99,19 @@ impl<'a> Keys<'a> {
 
     /// The bytes of a file that a key names.
     pub(super) fn file(key: &str, path: &str) -> Result<Secret, SecurityError> {
-        std::fs::read(Path::new(path)).map(Secret::new).map_err(|error| {
-            let text = error.to_string();
-            let reason = text.split(" (os error").next().unwrap_or_default();
-            SecurityError::new(key, format!("cannot read {path}: {reason}"))
-        })
+        std::fs::read(path).map(Secret::new).map_err(|error| unreadable(key, path, &error))
     }
+
+    /// The text of a file that a key names.
+    pub(super) fn text_file(key: &str, path: &str) -> Result<Secret, SecurityError> {
+        text_file::read(Path::new(path)).map(Secret::new).map_err(|error| unreadable(key, path, &error))
+    }
+}
+
+fn unreadable(key: &str, path: &str, error: &std::io::Error) -> SecurityError {
+    let text = error.to_string();
+    let reason = text.split(" (os error").next().unwrap_or_default();
+    SecurityError::new(key, format!("cannot read {path}: {reason}"))
 }
 
 /// Words separated by commas.

@@ -90,7 +90,7 @@ impl Sasl {
         match &*self.source {
             Source::Fixed(credentials) => Ok(credentials.clone()),
             Source::TokenFile { path, extensions } => {
-                let token = checked_token(TOKEN_URL, Keys::file(TOKEN_URL, path)?.as_bytes())?;
+                let token = checked_token(TOKEN_URL, Keys::text_file(TOKEN_URL, path)?.as_bytes())?;
                 Ok(Credentials::Bearer { token, extensions: extensions.clone() })
             }
         }
@@ -153,7 +153,7 @@ fn bearer(keys: &Keys<'_>, module: Option<&LoginModule>) -> Result<Source, Secur
             let path = url.strip_prefix("file://").filter(|path| path.starts_with('/'));
             let problem = "only a file is read: write file:///PATH";
             let path = path.ok_or_else(|| SecurityError::new(TOKEN_URL, problem))?.to_owned();
-            checked_token(TOKEN_URL, Keys::file(TOKEN_URL, &path)?.as_bytes())?;
+            checked_token(TOKEN_URL, Keys::text_file(TOKEN_URL, &path)?.as_bytes())?;
             Ok(Source::TokenFile { path, extensions })
         }
         (None, Some(variable)) => {

@@ -1,7 +1,6 @@
 //! Merges the sources of settings. The environment overrides the file, and flags override both.
 
 use std::borrow::Cow;
-use std::io;
 use std::path::Path;
 
 use super::Arguments;
@@ -44,10 +43,8 @@ pub(crate) fn layer(
 /// The settings of the file, each with what Java reads there if that is something else.
 fn of_file(path: &Path, bytes: &[u8]) -> Result<Settings, ConfigError> {
     let mut settings = Settings::default();
-    let text = properties::decode(bytes).map_err(|problem| ConfigError::Unreadable {
-        path: path.to_owned(),
-        error: io::Error::new(io::ErrorKind::InvalidData, problem),
-    })?;
+    let text = properties::decode(bytes)
+        .map_err(|error| ConfigError::Unreadable { path: path.to_owned(), error: error.into() })?;
     let syntax = |line, problem: &str| ConfigError::Syntax { path: path.to_owned(), line, problem: problem.to_owned() };
     let properties = properties::parse(&text).map_err(|error| syntax(error.line, error.problem))?;
     // Only a file that is valid UTF-8 has two readings.

@@ -139,14 +139,18 @@ pub fn read_pem_pair(chain: &[u8], key: &[u8], key_password: Option<&str>) -> Re
 
 /// What the bytes are, where a store is called JKS or PKCS12.
 fn contents(kind: StoreType, bytes: &[u8]) -> Result<StoreType, KeyStoreError> {
-    let is_pem = bytes.windows(pem::BEGIN.len()).any(|window| window == pem::BEGIN.as_bytes());
+    let text = pem::decode(bytes);
+    let is_pem = text.as_ref().is_ok_and(|text| text.contains(pem::BEGIN));
     let (is_jks, is_der) = (bytes.starts_with(&jks::MAGIC), bytes.first() == Some(&0x30));
     match kind {
         StoreType::Pem if is_pem => Ok(StoreType::Pem),
         StoreType::Pem if is_jks || is_der => {
             Err(KeyStoreError::OtherKind { expected: "PEM", problem: "it is a binary store, such as PKCS12" })
         }
-        StoreType::Pem => Err(KeyStoreError::OtherKind { expected: "PEM", problem: "it has no BEGIN line" }),
+        StoreType::Pem => {
+            text?;
+            Err(KeyStoreError::OtherKind { expected: "PEM", problem: "it has no BEGIN line" })
+        }
         _ if is_jks => Ok(StoreType::Jks),
         _ if is_der => Ok(StoreType::Pkcs12),
         _ if is_pem => Err(KeyStoreError::OtherKind {

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pkcs8::{EncryptedPrivateKeyInfoRef, Error, pkcs5};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer};
+use stream_types::text;
 use zeroize::Zeroizing;
 
 use super::{KeyMaterial, KeyStoreError, malformed, pkcs12};
@@ -41,7 +42,7 @@ pub(super) fn read_key(bytes: &[u8], password: Option<&str>) -> Result<KeyMateri
 
 pub(super) fn read_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, KeyStoreError> {
     let mut certificates = Vec::new();
-    for section in sections(bytes)? {
+    for section in sections(&decode(bytes)?)? {
         if matches!(section.label, "CERTIFICATE" | "X509 CERTIFICATE" | "TRUSTED CERTIFICATE") {
             certificates.push(CertificateDer::from(section.bytes()?.to_vec()));
         }
@@ -50,7 +51,7 @@ pub(super) fn read_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'stat
 }
 
 pub(super) fn read_private_key(bytes: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, KeyStoreError> {
-    for section in sections(bytes)? {
+    for section in sections(&decode(bytes)?)? {
         match section.label {
             "PRIVATE KEY" => return Ok(PrivatePkcs8KeyDer::from(section.bytes()?.to_vec()).into()),
             "RSA PRIVATE KEY" => return Ok(PrivatePkcs1KeyDer::from(section.bytes()?.to_vec()).into()),
@@ -75,8 +76,12 @@ fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, KeyStor
     }
 }
 
-fn sections(bytes: &[u8]) -> Result<Vec<Section<'_>>, KeyStoreError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is not text"))?;
+/// The text, which may hold a private key.
+pub(super) fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, KeyStoreError> {
+    Ok(Zeroizing::new(text::decode(bytes).map_err(malformed)?.into_owned()))
+}
+
+fn sections(text: &str) -> Result<Vec<Section<'_>>, KeyStoreError> {
     let mut sections = Vec::new();
     let mut rest = text;
     while let Some((_, after)) = rest.split_once(BEGIN) {

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
+use stream_client::text_file;
 use stream_config::{Arguments, Loaded};
 
 use super::{Owner, Resolved, Service, cannot, environment_file, joined, load};
@@ -73,7 +74,7 @@ fn add_environment() -> Result<(), String> {
         return Ok(());
     }
 
-    let text = match fs::read_to_string(ENVIRONMENT_FILE) {
+    let text = match text_file::read(Path::new(ENVIRONMENT_FILE)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         text => text.map_err(cannot("read", Path::new(ENVIRONMENT_FILE)))?,
     };

@@ -20,6 +20,7 @@ use ring::digest::{Context, SHA256};
 use stream_admin::AdminError;
 use stream_admin::error::Tried;
 use stream_admin::time::{format_moment, parse_moment};
+use stream_client::text_file;
 
 use super::PartitionKey;
 
@@ -55,7 +56,7 @@ impl DigestFile {
 
     /// Refuses a file that is damaged, or is of another cluster or topic.
     pub(super) fn load(&mut self, path: &Path, may_be_absent: bool) -> Result<(), AdminError> {
-        let loaded = match stream_cli::read_text_file(path) {
+        let loaded = match text_file::read(path) {
             Ok(text) => self.parse(&text),
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(format!("cannot be read: {error}")),
             Err(_) if may_be_absent => Ok(()),

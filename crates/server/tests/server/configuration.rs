@@ -382,7 +382,7 @@ fn everything_that_is_wrong_has_its_own_line() {
     let line = format!("num.partitions=x ({path} line 1): it must be a whole number from 1 to 2147483647");
     check(&[], &["--config", &path], &line);
     let path = scratch.file("wrong.properties", b"\xff\xfe=1\n");
-    let problem = "it is marked as UTF-16 and is not; save it as UTF-8; give --config a readable .properties file";
+    let problem = "it is not valid UTF-16LE; save it as UTF-8; give --config a readable .properties file";
     check(&[], &["--config", &path], &format!("cannot read the configuration file {path}: {problem}"));
     let path = scratch.file("users", b"ada");
     let not_a_store =

@@ -2,7 +2,7 @@
 
 use stream_config::parse_properties;
 use stream_log::journal::GUARDED_VERSION;
-use stream_types::{NodeId, Uuid};
+use stream_types::{NodeId, Uuid, text};
 
 /// Whose directory this is.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,8 +16,8 @@ pub(super) struct MetaProperties {
 impl MetaProperties {
     /// Reads the file's bytes; the error is one clause.
     pub(super) fn parse(bytes: &[u8]) -> Result<MetaProperties, String> {
-        let text = std::str::from_utf8(bytes).map_err(|_| "its meta.properties is not text".to_owned())?;
-        let properties = parse_properties(text)
+        let text = text::decode(bytes).map_err(|_| "its meta.properties is not text".to_owned())?;
+        let properties = parse_properties(&text)
             .map_err(|error| format!("line {} of its meta.properties: {}", error.line, error.problem))?;
         let get = |key: &str| {
             let last = properties.iter().rev().find(|property| property.key == key);

@@ -1,20 +1,21 @@
 //! `--add-config`, `--add-config-file` and `--delete-config`, as Kafka reads them.
 
 use std::path::Path;
+use std::{fs, io};
 
 use stream_client::properties;
 use stream_security::sasl::scram::ScramMechanism;
 
 use super::quotas::KEYS;
 use crate::kafka_tools::error::ToolError;
-use crate::text_file;
 
 /// Keys and their values: `k1=v1,k2=[a,b]`, where brackets keep what they hold together and are dropped; and a file's.
 pub(super) fn to_set(text: Option<&str>, file: Option<&Path>) -> Result<Vec<(String, String)>, ToolError> {
     let mut set: Vec<(String, String)> = Vec::new();
     if let Some(file) = file {
-        let text =
-            text_file::read(file).map_err(|error| ToolError::usage(format!("reading {}: {error}", file.display())))?;
+        let unreadable = |error: io::Error| ToolError::usage(format!("reading {}: {error}", file.display()));
+        let bytes = fs::read(file).map_err(unreadable)?;
+        let text = properties::decode(&bytes).map_err(|error| unreadable(error.into()))?;
         let read = properties::parse(&text)
             .map_err(|error| ToolError::usage(format!("{} line {}: {}", file.display(), error.line, error.problem)))?;
         set.extend(read.into_iter().map(|property| (property.key, property.value)));

@@ -1,16 +1,22 @@
 //! Offsets as CSV: what `--export` prints and `--from-file` reads.
 
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use stream_client::text_file;
+
 use super::ToolError;
-use crate::{offsets_csv, text_file};
+use crate::offsets_csv;
 
 /// The new offsets of each group.
 pub(super) type Plan = offsets_csv::Offsets;
 
 /// Lines of `topic,partition,offset` where there is but one group, and of `group,topic,partition,offset`.
 pub(super) fn read(file: &str, only: Option<&String>) -> Result<Plan, ToolError> {
-    let unreadable = |_| ToolError::failed(format!("java.io.IOException: Unable to read file {file}"));
+    let unreadable = |error: io::Error| match error.kind() {
+        ErrorKind::InvalidData => ToolError::failed(format!("{file}: {error}")),
+        _ => ToolError::failed(format!("java.io.IOException: Unable to read file {file}")),
+    };
     let text = text_file::read(Path::new(file)).map_err(unreadable)?;
     offsets_csv::parse(&text, only.map(String::as_str)).map_err(|reason| ToolError::failed(format!("{file}: {reason}")))
 }
