@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use csv::{ReaderBuilder, StringRecord};
+
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
+/// ASCII's unit separator. It stands in for a separator of several bytes, which `csv` does not take.
+const STAND_IN: u8 = 0x1f;
 
 /// The offsets of each group, by topic and partition.
 pub(crate) type Offsets = BTreeMap<String, BTreeMap<(String, i32), i64>>;
@@ -30,12 +34,26 @@ pub(crate) fn parse(text: &str, default_group: Option<&str>) -> Result<Offsets, 
     lines.next_if(|_| declared.is_some());
     // The last two fields are numbers or titles, so the last separator cannot be a part of a group's name.
     let separator = declared.or_else(|| first.trim_end().chars().rfind(|it| SEPARATORS.contains(it))).unwrap_or(',');
+
+    // Each row must be one line, so that rows and line numbers stay in step.
+    let (lines, numbers): (Vec<&str>, Vec<usize>) = lines.unzip();
+    let delimiter = if separator.is_ascii() { separator as u8 } else { STAND_IN };
+    let rows = lines.join("\n").replace(separator, &char::from(delimiter).to_string());
+    let reader =
+        ReaderBuilder::new().delimiter(delimiter).has_headers(false).flexible(true).from_reader(rows.as_bytes());
+
     let form = if default_group.is_some() { "topic,partition,offset" } else { "group,topic,partition,offset" };
     let mut header = None;
     let mut offsets = Offsets::new();
-    for (line, number) in lines {
+    for (row, number) in reader.into_records().zip(numbers) {
         let invalid = |cause: String| format!("line {number} is not {form}: {cause}");
-        let fields = fields(line, separator);
+        let row = row.map_err(|error| invalid(error.to_string()))?;
+        // An open quote takes the following lines into its field, and their offsets would be lost.
+        if row.as_slice().contains('\n') {
+            return Err(invalid("it has a quote that is not closed on that line".to_owned()));
+        }
+
+        let fields = fields(&row, separator);
         if let Some(columns) = Columns::of_header(&fields).map_err(invalid)? {
             header = Some(columns);
             continue;
@@ -54,21 +72,15 @@ fn declared_separator(line: &str) -> Option<char> {
     (key.eq_ignore_ascii_case("sep") && !value.contains(char::is_alphanumeric)).then_some(separator)
 }
 
-/// The fields of a line, without quotes, and without the empty columns that a spreadsheet adds at its end.
-fn fields(line: &str, separator: char) -> Vec<String> {
+/// The fields of a row, trimmed, and without the empty columns that a spreadsheet adds at its end.
+fn fields(row: &StringRecord, separator: char) -> Vec<String> {
     let mut fields = Vec::new();
-    let mut field = String::new();
-    let mut is_quoted = false;
-    let mut characters = line.chars().peekable();
-    while let Some(character) = characters.next() {
-        match character {
-            '"' if is_quoted && characters.next_if_eq(&'"').is_some() => field.push('"'),
-            '"' if is_quoted || field.trim().is_empty() => is_quoted = !is_quoted,
-            _ if character == separator && !is_quoted => fields.push(std::mem::take(&mut field).trim().to_owned()),
-            _ => field.push(character),
-        }
+    for field in row {
+        // People type a space after the separator, and `csv` takes a quote there for text.
+        let text = if field.starts_with(char::is_whitespace) { field.trim().trim_matches('"') } else { field };
+        fields.push(text.trim().replace(char::from(STAND_IN), &separator.to_string()));
     }
-    fields.push(field.trim().to_owned());
+
     fields.truncate(fields.iter().rposition(|field| !field.is_empty()).map_or(0, |last| last + 1));
     fields
 }
@@ -135,6 +147,8 @@ mod tests {
             "orders,0,7,,\r\n,,,,\r\norders,1,9,,\r\n",
             "orders;0;7\rorders;1;9\r",
             "orders\t0\t7\norders\t1\t9",
+            "\"orders\", \"0\", \"7\"\n orders , 1 , 9 ",
+            "sep=§\norders§0§7\norders§1§9",
             "sep=|\nTopic|Partition|Offset\norders|0|7\n\"orders\"|\"1\"|\"9\"",
             "NEW-OFFSET;TOPIC;PARTITION;Note\n7;orders;0;\"a;b\"\n9;orders;1;",
         ] {
@@ -147,6 +161,11 @@ mod tests {
     fn a_broken_line_is_named() {
         for (text, error) in [
             ("orders,0,1\rorders,1\r", "line 2 is not topic,partition,offset: it has 2 fields instead of 3"),
+            ("\norders,0,1\n\n,,\norders,1", "line 5 is not"),
+            (
+                "topic,partition,offset,note\norders,0,1,\"a\norders,1,1,b",
+                "line 2 is not topic,partition,offset: it has a quote",
+            ),
             ("orders,0,end", "offset \"end\" is not an integer"),
             ("orders,x,1", "partition \"x\" is not an integer"),
             ("orders,0.0,15.0", "partition \"0.0\" is not an integer"),
