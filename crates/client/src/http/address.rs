@@ -1,13 +1,11 @@
 //! Where something is answered over HTTP.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use hyper::Uri;
 
 use crate::config::address;
-use crate::connection::plain;
-use crate::error::ClientError;
 
 /// `http://HOST:PORT/PATH`, or `https`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,24 +51,6 @@ impl HttpAddress {
     /// `host:port`.
     pub(crate) fn authority(&self) -> String {
         address(&self.host, i32::from(self.port))
-    }
-
-    /// What requests call it: the port only where it is not the usual one.
-    pub(crate) fn host(&self) -> String {
-        let authority = self.authority();
-        let usual = if self.is_tls { ":443" } else { ":80" };
-        authority.strip_suffix(usual).map(str::to_owned).unwrap_or(authority)
-    }
-
-    /// The machines that have the name.
-    pub(crate) async fn resolve(&self) -> Result<Vec<SocketAddr>, ClientError> {
-        let found = tokio::net::lookup_host((self.host.as_str(), self.port)).await;
-        let found = found.map_err(|error| ClientError::Connect {
-            address: self.authority(),
-            reason: plain(&error),
-            kind: error.kind(),
-        })?;
-        Ok(found.collect())
     }
 }
 

@@ -10,14 +10,12 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_e
 use reqwest::redirect::Policy;
 use reqwest::{Client, Proxy, RequestBuilder, StatusCode, Url, header};
 
-use super::HttpAddress;
+use super::{HttpAddress, client_builder, read_body};
 use crate::security::{SecurityError, Tls};
 
 /// Longest time from the look-up of the name to the last byte.
 const TIME_MAX: Duration = Duration::from_secs(10);
 const REDIRECTS_MAX: usize = 5;
-/// Some firewalls refuse a request without one.
-const USER_AGENT: &str = concat!("hanzo-stream/", env!("CARGO_PKG_VERSION"));
 
 /// The body with which `url` responds with 200, after redirects. With HTTPS, whom the machine trusts is trusted.
 ///
@@ -88,23 +86,18 @@ fn client(url: &str, proxy: Option<&str>, redirects: Policy) -> Result<Client, S
         Err(_) if !HttpAddress::parse(url)?.is_tls => Tls::trusting_nobody(),
         tls => tls?.config(),
     };
-    let mut builder = Client::builder().no_proxy().redirect(redirects).referer(false).tls_backend_preconfigured(tls);
+    let mut builder = client_builder(tls).redirect(redirects);
     if let Some(proxy) = proxy {
         builder = builder.proxy(Proxy::all(proxy).map_err(cause)?);
     }
-    builder.user_agent(USER_AGENT).timeout(TIME_MAX).build().map_err(cause)
+    builder.timeout(TIME_MAX).build().map_err(cause)
 }
 
 async fn send(request: RequestBuilder, bytes_max: usize) -> Result<(StatusCode, Bytes), String> {
-    let (mut response, mut body) =
-        (request.header(header::ACCEPT, "application/json").send().await.map_err(cause)?, Vec::new());
-    while let Some(chunk) = response.chunk().await.map_err(cause)? {
-        if body.len() + chunk.len() > bytes_max {
-            return Err(format!("the response has more than {bytes_max} bytes"));
-        }
-        body.extend_from_slice(&chunk);
-    }
-    Ok((response.status(), body.into()))
+    let response = request.header(header::ACCEPT, "application/json").send().await.map_err(cause)?;
+    let status = response.status();
+    let body = read_body(response, bytes_max).await.map_err(cause)?;
+    Ok((status, body.ok_or_else(|| format!("the response has more than {bytes_max} bytes"))?))
 }
 
 /// The innermost error: the outer ones only say that a request has failed.

@@ -1,40 +1,47 @@
-//! Questions to the registry, over connections that are used again.
+//! Requests to the first of the registry's addresses that can be reached.
 
-use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
-use hyper::{Method, Request, StatusCode, header};
-use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::header::{self, HeaderMap, HeaderValue};
+use reqwest::{Method, StatusCode};
 use serde_json::Value;
-use tokio::time::{Instant, timeout};
 
 use super::RegistryError;
 use super::settings::Settings;
-use crate::error::ClientError;
-use crate::http::{HttpAddress, HttpConnection};
+use crate::http::{Endpoint, EndpointError, HttpAddress};
 
 /// Largest answer that is read: a page of schemas.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
-/// A connection that has rested longer may just be closed by the other side.
-const REST_MAX: Duration = Duration::from_secs(2);
 /// How much of an answer that is none is shown.
 const SHOWN_MAX: usize = 80;
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+const ACCEPT: &str = "application/vnd.schemaregistry.v1+json, application/json";
 
 /// Connections to a registry.
 #[derive(Debug)]
 pub(super) struct Connections {
     settings: Settings,
-    timeout: Duration,
-    resting: Mutex<Vec<(HttpConnection, Instant)>>,
+    endpoints: Vec<Endpoint>,
+    /// The endpoint that responded last. It is tried first, so that an unreachable one delays only one request.
+    current: AtomicUsize,
 }
 
 impl Connections {
     pub(super) fn new(settings: Settings, timeout: Duration) -> Connections {
-        Connections { settings, timeout, resting: Mutex::new(Vec::new()) }
+        let mut headers = HeaderMap::new();
+        headers.insert(header::ACCEPT, HeaderValue::from_static(ACCEPT));
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
+        if let Some(login) = &settings.login {
+            headers.insert(header::AUTHORIZATION, login.clone());
+        }
+
+        let endpoint =
+            |address: &HttpAddress| Endpoint::new(address.clone(), settings.tls.as_ref(), headers.clone(), timeout);
+        let endpoints = settings.addresses.iter().map(endpoint).collect();
+        Connections { settings, endpoints, current: AtomicUsize::new(0) }
     }
 
     pub(super) fn has_brokers_login(&self) -> bool {
@@ -48,7 +55,7 @@ impl Connections {
     /// Asks for a path, in which names are written by [`part`].
     pub(super) async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value, RegistryError> {
         let (address, status, answer) = self.exchange(method, path, body).await?;
-        read(&address, status, &answer)
+        read(address, status, &answer)
     }
 
     /// Gets a path whose response is plain text.
@@ -65,67 +72,26 @@ impl Connections {
         method: Method,
         path: &str,
         body: Option<Value>,
-    ) -> Result<(HttpAddress, StatusCode, Bytes), RegistryError> {
-        let rested = self.resting.lock().pop().filter(|(_, since)| since.elapsed() < REST_MAX);
-        let mut connection = match rested {
-            Some((connection, _)) => connection,
-            None => self.dial().await?,
-        };
-        let address = connection.address().clone();
-        let request = self.request(&address, method, path, body);
-        let late = |_| ClientError::NoAnswer {
-            address: address.authority(),
-            api: "the request",
-            waited: self.timeout,
-            is_throttled: false,
-        };
-        let (status, answer) =
-            timeout(self.timeout, connection.ask(request, ANSWER_BYTES_MAX)).await.map_err(late)??;
-        self.resting.lock().push((connection, Instant::now()));
-        Ok((address, status, answer))
-    }
-
-    fn request(&self, address: &HttpAddress, method: Method, path: &str, body: Option<Value>) -> Request<Full<Bytes>> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("{}{path}", address.path.trim_end_matches('/')))
-            .header(header::HOST, address.host())
-            .header(header::ACCEPT, format!("{CONTENT_TYPE}, application/json"))
-            .header(header::CONTENT_TYPE, CONTENT_TYPE);
-        if let Some(login) = &self.settings.login {
-            request = request.header(header::AUTHORIZATION, login);
-        }
+    ) -> Result<(&HttpAddress, StatusCode, Bytes), RegistryError> {
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
-        request.body(Full::new(body)).expect("paths and headers are made of what may be in them")
-    }
+        let current = self.current.load(Ordering::Relaxed);
 
-    /// A connection to the first address that can be reached.
-    async fn dial(&self) -> Result<HttpConnection, RegistryError> {
-        let mut first = None;
-        for address in &self.settings.addresses {
-            match self.dial_one(address).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) => first = first.or(Some(error)),
-            }
+        let mut first_error = None;
+        for index in (current..self.endpoints.len()).chain(0..current) {
+            let endpoint = &self.endpoints[index];
+            let error = match endpoint.send(method.clone(), path, body.clone(), ANSWER_BYTES_MAX).await {
+                Ok((status, response)) => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return Ok((endpoint.address(), status, response));
+                }
+                // The request may have had its effect, so it is not repeated elsewhere.
+                Err(EndpointError::Failed(error)) => return Err(error.into()),
+                Err(EndpointError::Unreachable(error)) => error.into(),
+                Err(EndpointError::Unencrypted) => RegistryError::Readable { address: endpoint.address().to_string() },
+            };
+            first_error.get_or_insert(error);
         }
-        Err(first.unwrap_or_else(|| RegistryError::Address { problem: "there is no address".to_owned() }))
-    }
-
-    async fn dial_one(&self, address: &HttpAddress) -> Result<HttpConnection, RegistryError> {
-        let late = |_| ClientError::Connect {
-            address: address.authority(),
-            reason: format!("its name was not found within {} ms", self.timeout.as_millis()),
-            kind: std::io::ErrorKind::TimedOut,
-        };
-        let mut machines = timeout(self.timeout, address.resolve()).await.map_err(late)??;
-        if self.settings.login.is_some() && !address.is_tls {
-            machines.retain(is_here);
-            if machines.is_empty() {
-                return Err(RegistryError::Readable { address: address.to_string() });
-            }
-        }
-        let tls = self.settings.tls.as_ref().filter(|_| address.is_tls);
-        Ok(HttpConnection::open(address, &machines, tls, self.timeout).await?)
+        Err(first_error.unwrap_or_else(|| RegistryError::Address { problem: "there is no address".to_owned() }))
     }
 
     pub(super) fn address(&self) -> String {
@@ -136,11 +102,6 @@ impl Connections {
     pub(super) fn unreadable(&self) -> RegistryError {
         RegistryError::NoRegistry { address: self.address(), reason: "its response is incomplete".to_owned() }
     }
-}
-
-/// Whether nobody else sees what is sent there.
-fn is_here(machine: &SocketAddr) -> bool {
-    machine.ip().to_canonical().is_loopback()
 }
 
 fn read(address: &HttpAddress, status: StatusCode, answer: &[u8]) -> Result<Value, RegistryError> {
@@ -168,6 +129,11 @@ fn read(address: &HttpAddress, status: StatusCode, answer: &[u8]) -> Result<Valu
 /// A name as a part of a path.
 pub(super) fn part(name: &str) -> String {
     const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b':');
+
+    // A URL drops these two, even if encoded: `/config/.` would be the whole registry's. `:.:` is the default context.
+    if matches!(name, "." | "..") {
+        return format!(":.:{name}");
+    }
     utf8_percent_encode(name, ENCODED).to_string()
 }
 
@@ -178,22 +144,8 @@ mod tests {
     #[test]
     fn names_are_written_as_parts_of_a_path() {
         assert_eq!(part("orders-value"), "orders-value");
+        assert_eq!([part("."), part("..")], [":.:.", ":.:.."]);
         assert_eq!(part(":.team:a/b c?é%"), ":.team:a%2Fb%20c%3F%C3%A9%25");
-    }
-
-    #[test]
-    fn a_login_in_the_clear_stays_on_this_machine() {
-        for (machine, expected) in [
-            ("127.0.0.1:8081", true),
-            ("127.8.0.1:8081", true),
-            ("[::1]:8081", true),
-            ("[::ffff:127.0.0.1]:8081", true),
-            ("192.0.2.1:8081", false),
-            ("[::ffff:192.0.2.1]:8081", false),
-            ("0.0.0.0:8081", false),
-        ] {
-            assert_eq!(is_here(&machine.parse().expect("an address")), expected, "{machine}");
-        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Requests with which `plan` and `apply` identify a registry and bring a subject to its declared state.
 
-use hyper::Method;
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::ask::part;
