@@ -204,7 +204,7 @@ impl TokenError {
     pub(crate) fn new(service: &'static str, error: &object_store::Error) -> TokenError {
         let text = innermost(error).to_string();
         let status = status_in(&text);
-        let code = xml_code(&text).map(str::to_owned).or_else(|| json_code(&text));
+        let code = xml_code(&text).or_else(|| json_code(&text));
 
         // STS throttles with the status 400, and has the same for an identity provider that it cannot reach.
         let may_pass = matches!(code.as_deref(), Some("Throttling" | "IDPCommunicationError"));
@@ -323,6 +323,7 @@ impl StoreError {
         let text = innermost.to_string();
         let status = status_in(&text);
         let code = xml_code(&text);
+        let code = code.as_deref();
         let reason = reason(&text, status, code);
 
         let is_not_found = matches!(error, object_store::Error::NotFound { .. });
@@ -366,8 +367,8 @@ fn status_in(text: &str) -> Option<u16> {
     text.split_once(STATUS_PREFIX)?.1.get(..3)?.parse().ok()
 }
 
-fn xml_code(text: &str) -> Option<&str> {
-    Some(text.split_once("<Code>")?.1.split_once("</Code>")?.0).filter(|code| is_code(code))
+fn xml_code(text: &str) -> Option<String> {
+    crate::xml::error_code(text).filter(|code| is_code(code))
 }
 
 /// OAuth's `error`, with the number that Entra ID adds, or the `code` of a container's endpoint.

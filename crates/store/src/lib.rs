@@ -31,6 +31,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod upload;
+mod xml;
 
 pub use claim::{Cluster, ClusterState};
 pub use concurrent::Concurrent;

@@ -14,6 +14,7 @@ use crate::client::{Bucket, Client, encode, failure};
 use crate::config::Provider;
 use crate::error::StoreError;
 use crate::store::{ObjectInfo, Store};
+use crate::xml::{BlobPage, BucketPage, Listing};
 
 /// The most objects in one listing.
 const LISTED_MAX: usize = 4_000_000;
@@ -135,40 +136,46 @@ impl Store {
 
 impl Page {
     fn parse(body: &str) -> Option<Page> {
-        let (body, _) = body.rsplit_once("</ListBucketResult>")?;
-        let (mut keys, mut objects) = (Vec::new(), Vec::new());
-        for entry in body.split("<Contents>").skip(1) {
-            let key = element(entry, "Key")?;
-            if let Some(location) = Path::parse(&key).ok().filter(|path| path.as_ref() == key) {
-                let last_modified = element(entry, "LastModified")?.parse().ok()?;
-                let size = element(entry, "Size")?.parse().ok()?;
+        match quick_xml::de::from_str(body).ok()? {
+            Listing::ListBucketResult(page) => Page::of_bucket(page),
+            Listing::EnumerationResults(page) => Page::of_blobs(page),
+        }
+    }
+
+    fn of_bucket(page: BucketPage) -> Option<Page> {
+        let mut keys = Vec::new();
+        let mut objects = Vec::new();
+        for object in page.contents {
+            if let Some(location) = exact_path(&object.key) {
+                let last_modified = object.last_modified?.parse().ok()?;
+                let size = object.size?.parse().ok()?;
                 objects.push(ObjectMeta { location, last_modified, size, e_tag: None, version: None });
             }
-            keys.push(key);
+            keys.push(object.key);
         }
-        let token = element(body, "NextContinuationToken").filter(|token| !token.is_empty());
+
+        let token = page.next_continuation_token.filter(|token| !token.is_empty());
         // A full page may be truncated, whatever it says.
-        let is_truncated =
-            keys.len() >= PAGE_OBJECTS || element(body, "IsTruncated").is_some_and(|text| text == "true");
+        let is_truncated = keys.len() >= PAGE_OBJECTS || page.is_truncated.as_deref() == Some("true");
         Some(Page { keys, objects, token, is_truncated })
     }
 
     /// The response to Azure's List Blobs. Only its marker says whether more follows: a page may even be empty.
-    fn parse_blobs(body: &str) -> Option<Page> {
-        let (body, _) = body.rsplit_once("</EnumerationResults>")?;
+    fn of_blobs(page: BlobPage) -> Option<Page> {
         let mut objects = Vec::new();
-        // An account with a hierarchical namespace lists its directories too.
-        for entry in body.split("<Blob>").skip(1).filter(|entry| !entry.contains("<ResourceType>directory<")) {
-            // A name that XML cannot hold has an attribute. No broker writes one.
-            let Some(key) = element(entry, "Name") else { continue };
-            if let Some(location) = Path::parse(&key).ok().filter(|path| path.as_ref() == key) {
-                let last_modified = DateTime::parse_from_rfc2822(&element(entry, "Last-Modified")?).ok()?.to_utc();
-                let size = element(entry, "Content-Length")?.parse().ok()?;
+        for blob in page.blobs.entries {
+            // An account with a hierarchical namespace lists its directories too. No broker writes an encoded name.
+            if blob.properties.resource_type.as_deref() == Some("directory") || blob.name.is_encoded {
+                continue;
+            }
+            if let Some(location) = exact_path(&blob.name.text) {
+                let last_modified = DateTime::parse_from_rfc2822(&blob.properties.last_modified?).ok()?.to_utc();
+                let size = blob.properties.content_length?.parse().ok()?;
                 objects.push(ObjectMeta { location, last_modified, size, e_tag: None, version: None });
             }
         }
 
-        let token = element(body, "NextMarker").filter(|token| !token.is_empty());
+        let token = page.next_marker.filter(|token| !token.is_empty());
         Some(Page { keys: Vec::new(), objects, token, is_truncated: false })
     }
 
@@ -203,29 +210,12 @@ fn query(provider: Provider, prefix: &str, cursor: &Cursor, page_size: Option<us
 
 async fn request_page(bucket: Arc<Bucket>, query: String) -> object_store::Result<Page> {
     let body = bucket.send(Method::GET, &query).await?;
-    let page = if bucket.provider() == Provider::Azure { Page::parse_blobs(&body) } else { Page::parse(&body) };
-    page.ok_or_else(|| failure("its listing is malformed"))
+    Page::parse(&body).ok_or_else(|| failure("its listing is malformed"))
 }
 
-/// The text of the first XML element of this name.
-fn element(xml: &str, name: &str) -> Option<String> {
-    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
-    let mut pieces = rest.split_once(&format!("</{name}>"))?.0.split('&');
-    let mut text = pieces.next()?.to_owned();
-    for piece in pieces {
-        let (entity, rest) = piece.split_once(';')?;
-        text.push(match (entity, entity.strip_prefix("#x")) {
-            ("amp", _) => '&',
-            ("lt", _) => '<',
-            ("gt", _) => '>',
-            ("quot", _) => '"',
-            ("apos", _) => '\'',
-            (_, Some(hex)) => char::from_u32(u32::from_str_radix(hex, 16).ok()?)?,
-            (_, None) => char::from_u32(entity.strip_prefix('#')?.parse().ok()?)?,
-        });
-        text.push_str(rest);
-    }
-    Some(text)
+/// `None` for a key that the library cannot address.
+fn exact_path(key: &str) -> Option<Path> {
+    Path::parse(key).ok().filter(|path| path.as_ref() == key)
 }
 
 #[cfg(test)]
@@ -245,6 +235,36 @@ mod tests {
         for malformed in ["", "<html></html>", "<ListBucketResult><Contents></Contents></ListBucketResult>"] {
             assert!(Page::parse(malformed).is_none(), "{malformed}");
         }
+    }
+
+    #[test]
+    fn a_key_keeps_its_spaces_and_a_page_must_be_complete() {
+        assert_eq!(page(&[" a ", "a &amp; b"], "").keys, [" a ", "a & b"]);
+        assert!(Page::parse("<ListBucketResult><IsTruncated>false</IsTruncated>").is_none());
+    }
+
+    #[test]
+    fn azure_lists_more_than_blobs() {
+        let blob = |name: &str, kind: &str| {
+            let fields =
+                "<Last-Modified>Thu, 01 Jan 2026 00:00:00 GMT</Last-Modified><Content-Length>1</Content-Length>";
+            format!("<Blob>{name}<Properties>{fields}<ResourceType>{kind}</ResourceType></Properties></Blob>")
+        };
+        let listing = |rest: &str| {
+            let body =
+                format!("\u{feff}<?xml version=\"1.0\"?>\n<EnumerationResults a=\"b\">{rest}</EnumerationResults>");
+            Page::parse(&body).unwrap()
+        };
+
+        let blobs = [
+            blob("<Name>a</Name>", "directory"),
+            blob("<Name>a/b</Name>", "file"),
+            blob("<Name Encoded=\"true\">a%EF%BF%BF</Name>", "file"),
+        ];
+        let page = listing(&format!("<Blobs>{}</Blobs><NextMarker>m</NextMarker>", blobs.join("\n")));
+        assert_eq!(page.objects.iter().map(|meta| meta.location.as_ref()).collect::<Vec<_>>(), ["a/b"]);
+        assert_eq!(page.next(&Cursor::Start), Some(Cursor::Token("m".into())));
+        assert_eq!(listing("<Blobs/><NextMarker/>").next(&Cursor::Start), None);
     }
 
     #[test]
