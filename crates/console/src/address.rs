@@ -14,10 +14,7 @@ pub(crate) struct Address {
 impl Address {
     /// Both as they came.
     pub(crate) fn parse(path: &str, query: &str) -> Address {
-        let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (percent_decode(&name.replace('+', " ")), percent_decode(&value.replace('+', " ")))
-        });
+        let pairs = form_urlencoded::parse(query.as_bytes()).into_owned();
         Address { path: path.to_owned(), pairs: pairs.collect() }
     }
 

@@ -54,6 +54,7 @@ pub(super) fn unwrap_layers(
     }
     // Up to three copies: with spaces, without percent signs, and decoded.
     charge.grow(3 * content.len())?;
+    // `form_urlencoded` would silently replace the bytes of an event that are not UTF-8.
     if let Some(field) = content.split(|byte| *byte == b'&').find_map(|field| field.strip_prefix(b"data=")) {
         content = percent_decode(&replaced(field, b'+', b' ')).collect::<Vec<u8>>().into();
     }

@@ -39,7 +39,7 @@ pub(super) enum Protocol {
 }
 
 impl Service {
-    /// `query_data` is the query's `data=...`, which stands in for an empty body.
+    /// `query_data` is a query with `data=...`, which stands in for an empty body.
     pub(super) async fn ingest(
         &self,
         protocol: Protocol,

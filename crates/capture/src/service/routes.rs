@@ -43,7 +43,7 @@ impl Service {
         let path = parts.uri.path();
         let path = path.strip_suffix('/').unwrap_or(path);
         if let Some((protocol, kind)) = event_route(&parts.method, path) {
-            let data = query_pairs(parts).find(|pair| pair.starts_with("data="));
+            let data = parts.uri.query().filter(|_| query_pairs(parts).any(|(name, _)| name == "data"));
             return self.ingest(protocol, self.head(kind, parts, peer), body, data).await.map(Response::new);
         }
         if matches!(parts.method, Method::GET | Method::HEAD) {
@@ -88,8 +88,8 @@ impl Service {
         });
         // Browsers put the time of sending into the query.
         let in_query = || {
-            let value = query_pairs(parts).find_map(|pair| pair.strip_prefix("_=").or(pair.strip_prefix("sent_at=")));
-            value?.parse().ok().filter(|time_ms| *time_ms >= QUERY_TIME_MS_MIN)
+            let (_, value) = query_pairs(parts).find(|(name, _)| name == "_" || name == "sent_at")?;
+            value.parse().ok().filter(|time_ms| *time_ms >= QUERY_TIME_MS_MIN)
         };
         let arrival_ms = wall_millis();
         let forwarded = stream_http::forwarded_for(&parts.headers).take(self.config.trusted_proxies).last();
@@ -120,8 +120,8 @@ fn event_route(method: &Method, path: &str) -> Option<(Protocol, EventKind)> {
     matches!((method, protocol), (&Method::POST, _) | (&Method::GET, Protocol::First)).then_some((protocol, kind))
 }
 
-fn query_pairs(request: &Parts) -> impl Iterator<Item = &str> {
-    request.uri.query().unwrap_or_default().split('&')
+fn query_pairs(request: &Parts) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes())
 }
 
 /// Any page may send events, and has to be able to read errors too.

@@ -231,5 +231,6 @@ pub(crate) fn password_inputs(user: &str) -> Html {
 
 /// A submitted form as the login page may carry it along.
 pub(crate) fn without_passwords(form: &str) -> String {
-    form.split('&').filter(|pair| !pair.starts_with("password")).collect::<Vec<_>>().join("&")
+    let pairs = form_urlencoded::parse(form.as_bytes()).filter(|(name, _)| !name.starts_with("password"));
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
