@@ -276,10 +276,7 @@ impl Payload {
 
     fn with_hex(self, bytes: &[u8], rendering: Rendering) -> Payload {
         let beginning = &bytes[..bytes.len().min(rendering.bytes_max).min(HEX_BYTES_MAX)];
-        let digits = b"0123456789abcdef";
-        let digit = |nibble: u8| char::from(digits[usize::from(nibble & 0x0f)]);
-        let hex = beginning.iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect();
-        Payload { hex: Some(hex), is_cut: beginning.len() < bytes.len(), ..self }
+        Payload { hex: Some(hex::encode(beginning)), is_cut: beginning.len() < bytes.len(), ..self }
     }
 }
 

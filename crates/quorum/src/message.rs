@@ -228,8 +228,7 @@ mod tests {
     fn check_recording(recorded: &str, counts: (usize, usize)) {
         let (mut hellos, mut types) = (0, Vec::new());
         for line in recorded.lines() {
-            let digits = (0..line.len()).step_by(2).map(|start| &line[start..start + 2]);
-            let bytes: Bytes = digits.map(|digits| u8::from_str_radix(digits, 16).unwrap()).collect();
+            let bytes = Bytes::from(hex::decode(line).unwrap());
             let envelope = Envelope::decode(bytes.clone()).unwrap();
             assert_eq!(envelope.encode(), bytes);
             assert_eq!(envelope.cluster_id.as_deref().unwrap_or("released-cluster"), "released-cluster");

@@ -145,8 +145,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
         (Some(keyword), Some(text)) => Some(format!("{keyword}={}", escape(&text))),
         (keyword, _) => {
             let der = value.to_der_vec().ok()?;
-            let hex: String = der.iter().map(|byte| format!("{byte:02x}")).collect();
-            Some(format!("{}=#{hex}", keyword.unwrap_or(&number)))
+            Some(format!("{}=#{}", keyword.unwrap_or(&number), hex::encode(der)))
         }
     }
 }

@@ -1,7 +1,5 @@
 //! The value of a console cookie, and what brokers derive from it. Only derived values are stored.
 
-use std::fmt::Write;
-
 use ring::hmac;
 
 use crate::Secret;
@@ -40,11 +38,7 @@ impl SessionToken {
             context.update(&(bytes.len() as u64).to_be_bytes());
             context.update(bytes);
         }
-        context.sign().as_ref().iter().fold(String::new(), |mut hex, byte| {
-            // Writing to a string cannot fail.
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
+        hex::encode(context.sign())
     }
 }
 

@@ -25,8 +25,7 @@ mod tests {
     fn a_secret_is_an_hmac_of_the_id() {
         // RFC 4231, test case 2.
         let secret = token_secret(&Secret::new("Jefe"), "what do ya want for nothing?");
-        let hexadecimal: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert!(hexadecimal.starts_with("164b7a7bfcf819e2e395fbe73b56e0a387bd64222e831fd610270cd7ea250554"));
+        assert!(hex::encode(secret).starts_with("164b7a7bfcf819e2e395fbe73b56e0a387bd64222e831fd610270cd7ea250554"));
         assert_eq!(token_password(&Secret::new("k"), "id").as_bytes().len(), 88);
     }
 }

@@ -61,7 +61,7 @@ fn admits_anonymous(config: &ServerConfig, route: Route) -> bool {
 fn random_cookie() -> Zeroizing<String> {
     let mut bytes = [0; 32];
     clock::fill_random(&mut bytes);
-    Zeroizing::new(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Zeroizing::new(hex::encode(bytes))
 }
 
 /// Whether nobody on the network could read the caller's password or cookie.

@@ -135,16 +135,18 @@ impl EnvelopeWriter {
 
     /// A UUID of version 7.
     fn write_new_id(&mut self, output: &mut Vec<u8>) {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
         self.next_id = self.next_id.wrapping_add(1);
         let (high, low) = ((self.next_id >> 62) & 0xfff, self.next_id & ((1 << 62) - 1));
         let id = ((self.arrival_ms as u128) << 80) | (7 << 76) | (high << 64) | (2 << 62) | low;
+        let mut digits = [0; 32];
+        hex::encode_to_slice(id.to_be_bytes(), &mut digits).expect("16 bytes are 32 digits");
+
         output.push(b'"');
-        for index in 0..32 {
+        for (index, digit) in digits.into_iter().enumerate() {
             if matches!(index, 8 | 12 | 16 | 20) {
                 output.push(b'-');
             }
-            output.push(DIGITS[((id >> (124 - 4 * index)) & 0xf) as usize]);
+            output.push(digit);
         }
         output.push(b'"');
     }

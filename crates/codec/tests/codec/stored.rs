@@ -18,9 +18,8 @@ fn recorded() -> impl Iterator<Item = &'static str> {
     FIXTURES.lines().filter(|line| !line.starts_with('#'))
 }
 
-fn bytes(hex: &str) -> Bytes {
-    let digits = hex.as_bytes().chunks(2);
-    digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
+fn bytes(text: &str) -> Bytes {
+    hex::decode(text).unwrap().into()
 }
 
 fn check<M: Message>(checked: &mut BTreeSet<&'static str>) {

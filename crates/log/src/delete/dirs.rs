@@ -72,8 +72,7 @@ pub fn mark(disk: &dyn Disk, dir: &Path, topic_id: Uuid, mark: Mark) -> Result<P
 pub fn marked_as(dir: &Path, id: Uuid, mark: Mark) -> PathBuf {
     let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let (topic, partition) = name.rsplit_once('-').unwrap_or((name, ""));
-    let hex: String = id.0.iter().map(|byte| format!("{byte:02x}")).collect();
-    let end = format!("-{partition}.{hex}{}", mark.suffix());
+    let end = format!("-{partition}.{}{}", hex::encode(id.0), mark.suffix());
     // The id is enough to tell topics apart whose names are too long for this.
     let kept = topic.len().min(FILE_NAME_BYTES_MAX - end.len());
     dir.with_file_name(format!("{}{end}", topic.get(..kept).unwrap_or_default()))

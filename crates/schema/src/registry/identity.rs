@@ -75,12 +75,7 @@ impl Guid {
 
 impl fmt::Display for Guid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, byte) in self.0.iter().enumerate() {
-            if matches!(index, 4 | 6 | 8 | 10) {
-                f.write_str("-")?;
-            }
-            write!(f, "{byte:02x}")?;
-        }
-        Ok(())
+        let groups = [0..4, 4..6, 6..8, 8..10, 10..16].map(|range| hex::encode(&self.0[range]));
+        f.write_str(&groups.join("-"))
     }
 }

@@ -138,7 +138,7 @@ impl DigestFile {
 }
 
 pub(super) fn hex(hash: Context) -> String {
-    hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(hash.finish())
 }
 
 /// The checksum is that of lines with LF, so a checkout with CRLF does not change it.

@@ -11,8 +11,7 @@ use super::bench::{Token, config};
 use crate::{CoordinatorRecord, Machine, record};
 
 fn hex(text: &str) -> Bytes {
-    let pairs = text.as_bytes().chunks(2).map(|pair| std::str::from_utf8(pair).unwrap());
-    pairs.map(|pair| u8::from_str_radix(pair, 16).unwrap()).collect()
+    hex::decode(text).unwrap().into()
 }
 
 fn records() -> Vec<CoordinatorRecord> {
