@@ -4,6 +4,7 @@
 //!
 //! No checksum covers a base offset. A batch that continues the one before it is right. One behind a gap must fit
 //! before its successor. If nothing explains the gap and no intact batch follows, a neighbour's header must confirm it.
+//! [`PLACEMENT`] has every case.
 
 use std::io;
 use std::ops::Range;
@@ -12,6 +13,8 @@ use stream_codec::batch::{BatchHeader, HEADER_BYTES, Marker};
 use stream_disk::read_up_to;
 use stream_types::Offset;
 
+use self::DamagedHeaders::{Ambiguous, Destroyed, EndAt};
+use self::Verdict::{InPlace, Misplaced};
 use crate::files::name;
 use crate::integrity::torn_write::SegmentFile;
 use crate::log::Recovery;
@@ -142,72 +145,13 @@ impl<'a> PlacedBatches<'a> {
     }
 
     fn is_in_place(&mut self, batch: &IntactBatch) -> io::Result<bool> {
-        let header = &batch.header;
-        let (base, end) = (header.base_offset, header.next_offset());
-        let follows_damage = batch.position > self.position;
-        if base == self.end && !follows_damage {
-            return Ok(true);
+        let mut candidate = Candidate::new(self, batch);
+        for (verdict, applies) in PLACEMENT {
+            if applies(&mut candidate)? {
+                return Ok(*verdict == InPlace);
+            }
         }
-
-        // An interrupted split has copied it to the next segment already.
-        let is_copied = follows_damage && self.limits.next_segment.is_some_and(|next| base >= next);
-        if base < self.end || is_copied {
-            return Ok(false);
-        }
-
-        // One that is too high passes the segment's end, or runs into the next batch.
-        let previous_end = self.end;
-        let spans = |limit: Offset| base > previous_end && previous_end < limit && limit < end;
-        let is_out_of_range = header.last_offset().get() - self.intact.segment.base_offset.get() > i64::from(i32::MAX);
-        // The log may once have ended within the damaged bytes.
-        let is_beyond_end = follows_damage && base >= self.limits.end();
-        if (spans(self.limits.end()) && !is_beyond_end) || (base > self.end && is_out_of_range) {
-            return Ok(false);
-        }
-        let headers = follows_damage.then(|| self.damaged_headers(batch.position)).transpose()?;
-        if matches!(headers, Some(DamagedHeaders::EndAt { offset, .. }) if offset == base) {
-            return Ok(true);
-        }
-        self.peeked = self.intact.next()?;
-
-        // As in recovery, a segment's last batch must not follow a gap across the recovery point.
-        let is_active = self.limits.next_segment.is_none();
-        let may_be_compacted = !is_active && base <= self.limits.gap_limit;
-        let is_too_high = match self.peeked {
-            Some(next) => spans(next.header.base_offset),
-            None => spans(self.recovery_point) && !follows_damage && !may_be_compacted,
-        };
-        let has_other_end = self.known_end.is_some_and(|(at, offset)| at == batch.end_position() && offset != end);
-        if is_too_high || (is_active && has_other_end) {
-            return Ok(false);
-        }
-        self.is_confirmed(batch, headers)
-    }
-
-    /// For a batch that fits behind a gap, or behind damaged bytes with these `headers`. The next one is peeked.
-    fn is_confirmed(&self, batch: &IntactBatch, headers: Option<DamagedHeaders>) -> io::Result<bool> {
-        let (base, end) = (batch.header.base_offset, batch.header.next_offset());
-        let is_last = self.limits.next_segment.is_none() && self.peeked.is_none();
-
-        // Releases before 0.8.0 left no evidence of their gaps, so one between two intact batches is believed.
-        let is_followed =
-            self.peeked.is_some_and(|it| it.position == batch.end_position() && it.header.base_offset >= end);
-        if base > self.end && (base <= self.limits.gap_limit || (is_followed && headers.is_none())) {
-            return Ok(true);
-        }
-
-        // Nothing can confirm the log's last batch behind a lost sector, and it may be acknowledged.
-        if is_last && end > self.limits.log_end && base > self.end && headers == Some(DamagedHeaders::Destroyed) {
-            return Ok(true);
-        }
-
-        // The log may reach further than is known, so its end confirms less than the checksums of the damaged batches.
-        if is_last && matches!(headers, Some(DamagedHeaders::EndAt { is_verified: true, .. })) {
-            return Ok(false);
-        }
-
-        // Stray bytes have no offsets. A damaged batch has, and the log's end may be known only to reach further.
-        Ok(self.offset_behind(batch)? == Some(end) && (is_followed || !self.is_taken(batch)?))
+        Ok(false)
     }
 
     /// Whether the first or the last of the damaged batches before this one has its base offset.
@@ -242,7 +186,7 @@ impl<'a> PlacedBatches<'a> {
         let (mut at, mut offset, mut is_verified) = (self.position, self.end, true);
         while at < position {
             let Some(fields) = self.fields_at(at)?.filter(|fields| fields.size >= HEADER_BYTES as u64) else {
-                return Ok(DamagedHeaders::Destroyed);
+                return Ok(Destroyed);
             };
 
             // A length that is too large may hide further batches.
@@ -250,18 +194,153 @@ impl<'a> PlacedBatches<'a> {
             let has_checksum = self.intact.segment.is_one_batch(at..end.min(position), BYTES_MAX)?;
             if end > position && !has_checksum {
                 let is_header = fields.base_offset == offset;
-                return Ok(if is_header { DamagedHeaders::Ambiguous } else { DamagedHeaders::Destroyed });
+                return Ok(if is_header { Ambiguous } else { Destroyed });
             }
             is_verified &= has_checksum;
             (at, offset) = (end, offset.plus(i64::from(fields.last_offset_delta) + 1));
         }
-        Ok(DamagedHeaders::EndAt { offset, is_verified })
+        Ok(EndAt { offset, is_verified })
     }
 
     fn fields_at(&self, position: u64) -> io::Result<Option<HeaderFields>> {
         let mut bytes = [0; HEADER_BYTES];
         let filled = read_up_to(&*self.intact.segment.file, &mut bytes, position)?;
         Ok(HeaderFields::parse(&bytes[..filled]))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Verdict {
+    InPlace,
+    /// The batch counts as damage.
+    Misplaced,
+}
+
+type Condition = fn(&mut Candidate<'_, '_>) -> io::Result<bool>;
+
+/// Whether an intact batch has the right base offset. The first row that applies decides, and a batch that no row
+/// applies to is misplaced. Only the calls with a `?` read the file, so the usual rows cost no read.
+///
+/// Add a row only for what one damaged file causes: see docs/contributors/recovery.md.
+#[rustfmt::skip]
+const PLACEMENT: &[(Verdict, Condition)] = &[
+    // It continues the batch before it.
+    (InPlace,   |it| Ok(it.base == it.previous_end && !it.follows_damage)),
+    // Its offsets go back.
+    (Misplaced, |it| Ok(it.base < it.previous_end)),
+    // An interrupted split has copied it to the next segment already.
+    (Misplaced, |it| Ok(it.follows_damage && it.limits.next_segment.is_some_and(|next| it.base >= next))),
+    // It passes the segment's end, unless the log may once have ended within the damaged bytes.
+    (Misplaced, |it| Ok(it.spans(it.limits.end()) && !(it.follows_damage && it.base >= it.limits.end()))),
+    // The segment's index cannot address it.
+    (Misplaced, |it| Ok(it.follows_gap && it.is_out_of_range())),
+    // The headers of the damaged batches lead to its base offset.
+    (InPlace,   |it| Ok(matches!(it.headers()?, Some(EndAt { offset, .. }) if offset == it.base))),
+    // It runs into the next batch.
+    (Misplaced, |it| Ok(it.next()?.is_some_and(|next| it.spans(next.header.base_offset)))),
+    // As in recovery, a segment's last batch must not follow a gap across the recovery point.
+    (Misplaced, |it| Ok(it.next()?.is_none() && !it.follows_damage && it.spans_recovery_point())),
+    // The log once ended where its bytes end, at another offset.
+    (Misplaced, |it| Ok(it.is_in_active_segment() && it.contradicts_known_end())),
+    // The log may have a gap here: see `gaps.rs`.
+    (InPlace,   |it| Ok(it.follows_gap && it.base <= it.limits.gap_limit)),
+    // Releases before 0.8.0 left no evidence of their gaps, so one between two intact batches is believed.
+    (InPlace,   |it| Ok(it.follows_gap && !it.follows_damage && it.is_followed()?)),
+    // Nothing can confirm the log's last batch behind a lost sector, and it may be acknowledged.
+    (InPlace,   |it| Ok(it.follows_gap && it.is_last()? && it.end > it.limits.log_end && it.headers()? == Some(Destroyed))),
+    // The log may reach further than is known, so its end confirms less than the checksums of the damaged batches.
+    (Misplaced, |it| Ok(it.is_last()? && matches!(it.headers()?, Some(EndAt { is_verified: true, .. })))),
+    // Neither the header behind it nor the segment's end confirms it.
+    (Misplaced, |it| Ok(it.walk.offset_behind(it.batch)? != Some(it.end))),
+    // An intact batch confirms it.
+    (InPlace,   |it| it.is_followed()),
+    // Stray bytes have no offsets. A damaged batch has, and the log's end may be known only to reach further.
+    (InPlace,   |it| Ok(!it.walk.is_taken(it.batch)?)),
+];
+
+/// An intact batch and its surroundings: the terms of [`PLACEMENT`].
+struct Candidate<'w, 'a> {
+    walk: &'w mut PlacedBatches<'a>,
+    batch: &'w IntactBatch,
+    limits: Limits,
+    base: Offset,
+    end: Offset,
+    /// Where the last batch that is in place ends.
+    previous_end: Offset,
+    /// Offsets are missing between that batch and this one.
+    follows_gap: bool,
+    /// There are bytes between the two.
+    follows_damage: bool,
+    /// Read at most once.
+    headers: Option<DamagedHeaders>,
+    has_peeked: bool,
+}
+
+impl<'w, 'a> Candidate<'w, 'a> {
+    fn new(walk: &'w mut PlacedBatches<'a>, batch: &'w IntactBatch) -> Self {
+        Candidate {
+            batch,
+            limits: walk.limits,
+            base: batch.header.base_offset,
+            end: batch.header.next_offset(),
+            previous_end: walk.end,
+            follows_gap: batch.header.base_offset > walk.end,
+            follows_damage: batch.position > walk.position,
+            headers: None,
+            has_peeked: false,
+            walk,
+        }
+    }
+
+    /// Whether the batch and the gap before it leave no place for a batch that ends at `limit`.
+    fn spans(&self, limit: Offset) -> bool {
+        self.follows_gap && self.previous_end < limit && limit < self.end
+    }
+
+    /// Compaction may have removed the batch that ended there, but not from the active segment.
+    fn spans_recovery_point(&self) -> bool {
+        let may_be_compacted = !self.is_in_active_segment() && self.base <= self.limits.gap_limit;
+        self.spans(self.walk.recovery_point) && !may_be_compacted
+    }
+
+    fn is_out_of_range(&self) -> bool {
+        self.batch.header.last_offset().get() - self.walk.intact.segment.base_offset.get() > i64::from(i32::MAX)
+    }
+
+    fn is_in_active_segment(&self) -> bool {
+        self.limits.next_segment.is_none()
+    }
+
+    fn contradicts_known_end(&self) -> bool {
+        self.walk.known_end.is_some_and(|(at, offset)| at == self.batch.end_position() && offset != self.end)
+    }
+
+    /// Those of the damaged bytes before the batch, if there are any.
+    fn headers(&mut self) -> io::Result<Option<DamagedHeaders>> {
+        if self.follows_damage && self.headers.is_none() {
+            self.headers = Some(self.walk.damaged_headers(self.batch.position)?);
+        }
+        Ok(self.headers)
+    }
+
+    /// The next intact batch of the segment. The walk goes on with it.
+    fn next(&mut self) -> io::Result<Option<IntactBatch>> {
+        if !self.has_peeked {
+            self.walk.peeked = self.walk.intact.next()?;
+            self.has_peeked = true;
+        }
+        Ok(self.walk.peeked)
+    }
+
+    /// Whether an intact batch with later offsets follows directly.
+    fn is_followed(&mut self) -> io::Result<bool> {
+        let next = self.next()?;
+        Ok(next.is_some_and(|next| next.position == self.batch.end_position() && next.header.base_offset >= self.end))
+    }
+
+    /// Whether it is the last intact batch of the log.
+    fn is_last(&mut self) -> io::Result<bool> {
+        Ok(self.is_in_active_segment() && self.next()?.is_none())
     }
 }
 
