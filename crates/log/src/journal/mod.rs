@@ -33,7 +33,7 @@ use format::{FrameBuffer, Header};
 pub(crate) use commit::{ENTRY_BYTES_MAX, JournalWork};
 pub(crate) use format::{Entry, FirstBatch, SegmentId};
 pub use guard::GUARDED_VERSION;
-pub use replay::{Replayed, needs_replay, replay};
+pub use replay::{JournalDamage, Replayed, needs_replay, replay};
 
 /// The journal's name in its log directory.
 pub const FILE: &str = "hanzo-journal";

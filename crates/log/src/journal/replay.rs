@@ -23,7 +23,6 @@ use crate::files::log_dir;
 use crate::files::name;
 use crate::files::partition_metadata::read_topic_id;
 
-const MISSING: &str = "the file is missing";
 const PREFETCH_BYTES: u64 = 128 * 1024;
 
 /// The result of a replay.
@@ -33,22 +32,39 @@ pub struct Replayed {
     pub bytes: u64,
     /// The segments that they were written to.
     pub segments: usize,
-    /// The first reason why acknowledged records may be missing. The journal is then kept as [`DAMAGED_FILE`].
-    pub damage: Option<String>,
+    /// The first reason why acknowledged records may be missing.
+    pub damage: Option<JournalDamage>,
+}
+
+/// Why a journal could not be replayed completely.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum JournalDamage {
+    /// `meta.properties` says that there was one.
+    #[error("the file is missing")]
+    Missing,
+    /// It does not fit the segments, or a part of it cannot be read. It is kept as [`DAMAGED_FILE`].
+    #[error("{0}")]
+    Unusable(String),
 }
 
 impl Replayed {
     /// What to tell the operator, if the journal of `dir` was damaged.
     pub fn damage_message(&self, dir: &Path) -> Option<String> {
         let reason = self.damage.as_ref()?;
-        let kept = match reason.as_str() {
-            MISSING => String::new(),
-            _ => format!("; what is left of it is kept as {}", dir.join(DAMAGED_FILE).display()),
+        let kept = match reason {
+            JournalDamage::Missing => String::new(),
+            JournalDamage::Unusable(_) => {
+                format!("; what is left of it is kept as {}", dir.join(DAMAGED_FILE).display())
+            }
         };
         Some(format!(
             "the journal could not be replayed completely: {reason}; after a power loss, records of the last seconds may be missing \
              on this broker{kept}"
         ))
+    }
+
+    fn note_damage(&mut self, reason: impl FnOnce() -> String) {
+        self.damage.get_or_insert_with(|| JournalDamage::Unusable(reason()));
     }
 }
 
@@ -70,17 +86,18 @@ pub fn replay(
     on_damage: impl FnOnce() -> Result<(), LogError>,
 ) -> Result<Replayed, LogError> {
     let path = dir.join(FILE);
-    let damaged = |reason: &str| Replayed { damage: Some(reason.to_owned()), ..Replayed::default() };
+    let damaged = |damage| Replayed { damage: Some(damage), ..Replayed::default() };
+    let unusable = |reason: &str| damaged(JournalDamage::Unusable(reason.to_owned()));
     let replayed = match open(disk, &path)? {
         None if guard::is_set(disk, dir)? == Some(true) && open(disk, &dir.join(PLACEHOLDER))?.is_none() => {
-            damaged(MISSING)
+            damaged(JournalDamage::Missing)
         }
         None => Replayed::default(),
         // A backup was copied over the directory, or another program may have changed the segments.
-        Some(_) if guard::is_set(disk, dir)? == Some(false) => damaged("meta.properties predates it"),
+        Some(_) if guard::is_set(disk, dir)? == Some(false) => unusable("meta.properties predates it"),
         Some(file) => match unless_unreadable(Header::read(&*file)).context("read", &path)? {
             Some(header) => Replay::new(disk, dir)?.run(&*file, header)?,
-            None => damaged("both copies of its header are damaged"),
+            None => unusable("both copies of its header are damaged"),
         },
     };
     if replayed.damage.is_some() {
@@ -182,16 +199,14 @@ impl<'a> Replay<'a> {
         let volume = self.disk.volume(self.dir).context("open the volume of", self.dir)?;
         let length = file.len().context("measure", &path)?;
         if length.saturating_sub(RING_START) < header.prepared {
-            self.result.damage = Some(format!("the file is cut short at {length} bytes"));
+            self.result.note_damage(|| format!("the file is cut short at {length} bytes"));
         }
         let end = header.tail + header.capacity.min(length);
         let (mut sequence, mut first_invalid, mut frame) = (header.tail, None, Vec::new());
         while sequence < end {
             let read = header.read_frame(file, &mut frame, sequence);
             if read.as_ref().is_err_and(is_unreadable) {
-                self.result
-                    .damage
-                    .get_or_insert_with(|| format!("the block at sequence number {sequence} cannot be read"));
+                self.result.note_damage(|| format!("the block at sequence number {sequence} cannot be read"));
             }
             let Some(round) = unless_unreadable(read).context("read", &path)? else {
                 first_invalid.get_or_insert(sequence);
@@ -199,7 +214,7 @@ impl<'a> Replay<'a> {
                 continue;
             };
             if let Some(invalid) = first_invalid.filter(|invalid| *invalid < round) {
-                self.result.damage.get_or_insert_with(|| format!("the frame at sequence number {invalid} is damaged"));
+                self.result.note_damage(|| format!("the frame at sequence number {invalid} is damaged"));
             }
             match self.apply_frame(&frame) {
                 Err(error) if error.is_no_space() => {
@@ -233,7 +248,7 @@ impl<'a> Replay<'a> {
         let Entry { segment, first, .. } = entry;
         let Some(dirs) = self.partitions.get(&(segment.topic_id, segment.partition)) else {
             if let Some(error) = self.unidentified.get(&segment.partition) {
-                self.result.damage.get_or_insert_with(|| error.to_string());
+                self.result.note_damage(|| error.to_string());
             }
             return Ok(());
         };
@@ -244,9 +259,8 @@ impl<'a> Replay<'a> {
             };
             if file.len().context("measure", &path)? < first.position {
                 let (path, offset, epoch) = (path.display(), first.offset, first.leader_epoch);
-                self.result.damage.get_or_insert_with(|| {
-                    format!("{path} lacks the records before offset {offset} of leader epoch {epoch}")
-                });
+                self.result
+                    .note_damage(|| format!("{path} lacks the records before offset {offset} of leader epoch {epoch}"));
                 continue;
             }
             // A write that ends within an uncached page waits for that page, which would be one read for each entry.

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use stream_codec::batch::BatchHeader;
+use stream_codec::batch::{BatchError, BatchHeader};
 use stream_disk::DiskFile;
 use stream_types::{Offset, planted};
 
@@ -30,7 +30,21 @@ use crate::set_aside::{SetAsideReason, SetAsideWriter};
 use crate::sync::UNSYNCED_FILES_MAX;
 use crate::transaction::{encode, read_index, save_index};
 
-const WRONG_OFFSET: &str = "its base offset is beyond the end of the log";
+/// Why recovery ends the walk of a segment at a batch.
+#[derive(Debug, thiserror::Error)]
+enum BadBatch {
+    #[error(transparent)]
+    Invalid(BatchError),
+    #[error("offsets go back")]
+    OffsetsGoBack,
+    #[error("last offset is before the first")]
+    NegativeOffsetDelta,
+    #[error("last offset is out of the segment's range")]
+    OutOfRange,
+    /// It is intact, and follows a gap that nothing explains.
+    #[error("its base offset is beyond the end of the log")]
+    UnexplainedGap,
+}
 
 /// Consecutive batches that are written to their place again.
 #[derive(Default)]
@@ -123,7 +137,7 @@ impl Opening<'_> {
                 return corrupt(segment.log_path(), jump.position, "segments overlap");
             }
             Some((segment, jump)) if !jump.is_explained => {
-                return corrupt(segment.log_path(), jump.position, WRONG_OFFSET);
+                return corrupt(segment.log_path(), jump.position, &BadBatch::UnexplainedGap.to_string());
             }
             _ => {}
         }
@@ -158,15 +172,15 @@ impl Opening<'_> {
         let mut scanner = Scanner::new(Arc::clone(&file), first_position, segment.size(), WALK_CHUNK_BYTES);
         let mut rewrite = Rewrite::default();
         let mut jump = None;
-        let reason = loop {
+        let bad_batch = loop {
             let position = scanner.position();
             let header = match scanner.step_checked().context("read", &path)? {
                 Step::Batch(header) => header,
                 Step::End => break None,
-                Step::Bad(error) => break Some(error.to_string()),
+                Step::Bad(error) => break Some(BadBatch::Invalid(error)),
             };
-            if let Some(reason) = misplaced(&header, segment.base_offset, derivation.end) {
-                break Some(reason.to_owned());
+            if let Some(bad_batch) = misplaced(&header, segment.base_offset, derivation.end) {
+                break Some(bad_batch);
             }
 
             // No later batch would reveal that the last one has a base offset which is too high.
@@ -174,7 +188,7 @@ impl Opening<'_> {
             let is_explained = self.explains_gap(&header, derivation.end, is_active);
             let is_last = position + header.size() as u64 == segment.size();
             if is_last && !is_explained && (is_active || self.spans_recovery_point(&header, derivation.end)) {
-                break Some(WRONG_OFFSET.to_owned());
+                break Some(BadBatch::UnexplainedGap);
             }
             jump = (header.base_offset > derivation.end).then_some(Jump { position, is_explained });
 
@@ -196,13 +210,14 @@ impl Opening<'_> {
 
         let size = scanner.position();
         self.recovered.read_bytes += size - first_position;
-        if let Some(reason) = reason {
+        if let Some(bad_batch) = bad_batch {
             // The batch before the bad one would become the last. A repair can tell whether it is in its place.
             if let Some(Jump { position, is_explained: false }) = jump {
+                let reason = bad_batch.to_string();
                 return Err(LogError::Corrupt { segment: path, position, offset: derivation.end, reason });
             }
             let file = SegmentFile { file, base_offset: segment.base_offset, size: segment.size() };
-            self.end_at_bad_batch(index, &file, size, derivation.end, &reason)?;
+            self.end_at_bad_batch(index, &file, size, derivation.end, &bad_batch)?;
         }
         indexed.set_size(size);
         indexed.set_max_timestamp(active.max_timestamp);
@@ -233,24 +248,24 @@ impl Opening<'_> {
         segment: &SegmentFile,
         position: u64,
         offset: Offset,
-        reason: &str,
+        bad_batch: &BadBatch,
     ) -> Result<(), LogError> {
         let (path, point) =
             (name::path(&self.source.dir, segment.base_offset, name::LOG), self.recovery.recovery_point);
         let corrupt = |reason| LogError::Corrupt { segment: path.clone(), position, offset, reason };
         if offset < point {
-            return Err(corrupt(format!("{reason}, below the recovery point {point}")));
+            return Err(corrupt(format!("{bad_batch}, below the recovery point {point}")));
         }
-        let diagnosis = match reason {
+        let diagnosis = match bad_batch {
             _ if planted::is("every-bad-batch-is-a-torn-tail") => {
                 Diagnosis { is_torn: true, has_intact_batches: false }
             }
-            WRONG_OFFSET => Diagnosis { is_torn: false, has_intact_batches: false },
+            BadBatch::UnexplainedGap => Diagnosis { is_torn: false, has_intact_batches: false },
             _ => segment.diagnose(position).context("read", &path)?,
         };
         let has_later_segments = self.source.segments.iter().skip(index + 1).any(|later| later.size() > 0);
         if !diagnosis.is_torn && (diagnosis.has_intact_batches || has_later_segments) {
-            return Err(corrupt(format!("{reason}, and intact batches follow")));
+            return Err(corrupt(format!("{bad_batch}, and intact batches follow")));
         }
         let is_committed = offset.max(self.recovery.log_start) < self.recovery.high_watermark;
         let keeps_tail = is_committed || has_later_segments || diagnosis.has_intact_batches || !diagnosis.is_torn;
@@ -262,7 +277,7 @@ impl Opening<'_> {
             .truncate(&*segment.file, position)
             .context("cut", &path)?;
         sync_segment_file(&*segment.file).context("sync", &path)?;
-        self.note_cut(offset, segment.size - position + later_bytes, reason);
+        self.note_cut(offset, segment.size - position + later_bytes, &bad_batch.to_string());
         Ok(())
     }
 
@@ -393,21 +408,21 @@ impl Rewrite {
 }
 
 /// Why a batch cannot stand where it is.
-fn misplaced(header: &BatchHeader, base_offset: Offset, next_offset: Offset) -> Option<&'static str> {
+fn misplaced(header: &BatchHeader, base_offset: Offset, next_offset: Offset) -> Option<BadBatch> {
     if header.base_offset < next_offset {
-        return Some("offsets go back");
+        return Some(BadBatch::OffsetsGoBack);
     }
     if header.base_offset > name::OFFSET_MAX {
-        return Some("last offset is out of the segment's range");
+        return Some(BadBatch::OutOfRange);
     }
     if header.last_offset_delta < 0 {
-        return Some("last offset is before the first");
+        return Some(BadBatch::NegativeOffsetDelta);
     }
     // What follows without a gap was appended here: older versions believed clients that claimed billions of records, and
     // what came after such a batch is no less acknowledged.
     let is_next = header.base_offset == next_offset;
     if !is_next && header.last_offset().0 - base_offset.0 > i64::from(i32::MAX) {
-        return Some("last offset is out of the segment's range");
+        return Some(BadBatch::OutOfRange);
     }
     None
 }
