@@ -14,17 +14,32 @@ use crate::segment::DamagedBatch;
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{operation} {}: {source}", path.display())]
 pub struct DiskError {
-    /// What was tried.
-    pub operation: &'static str,
+    operation: Operation,
     /// On which file or directory.
     pub path: PathBuf,
     /// What the operating system said.
     pub source: Arc<io::Error>,
 }
 
+/// What was tried. Only a failed read can mean that a file is damaged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+enum Operation {
+    #[error("read")]
+    Read,
+    #[error("{0}")]
+    Other(&'static str),
+}
+
 impl DiskError {
-    pub(crate) fn new(operation: &'static str, path: &Path, source: io::Error) -> DiskError {
-        DiskError { operation, path: path.to_owned(), source: Arc::new(source) }
+    /// A failure of anything but a read. `operation` is a verb, and only for the message.
+    pub fn new(operation: &'static str, path: &Path, source: io::Error) -> DiskError {
+        debug_assert_ne!(operation, "read", "a failed read is DiskError::of_read, or it would never count as damage");
+        DiskError { operation: Operation::Other(operation), path: path.to_owned(), source: Arc::new(source) }
+    }
+
+    /// A failed read.
+    pub fn of_read(path: &Path, source: io::Error) -> DiskError {
+        DiskError { operation: Operation::Read, path: path.to_owned(), source: Arc::new(source) }
     }
 
     /// Whether there was too little of something that may be there again later: space, quota, descriptors.
@@ -39,7 +54,8 @@ impl DiskError {
 
     /// Whether a file cannot be read, or not parsed. Unlike a failed write, that says nothing about the other files of its directory.
     pub fn is_damage(&self) -> bool {
-        self.operation == "read" && (is_unreadable(&self.source) || self.source.kind() == io::ErrorKind::InvalidData)
+        self.operation == Operation::Read
+            && (is_unreadable(&self.source) || self.source.kind() == io::ErrorKind::InvalidData)
     }
 }
 
@@ -53,11 +69,16 @@ pub(crate) fn is_unreadable(error: &io::Error) -> bool {
 /// Shortens `map_err` at every call of the disk.
 pub(crate) trait Context<T> {
     fn context(self, operation: &'static str, path: &Path) -> Result<T, DiskError>;
+    fn read_context(self, path: &Path) -> Result<T, DiskError>;
 }
 
 impl<T> Context<T> for io::Result<T> {
     fn context(self, operation: &'static str, path: &Path) -> Result<T, DiskError> {
         self.map_err(|source| DiskError::new(operation, path, source))
+    }
+
+    fn read_context(self, path: &Path) -> Result<T, DiskError> {
+        self.map_err(|source| DiskError::of_read(path, source))
     }
 }
 
@@ -171,10 +192,10 @@ impl ReadError {
     }
 
     /// What `error` means, which came up when a segment's file was read.
-    pub(crate) fn of_segment(operation: &'static str, path: &Path, error: io::Error) -> ReadError {
+    pub(crate) fn of_segment(path: &Path, error: io::Error) -> ReadError {
         match error.downcast::<DamagedBatch>() {
             Ok(DamagedBatch { position, source }) => ReadError::Corrupt { segment: path.to_owned(), position, source },
-            Err(error) => ReadError::Disk(DiskError::new(operation, path, error)),
+            Err(error) => ReadError::Disk(DiskError::of_read(path, error)),
         }
     }
 }

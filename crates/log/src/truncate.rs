@@ -225,12 +225,12 @@ impl Log {
             (index, view.segments.get(index).cloned().expect("a log has at least one segment"))
         };
         let path = segment.log_path();
-        let located = segment.locate(offset, segment.size()).context("read", &path)?;
+        let located = segment.locate(offset, segment.size()).read_context(&path)?;
         let (position, first_removed) =
             located.map_or((segment.size(), offset), |located| (located.position, located.header.base_offset));
         let mut scanner = Scanner::new(segment.file().context("open", &path)?, 0, position, WALK_CHUNK_BYTES);
         let mut end = segment.base_offset;
-        while let Step::Batch(header) = scanner.step().context("read", &path)? {
+        while let Step::Batch(header) = scanner.step().read_context(&path)? {
             if !(end..=first_removed).contains(&header.base_offset) {
                 break;
             }
@@ -456,7 +456,7 @@ impl Log {
         let file = anew.writable_file().context("open", &path)?;
         let mut active = Active::new(Arc::new(anew), now);
         let mut scanner = Scanner::new(Arc::clone(&file), 0, segment.size(), WALK_CHUNK_BYTES);
-        while let Step::Batch(header) = scanner.step().context("read", &path)? {
+        while let Step::Batch(header) = scanner.step().read_context(&path)? {
             active.index(&header, scanner.position(), self.config.index_interval_bytes);
             scanner.skip(&header);
         }

@@ -7,7 +7,15 @@ use stream_types::NodeId;
 /// An operating error: after any of these but `NoSpaceForSnapshot` the node does nothing any more until it is opened again.
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumError {
-    /// The metadata directory could not be read or written.
+    /// A file of the metadata directory could not be read.
+    #[error("reading {file} of the metadata log failed: {error}")]
+    Read {
+        /// The file's path.
+        file: String,
+        /// What the disk answered.
+        error: io::Error,
+    },
+    /// Any other operation on the metadata directory has failed.
     #[error("{action} {file} of the metadata log failed: {error}")]
     Io {
         /// What was tried, as a present participle.
@@ -102,7 +110,7 @@ impl QuorumError {
         const EIO: i32 = 5;
         match self {
             QuorumError::Corrupt { .. } | QuorumError::CommittedLost { .. } | QuorumError::VoteLost { .. } => true,
-            QuorumError::Io { action, error, .. } => *action == "reading" && error.raw_os_error() == Some(EIO),
+            QuorumError::Read { error, .. } => error.raw_os_error() == Some(EIO),
             _ => false,
         }
     }

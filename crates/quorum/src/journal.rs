@@ -296,7 +296,8 @@ impl Journal {
             self.first = base;
         }
         let path = self.dir.join(format!("{:020}{SUFFIX}", base - 1));
-        let content = self.disk.read(&path, SEGMENT_READ_BYTES_MAX).map_err(|error| self.error("reading", error))?;
+        let unreadable = |error| QuorumError::Read { file: path.display().to_string(), error };
+        let content = self.disk.read(&path, SEGMENT_READ_BYTES_MAX).map_err(unreadable)?;
         let content = Bytes::from(content);
         let mut rest = content.clone();
         let mut position = 0;

@@ -34,7 +34,7 @@ impl StateFiles {
         match wait_for_descriptor(|| self.disk.read(&self.dir.join(name), FILE_BYTES_MAX)) {
             Ok(content) => Ok(Some(content.into())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(self.error("reading", name, error)),
+            Err(error) => Err(QuorumError::Read { file: self.dir.join(name).display().to_string(), error }),
         }
     }
 

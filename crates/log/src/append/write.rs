@@ -130,14 +130,14 @@ impl Log {
             return Err(DiskError::new("open", &path, error));
         }
 
-        self.active.max_timestamp = segment.max_timestamp().context("read", &path)?;
-        let last = segment.time_index.last().context("read", segment.time_index.path())?;
+        self.active.max_timestamp = segment.max_timestamp().read_context(&path)?;
+        let last = segment.time_index.last().read_context(segment.time_index.path())?;
         self.active.indexed_timestamp = last.map_or(-1, |entry| entry.timestamp);
-        let last = segment.offset_index.last().context("read", segment.offset_index.path())?;
+        let last = segment.offset_index.last().read_context(segment.offset_index.path())?;
         self.active.unindexed = size - last.map_or(0, |entry| u64::from(entry.position)).min(size);
 
         let mut first = [0; HEADER_BYTES];
-        let filled = read_up_to(&*file, &mut first, 0).context("read", &path)?;
+        let filled = read_up_to(&*file, &mut first, 0).read_context(&path)?;
         let header = BatchHeader::parse(first.get(..filled).unwrap_or_default()).ok();
         self.active.first_timestamp = header.map(|header| header.max_timestamp);
         self.active.file = Some(Arc::downgrade(&file));

@@ -46,8 +46,8 @@ pub(super) fn is_made_from_what_is_here(
         let len = file.len().context("measure", &path)?;
         let mut old = Scanner::new(file, 0, len, WALK_CHUNK_BYTES);
         // A damaged batch proves nothing, and the segments that are gone have no other copy on this disk.
-        while let Step::Batch(old_header) = old.step_checked().context("read", &path)? {
-            while let Step::Batch(header) = new.step().context("read", &path)? {
+        while let Step::Batch(old_header) = old.step_checked().read_context(&path)? {
+            while let Step::Batch(header) = new.step().read_context(&path)? {
                 if header.base_offset > old_header.base_offset {
                     break;
                 }

@@ -67,7 +67,7 @@ impl CompactionPlan {
         let mut newest = self.closed.0;
         let mut kept = self.segments.len();
         for (index, segment) in self.segments.iter().enumerate().skip(first).rev() {
-            if let Some(max) = segment.max_timestamp().context("read", &segment.log_path())? {
+            if let Some(max) = segment.max_timestamp().read_context(&segment.log_path())? {
                 newest = max.timestamp;
             }
             if newest > latest.0 {
@@ -98,7 +98,7 @@ impl CompactionPlan {
             let path = segment.log_path();
             let file = segment.file().context("open", &path)?;
             let mut scanner = Scanner::new(file, 0, segment.size(), LOOKUP_CHUNK_BYTES);
-            if let Step::Batch(header) = scanner.step().context("read", &path)?
+            if let Step::Batch(header) = scanner.step().read_context(&path)?
                 && header.max_timestamp > 0
                 && header.max_timestamp < earliest.0
             {

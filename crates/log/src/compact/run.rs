@@ -306,7 +306,7 @@ fn each_batch(
     loop {
         let position = scanner.position();
         let corrupt = |source| CompactionError::Corrupt { segment: path.clone(), position, source };
-        let header: BatchHeader = match scanner.step_checked().context("read", &path)? {
+        let header: BatchHeader = match scanner.step_checked().read_context(&path)? {
             Step::Batch(header) => header,
             Step::End => return Ok(false),
             Step::Bad(source) => return Err(corrupt(source)),
@@ -315,7 +315,7 @@ fn each_batch(
             return Err(corrupt(BatchError::Overlap { base_offset: header.base_offset.0, expected: next_offset.0 }));
         }
         next_offset = header.next_offset();
-        let bytes = Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?);
+        let bytes = Bytes::copy_from_slice(scanner.batch(&header).read_context(&path)?);
         let batch = Batch::parse(&bytes).map_err(corrupt)?;
         match visit(&batch) {
             Ok(true) => return Ok(true),

@@ -237,7 +237,7 @@ fn merge_txn_indexes(
     }
     let path = name::path(dir, replaced.start, name::TXN_INDEX);
     let mut scanner = Scanner::new(Arc::clone(log), 0, log.len().context("measure", &path)?, WALK_CHUNK_BYTES);
-    while let Step::Batch(header) = scanner.step().context("read", &path)? {
+    while let Step::Batch(header) = scanner.step().read_context(&path)? {
         if header.attributes.is_control() && header.record_count > 0 {
             kept.extend_from_slice(old.get(header.base_offset..header.next_offset()));
         }
@@ -254,7 +254,7 @@ fn end_of(log: &Arc<dyn DiskFile>, base_offset: Offset, path: &Path) -> Result<O
     let mut scanner = Scanner::new(Arc::clone(log), 0, len, WALK_CHUNK_BYTES);
     let mut end = base_offset;
     loop {
-        match scanner.step_checked().context("read", path)? {
+        match scanner.step_checked().read_context(path)? {
             Step::Batch(header) => {
                 end = header.next_offset();
                 scanner.skip(&header);
@@ -277,7 +277,7 @@ fn write_indexes(
     let len = log.len().context("measure", path)?;
     let mut index = IndexBuilder::new(base_offset, INTERVAL_BYTES);
     let mut scanner = Scanner::new(Arc::clone(&log), 0, len, WALK_CHUNK_BYTES);
-    while let Step::Batch(header) = scanner.step().context("read", path)? {
+    while let Step::Batch(header) = scanner.step().read_context(path)? {
         index.add(&header, scanner.position());
         scanner.skip(&header);
     }

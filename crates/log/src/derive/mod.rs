@@ -159,7 +159,7 @@ impl Derivation {
         let path = name::path(&self.source.dir, file.base_offset, name::LOG);
         let mut batches = PlacedBatches::new(file, file.base_offset, limits);
         while self.end < stop {
-            let (damage, batch) = batches.next().context("read", &path)?;
+            let (damage, batch) = batches.next().read_context(&path)?;
             if let Some(damage) = damage.filter(|damage| damage.offsets.end > self.end) {
                 // No consumer reads below the log start, and no replica could replace those batches.
                 if damage.offsets.end.min(stop) > self.source.log_start {

@@ -167,7 +167,7 @@ impl Source {
             return Ok(None);
         }
         let path = name::path(&self.dir, offset, name::SNAPSHOT);
-        match self.disk.read(&path, SNAPSHOT_BYTES_MAX).context("read", &path) {
+        match self.disk.read(&path, SNAPSHOT_BYTES_MAX).read_context(&path) {
             Err(error) if error.is_damage() => Ok(None),
             bytes => Ok(Snapshot::parse(&bytes?, &path, self.producer_bytes_max).ok()),
         }

@@ -48,7 +48,7 @@ impl Epochs {
         let bytes = match disk.read(&path, FILE_BYTES_MAX) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Epochs::default()),
-            Err(error) => return Err(error).context("read", &path)?,
+            Err(error) => return Err(error).read_context(&path)?,
         };
         let malformed = |reason: &str| LogError::Malformed { path: path.clone(), reason: reason.to_owned() };
         let (count, lines) = offset_checkpoint::entries(&bytes).map_err(malformed)?;

@@ -48,7 +48,7 @@ pub fn read_meta_properties(disk: &dyn Disk, log_dir: &Path) -> Result<Option<Me
     let bytes = match disk.read(&path, FILE_BYTES_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error).context("read", &path)?,
+        Err(error) => return Err(error).read_context(&path)?,
     };
     let malformed = |reason: &str| LogError::Malformed { path: path.clone(), reason: reason.to_owned() };
     let text = String::from_utf8(bytes).map_err(|_| malformed("not text"))?;

@@ -217,7 +217,7 @@ impl LogCopy {
             let len = PIECE_BYTES.min(size - copied.bytes);
             buffer.resize(usize::try_from(len).unwrap_or(0), 0);
             let source = segment.file().context("open", &segment.log_path())?;
-            read_exact(&*source, &mut buffer, copied.bytes).context("read", &segment.log_path())?;
+            read_exact(&*source, &mut buffer, copied.bytes).read_context(&segment.log_path())?;
             target.write_at(&buffer, copied.bytes).context("write", &path)?;
             copied.bytes += len;
             self.progress.bytes.fetch_add(len, Ordering::Relaxed);
@@ -254,7 +254,7 @@ impl LogCopy {
                 Ok(bytes) => self.write(&name::file(segment.base_offset, suffix), &bytes)?,
                 // The first segment has no state before it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error).context("read", &segment.path(suffix))?,
+                Err(error) => return Err(error).read_context(&segment.path(suffix))?,
             }
         }
         Ok(())

@@ -44,7 +44,7 @@ pub fn read(disk: &dyn Disk, log_dir: &Path, name: &str) -> Result<Checkpoint, L
     let bytes = match disk.read(&path, FILE_BYTES_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Checkpoint::new()),
-        Err(error) => return Err(error).context("read", &path)?,
+        Err(error) => return Err(error).read_context(&path)?,
     };
     let malformed = |reason: String| LogError::Malformed { path: path.clone(), reason };
     let (count, lines) = entries(&bytes).map_err(|reason| malformed(reason.to_owned()))?;

@@ -36,7 +36,7 @@ impl OffsetFile {
         let path = dir.join(self.name);
         let bytes = match disk.read(&path, FILE_BYTES_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            result => result.context("read", &path)?,
+            result => result.read_context(&path)?,
         };
         let Ok(offset @ 0..) = String::from_utf8_lossy(&bytes).trim().parse::<i64>() else {
             return Err(LogError::Malformed { path, reason: "not an offset".to_owned() });

@@ -37,7 +37,7 @@ pub fn read_topic_id(disk: &dyn Disk, dir: &Path) -> Result<Option<Uuid>, LogErr
         Ok(bytes) if bytes.is_empty() => return Ok(None),
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error).context("read", &path)?,
+        Err(error) => return Err(error).read_context(&path)?,
     };
     let text = String::from_utf8_lossy(&bytes);
     let id = text.lines().find_map(|line| line.strip_prefix("topic_id:")?.trim().parse().ok());

@@ -48,7 +48,7 @@ impl LastBatch {
             let path = name::path(dir, base_offset, name::LOG);
             let size = disk.file_len(&path).context("measure", &path)?;
             let segment = Segment::existing(disk, &dir.into(), base_offset, size);
-            if let Some(header) = last_intact(&segment, end).context("read", &path)? {
+            if let Some(header) = last_intact(&segment, end).read_context(&path)? {
                 let (offset, epoch) = (header.last_offset(), header.partition_leader_epoch);
                 return Ok(Some(LastBatch { offset, epoch, crc: original_crc(&header) }));
             }

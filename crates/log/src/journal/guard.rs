@@ -41,7 +41,7 @@ fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<String>, LogError> {
     let path = dir.join(META_PROPERTIES);
     match disk.read(&path, FILE_BYTES_MAX) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        bytes => Ok(Some(String::from_utf8_lossy(&bytes.context("read", &path)?).into_owned())),
+        bytes => Ok(Some(String::from_utf8_lossy(&bytes.read_context(&path)?).into_owned())),
     }
 }
 

@@ -95,7 +95,7 @@ pub fn replay(
         None => Replayed::default(),
         // A backup was copied over the directory, or another program may have changed the segments.
         Some(_) if guard::is_set(disk, dir)? == Some(false) => unusable("meta.properties predates it"),
-        Some(file) => match unless_unreadable(Header::read(&*file)).context("read", &path)? {
+        Some(file) => match unless_unreadable(Header::read(&*file)).read_context(&path)? {
             Some(header) => Replay::new(disk, dir)?.run(&*file, header)?,
             None => unusable("both copies of its header are damaged"),
         },
@@ -208,7 +208,7 @@ impl<'a> Replay<'a> {
             if read.as_ref().is_err_and(is_unreadable) {
                 self.result.note_damage(|| format!("the block at sequence number {sequence} cannot be read"));
             }
-            let Some(round) = unless_unreadable(read).context("read", &path)? else {
+            let Some(round) = unless_unreadable(read).read_context(&path)? else {
                 first_invalid.get_or_insert(sequence);
                 sequence += BLOCK_BYTES;
                 continue;

@@ -78,7 +78,7 @@ impl Opening<'_> {
 
 /// `None` if the segment is damaged.
 fn end_of(segment: &Segment) -> Result<Option<Offset>, LogError> {
-    let scanned = segment.scan_end().context("read", &segment.log_path());
+    let scanned = segment.scan_end().read_context(&segment.log_path());
     segment.close_files();
     match scanned {
         Ok((end, is_whole)) => Ok(is_whole.then_some(end)),

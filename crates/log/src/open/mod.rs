@@ -348,7 +348,7 @@ impl<'a> Opening<'a> {
 
         // Apache Kafka's own shutdown may leave no snapshot: read the headers after the last index entry. No checksum
         // covers their offsets, so the checkpoint has to agree.
-        let (end, is_whole) = last.scan_end().context("read", &last.log_path())?;
+        let (end, is_whole) = last.scan_end().read_context(&last.log_path())?;
         last.close_files();
         Ok(Some(end).filter(|end| is_whole && *end > last.base_offset && (*end == point || is_believed)))
     }

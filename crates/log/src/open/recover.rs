@@ -174,7 +174,7 @@ impl Opening<'_> {
         let mut jump = None;
         let bad_batch = loop {
             let position = scanner.position();
-            let header = match scanner.step_checked().context("read", &path)? {
+            let header = match scanner.step_checked().read_context(&path)? {
                 Step::Batch(header) => header,
                 Step::End => break None,
                 Step::Bad(error) => break Some(BadBatch::Invalid(error)),
@@ -193,13 +193,13 @@ impl Opening<'_> {
             jump = (header.base_offset > derivation.end).then_some(Jump { position, is_explained });
 
             active.index(&header, position, self.config.index_interval_bytes);
-            derivation.apply(&header, scanner.marker(&header).context("read", &path)?);
+            derivation.apply(&header, scanner.marker(&header).read_context(&path)?);
             if !derivation.is_complete() {
                 // A clean stop or a disk move leaves a snapshot within a segment.
                 derivation.load_snapshot(derivation.end)?;
             }
             if derivation.end > self.recovery.recovery_point {
-                rewrite.push(position, scanner.batch(&header).context("read", &path)?);
+                rewrite.push(position, scanner.batch(&header).read_context(&path)?);
             }
             if rewrite.bytes.len() >= WALK_CHUNK_BYTES {
                 rewrite.flush(&*file, segment)?;
@@ -261,7 +261,7 @@ impl Opening<'_> {
                 Diagnosis { is_torn: true, has_intact_batches: false }
             }
             BadBatch::UnexplainedGap => Diagnosis { is_torn: false, has_intact_batches: false },
-            _ => segment.diagnose(position).context("read", &path)?,
+            _ => segment.diagnose(position).read_context(&path)?,
         };
         let has_later_segments = self.source.segments.iter().skip(index + 1).any(|later| later.size() > 0);
         if !diagnosis.is_torn && (diagnosis.has_intact_batches || has_later_segments) {

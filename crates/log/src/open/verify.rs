@@ -132,7 +132,7 @@ impl Opening<'_> {
         let mut gaps = Vec::new();
         for pair in self.source.segments.windows(2).filter(|pair| bases.contains(&pair[0].base_offset)) {
             let (segment, next) = (&pair[0], pair[1].base_offset);
-            match self.gap_behind(segment, next).context("read", &segment.log_path()) {
+            match self.gap_behind(segment, next).read_context(&segment.log_path()) {
                 Ok(gap) if !gap.offsets.is_empty() => gaps.push(gap),
                 Ok(_) => {}
                 // A Fetch reports it.

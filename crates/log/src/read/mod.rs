@@ -172,7 +172,7 @@ impl LogReader {
                     // The segment was deleted or replaced since the plan. The next plan no longer has it.
                     Err(error) if segment.is_retired() && error.kind() == io::ErrorKind::NotFound => continue 'retry,
                     Err(error) => {
-                        let error = ReadError::of_segment("read", &segment.log_path(), error);
+                        let error = ReadError::of_segment(&segment.log_path(), error);
                         if error.is_damage() {
                             self.suspect(segment.base_offset);
                         }
@@ -203,7 +203,7 @@ impl LogReader {
             return Err(ReadError::Unverified { reason: error.to_string() });
         }
 
-        let bytes = slice.to_bytes().context("read", &self.dir())?;
+        let bytes = slice.to_bytes().read_context(&self.dir())?;
         let mut batches = Vec::new();
         for batch in BatchIter::new(bytes) {
             batches.push(batch.map_err(|source| self.corrupt(offset, source))?);
@@ -232,9 +232,9 @@ impl LogReader {
         let segment = self.view.read().segments.iter().find(|segment| segment.log_path() == path).cloned();
         let Some(segment) = segment else { return Ok(()) };
 
-        segment.file().and_then(|file| file.read_at(&mut [0], 0)).context("read", &path)?;
-        segment.offset_index.last().context("read", segment.offset_index.path())?;
-        segment.time_index.last().context("read", segment.time_index.path())?;
+        segment.file().and_then(|file| file.read_at(&mut [0], 0)).read_context(&path)?;
+        segment.offset_index.last().read_context(segment.offset_index.path())?;
+        segment.time_index.last().read_context(segment.time_index.path())?;
         Ok(())
     }
 

@@ -34,13 +34,13 @@ impl LogReader {
             // A wrong time index must not make a consumer skip records.
             let is_earlier = || segment.known_timestamp().map(|max| max < Some(timestamp));
             let is_skipped = || Ok(is_earlier()? && segment.verify_timestamp().and_then(|()| is_earlier())?);
-            if is_skipped().context("read", &segment.log_path())? {
+            if is_skipped().read_context(&segment.log_path())? {
                 continue;
             }
             let entry = segment
                 .time_index
                 .last_where(|entry| entry.timestamp < timestamp)
-                .context("read", segment.time_index.path())?
+                .read_context(segment.time_index.path())?
                 .filter(|entry| segment.position_of_time_entry(*entry, segment.size()).is_some());
             // The batch of the entry has smaller timestamps only, and so has everything before it.
             let from =
@@ -77,7 +77,7 @@ impl LogReader {
     fn latest_in(&self, segments: &[Arc<Segment>], log_start: Offset) -> Result<Option<TimestampOffset>, ReadError> {
         let mut best: Option<(MaxTimestamp, &Arc<Segment>)> = None;
         for segment in segments {
-            if let Some(max) = segment.max_timestamp().context("read", &segment.log_path())?
+            if let Some(max) = segment.max_timestamp().read_context(&segment.log_path())?
                 && best.is_none_or(|(best, _)| max.timestamp > best.timestamp)
             {
                 best = Some((max, segment));
@@ -122,16 +122,15 @@ impl LogReader {
     ) -> Result<Option<TimestampOffset>, ReadError> {
         let path = segment.log_path();
         let size = segment.size();
-        let Some(located) = segment.locate(from, size).map_err(|error| ReadError::of_segment("read", &path, error))?
-        else {
+        let Some(located) = segment.locate(from, size).map_err(|error| ReadError::of_segment(&path, error))? else {
             return Ok(None);
         };
         let file = segment.file().context("open", &path)?;
         let mut scanner = Scanner::new(file, located.position, size, LOOKUP_CHUNK_BYTES);
-        while let Step::Batch(header) = scanner.step().context("read", &path)? {
+        while let Step::Batch(header) = scanner.step().read_context(&path)? {
             if wanted(&header) {
                 let position = scanner.position();
-                let bytes = Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?);
+                let bytes = Bytes::copy_from_slice(scanner.batch(&header).read_context(&path)?);
                 let corrupt = |source| ReadError::Corrupt { segment: path.clone(), position, source };
                 let batch = Batch::parse_checked(&bytes).map_err(corrupt)?;
                 let found = |place: RecordPlace| TimestampOffset {

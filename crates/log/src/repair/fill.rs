@@ -278,8 +278,8 @@ impl Log {
         let (mut fill, mut scanner) = (self.begin_fill(base_offset)?, returned.scanner(0, WALK_CHUNK_BYTES));
         // The file stays one segment.
         fill.span_max_ms = i64::MAX;
-        while let Step::Batch(header) = scanner.step().context("read", &path)? {
-            match fill.append(&Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?)) {
+        while let Step::Batch(header) = scanner.step().read_context(&path)? {
+            match fill.append(&Bytes::copy_from_slice(scanner.batch(&header).read_context(&path)?)) {
                 Ok(()) => scanner.skip(&header),
                 Err(FillError::Disk(error)) => return Err(error.into()),
                 Err(FillError::Mismatch(_)) => break,

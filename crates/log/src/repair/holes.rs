@@ -77,7 +77,7 @@ impl HolesFile {
     /// A damaged file counts as none: the extent finds the gaps too.
     pub(crate) fn load(disk: &dyn Disk, dir: &Path) -> Result<HolesFile, DiskError> {
         let path = dir.join(name::HOLES);
-        let bytes = match disk.read(&path, FILE_BYTES_MAX).context("read", &path) {
+        let bytes = match disk.read(&path, FILE_BYTES_MAX).read_context(&path) {
             Err(error) if error.is_damage() || error.source.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };

@@ -101,13 +101,13 @@ impl StagedLog {
         let mut scanner = Scanner::new(Arc::clone(&self.file), self.position, self.size, WALK_CHUNK_BYTES);
         let mut records = Vec::new();
         while records.len() < WALK_CHUNK_BYTES {
-            match scanner.step_checked().context("read", &path)? {
+            match scanner.step_checked().read_context(&path)? {
                 Step::Batch(header) => {
-                    records.extend_from_slice(scanner.batch(&header).context("read", &path)?);
+                    records.extend_from_slice(scanner.batch(&header).read_context(&path)?);
                     scanner.skip(&header);
                 }
                 Step::End => break,
-                Step::Bad(error) => return Err(DiskError::new("read", &path, io::Error::other(error))),
+                Step::Bad(error) => return Err(DiskError::of_read(&path, io::Error::other(error))),
             }
         }
         self.position = scanner.position();

@@ -148,7 +148,7 @@ impl RepairPlan {
         for (index, base) in segments.iter().enumerate() {
             let next_base = segments.get(index + 1).copied();
             let path = name::path(dir, *base, name::LOG);
-            plan.open(*base).and_then(|file| plan.survey(&file, next_base, known_end)).context("read", &path)?;
+            plan.open(*base).and_then(|file| plan.survey(&file, next_base, known_end)).read_context(&path)?;
             let is_lost =
                 |next: &Offset| *next > plan.log_end && (*next > gaps_end || plan.listed_before(*next).is_some());
             if let Some(next_base) = next_base.filter(is_lost) {
@@ -339,7 +339,7 @@ impl RepairPlan {
             let segment = self.open(*base).context("open", &path)?;
             let next_segment = self.segments.get(index + 1).copied();
             let mut batches = self.batches(&segment, derivation.end.max(*base), next_segment, known_end);
-            while let (_, Some(IntactBatch { header, marker, .. })) = batches.next().context("read", &path)? {
+            while let (_, Some(IntactBatch { header, marker, .. })) = batches.next().read_context(&path)? {
                 while let Some(loss) = ahead.next_if(|loss| loss.offsets.end <= header.base_offset) {
                     loss.cross(&mut derivation)?;
                 }
@@ -432,7 +432,7 @@ impl LogReader {
                     plan.damaged.retain(|damaged| *damaged != base);
                     plan.unreadable.push(base..next);
                 }
-                Err(error) => return Err(error).context("read", &segment.log_path())?,
+                Err(error) => return Err(error).read_context(&segment.log_path())?,
             }
             let is_damaged = plan.damaged.last() == Some(&base) || plan.unreadable.last() == Some(&(base..next));
             if is_damaged || plan.wrong_epochs.len() > found.1 {

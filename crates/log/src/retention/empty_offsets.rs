@@ -191,10 +191,10 @@ impl LogReader {
 fn offset_before(segments: &[Arc<Segment>], to: Offset, mut bytes: u64) -> Result<Offset, DiskError> {
     for segment in segments.iter().rev() {
         let (size, path) = (segment.size(), segment.log_path());
-        let end = segment.locate(to, size).context("read", &path)?.map_or(size, |located| located.position);
+        let end = segment.locate(to, size).read_context(&path)?.map_or(size, |located| located.position);
         if let Some(position) = end.checked_sub(bytes) {
             let entry = segment.offset_index.last_where(|entry| u64::from(entry.position) <= position);
-            let relative = entry.context("read", &path)?.map_or(0, |entry| entry.relative_offset);
+            let relative = entry.read_context(&path)?.map_or(0, |entry| entry.relative_offset);
             return Ok(segment.base_offset.plus(relative.into()));
         }
         bytes -= end;

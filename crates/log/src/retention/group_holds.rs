@@ -71,7 +71,7 @@ impl Log {
             }
             let timestamp = match segment.modified() {
                 Some(modified) => modified.0,
-                None => segment.known_timestamp().context("read", &segment.log_path())?.unwrap_or(0),
+                None => segment.known_timestamp().read_context(&segment.log_path())?.unwrap_or(0),
             };
             expired.push(ExpiredSegment { base: segment.base_offset, end, bytes: segment.size(), timestamp });
         }

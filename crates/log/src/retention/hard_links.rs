@@ -110,11 +110,11 @@ impl LinkedLog {
             names.iter().filter_map(|entry| Some(name::parse(entry.name.strip_prefix(&prefix)?)?.0)).collect();
         bases.sort_unstable();
         let Some(first) = bases.iter().rposition(|base| *base <= offset) else {
-            return Err(DiskError::new("read", &self.dir, ErrorKind::NotFound.into()));
+            return Err(DiskError::of_read(&self.dir, ErrorKind::NotFound.into()));
         };
         for base in &bases[first..] {
             let path = link_path(&self.dir, self.index, *base);
-            let batches = self.read_segment(&path, *base, offset, max_bytes).context("read", &path)?;
+            let batches = self.read_segment(&path, *base, offset, max_bytes).read_context(&path)?;
             if !batches.is_empty() {
                 return Ok(batches);
             }

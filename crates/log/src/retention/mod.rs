@@ -211,7 +211,7 @@ impl Log {
             if !(is_below_start || is_excess) {
                 let may_age = ageing != Ageing::Off && (keeps_start || self.retention_role == RetentionRole::Leader);
                 if may_age && ageing == Ageing::Deleting && self.is_expired(segment, limits.ms, now.wall)? {
-                    segment.verify_timestamp().context("read", &segment.log_path())?;
+                    segment.verify_timestamp().read_context(&segment.log_path())?;
                 }
                 if !may_age || !self.is_expired(segment, limits.ms, now.wall)? {
                     break;
@@ -230,7 +230,7 @@ impl Log {
         now: WallMillis,
     ) -> Result<bool, LogError> {
         let Some(retention_ms) = retention_ms else { return Ok(false) };
-        let timestamp = segment.known_timestamp().context("read", &segment.log_path())?;
+        let timestamp = segment.known_timestamp().read_context(&segment.log_path())?;
         let is_usable =
             |timestamp: &i64| *timestamp >= 0 && (*timestamp <= now.0 || self.config.local_retention.is_none());
         let since = timestamp.filter(is_usable).or_else(|| segment.modified().map(|time| time.0)).or(timestamp);
@@ -254,7 +254,7 @@ impl Log {
         if self.tiered_limit().is_some_and(|uploaded| end > uploaded) {
             return Ok(Some(RetentionHold::NotUploaded));
         }
-        let timestamp = oldest.known_timestamp().context("read", &oldest.log_path())?;
+        let timestamp = oldest.known_timestamp().read_context(&oldest.log_path())?;
         // An expired one stays for a reason that is reported elsewhere, or only until the next check.
         let timestamp = timestamp.filter(|timestamp| now.0.saturating_sub(*timestamp) <= retention_ms);
         let timestamp = timestamp.filter(|_| self.retention_role != RetentionRole::LeaderWithoutClock);

@@ -95,7 +95,7 @@ impl LogReader {
             (view.segments.get(index).cloned(), bytes_after)
         };
         let max = match segment {
-            Some(segment) => segment.max_timestamp().context("read", &segment.log_path())?,
+            Some(segment) => segment.max_timestamp().read_context(&segment.log_path())?,
             None => None,
         };
         Ok(Kept { timestamp: max.map(|max| max.timestamp), bytes_after })
@@ -117,15 +117,14 @@ pub(crate) fn visit_records(
             !records.is_empty() && (*visit.borrow_mut())(segment, header, records, timestamp).is_break()
         };
         let (path, size) = (segment.log_path(), segment.size());
-        let located =
-            segment.locate(offsets.start, size).map_err(|error| ReadError::of_segment("read", &path, error))?;
+        let located = segment.locate(offsets.start, size).map_err(|error| ReadError::of_segment(&path, error))?;
         let Some(located) = located else { continue };
         let mut scanner =
             Scanner::new(segment.file().context("open", &path)?, located.position, size, LOOKUP_CHUNK_BYTES);
         loop {
             let position = scanner.position();
             let corrupt = |source| ReadError::Corrupt { segment: path.clone(), position, source };
-            let header = match scanner.step().context("read", &path)? {
+            let header = match scanner.step().read_context(&path)? {
                 Step::Batch(header) if header.base_offset < offsets.end => header,
                 Step::Batch(_) | Step::End => break,
                 Step::Bad(source) => return Err(corrupt(source)),
@@ -135,7 +134,7 @@ pub(crate) fn visit_records(
             } else if is_dense(&header) {
                 stops(&header, header.base_offset, header.next_offset(), timestamp_of(&header))
             } else if header.record_count > 0 {
-                let bytes = Bytes::copy_from_slice(scanner.batch(&header).context("read", &path)?);
+                let bytes = Bytes::copy_from_slice(scanner.batch(&header).read_context(&path)?);
                 let found =
                     Batch::parse_checked(&bytes).map_err(corrupt)?.find(DECOMPRESSED_BATCH_BYTES_MAX, |record| {
                         let timestamp = (record.timestamp >= 0).then_some(record.timestamp);

@@ -31,7 +31,7 @@ impl CommittedRecords {
         let mut found = CommittedRecords::default();
         let mut batches = 0;
         for (path, size) in files(disk, &entry.dir)? {
-            batches += unless_removed(found.add_file(disk, &path, size, end)).context("read", &path)?;
+            batches += unless_removed(found.add_file(disk, &path, size, end)).read_context(&path)?;
             found.single_batch = found.single_batch.or(Some(path)).filter(|_| batches == 1);
         }
         Ok(found)

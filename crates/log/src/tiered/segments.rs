@@ -35,7 +35,7 @@ impl LogReader {
         };
         let mut infos = Vec::with_capacity(closed.len());
         for (segment, end) in closed {
-            let max = segment.max_timestamp().context("read", &segment.log_path())?;
+            let max = segment.max_timestamp().read_context(&segment.log_path())?;
             let max_timestamp = max.map_or(-1, |max| max.timestamp);
             infos.push(SegmentInfo { base: segment.base_offset, end, size: segment.size(), max_timestamp });
         }

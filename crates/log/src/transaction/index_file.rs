@@ -34,7 +34,7 @@ pub(crate) fn load_indexes(disk: &dyn Disk, dir: &Path, segments: &[Offset]) -> 
 pub(crate) fn read_index(disk: &dyn Disk, path: &Path) -> Result<Vec<IndexEntry>, DiskError> {
     let bytes = match disk.read(path, FILE_BYTES_MAX) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        result => result.context("read", path)?,
+        result => result.read_context(path)?,
     };
     Ok(decode(&bytes).collect())
 }

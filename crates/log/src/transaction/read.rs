@@ -75,7 +75,7 @@ impl LogReader {
         };
         let mut scanner = Scanner::new(Arc::clone(file), *position, position + *len as u64, LOOKUP_CHUNK_BYTES);
         let (mut end, dir) = (offset, self.dir());
-        while let Step::Batch(header) = scanner.step().context("read", &dir)? {
+        while let Step::Batch(header) = scanner.step().read_context(&dir)? {
             end = header.next_offset();
             scanner.skip(&header);
         }

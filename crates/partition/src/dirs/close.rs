@@ -1,7 +1,5 @@
 //! Clean shutdown of the log directories.
 
-use std::sync::Arc;
-
 use stream_log::parallel::{Threads, try_map};
 use stream_log::{DiskError, Log, LogError, SyncWork, log_dir};
 
@@ -91,7 +89,7 @@ pub(super) fn close_all(dir: &OneDir, logs: Vec<Log>, threads: Threads<'_>) -> R
 
     let works = closed.iter().filter_map(|(_, _, work)| work.as_ref());
     let synced = SyncWork::run_together(works, &*dir.volume, threads);
-    synced.map_err(|source| DiskError { operation: "sync", path: dir.held.path.clone(), source: Arc::new(source) })?;
+    synced.map_err(|source| DiskError::new("sync", &dir.held.path, source))?;
     for (reader, end, _) in &closed {
         reader.note_synced(*end);
     }

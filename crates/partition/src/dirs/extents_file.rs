@@ -12,7 +12,6 @@
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
 use stream_codec::batch::crc32c;
 use stream_disk::Disk;
@@ -35,7 +34,7 @@ pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Notes>, LogErro
     let path = dir.join(EXTENTS);
     let bytes = match disk.read(&path, FILE_BYTES_MAX) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => return Err(DiskError { operation: "read", path, source: Arc::new(source) }.into()),
+        Err(source) => return Err(DiskError::of_read(&path, source).into()),
         Ok(bytes) => bytes,
     };
     let notes = str::from_utf8(&bytes).ok().and_then(parse);

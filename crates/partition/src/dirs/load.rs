@@ -48,11 +48,7 @@ impl LoadedDir {
         let removed_logs = notes.removed_logs(|id| here.contains(id));
         let previous = PreviousRun::read(&**disk, path, &partitions, removed_logs.clone());
 
-        let volume = disk.volume(path).map_err(|source| DiskError {
-            operation: "open the volume of",
-            path: path.clone(),
-            source: Arc::new(source),
-        })?;
+        let volume = disk.volume(path).map_err(|source| DiskError::new("open the volume of", path, source))?;
         let notified = Arc::clone(listener);
         let health = Arc::new(DirHealth::new(move || notified.dir_failed()));
         let clean = log_dir::take_clean_shutdown(&**disk, path)?;

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use stream_disk::Disk;
 use stream_log::delete::remove_auxiliary;
@@ -298,11 +297,7 @@ impl Notes {
             Err(error) if error.is_no_space() => {
                 self.outdated.insert(EXTENTS);
                 remove_auxiliary(disk, &dir.join(EXTENTS))?;
-                disk.sync_dir(dir).map_err(|source| DiskError {
-                    operation: "sync",
-                    path: dir.to_owned(),
-                    source: Arc::new(source),
-                })?;
+                disk.sync_dir(dir).map_err(|source| DiskError::new("sync", dir, source))?;
             }
             written => _ = written.map(|()| self.outdated.remove(EXTENTS))?,
         }
@@ -347,9 +342,7 @@ fn unless_damaged<T>(read: Result<T, LogError>, damaged: &mut Vec<LogError>) -> 
 
 fn rename_damaged(disk: &dyn Disk, dir: &Path, path: PathBuf) -> Result<(), DiskError> {
     match disk.rename(&path, &path.with_extension("damaged")).and_then(|()| disk.sync_dir(dir)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(DiskError { operation: "rename", path, source: Arc::new(error) })
-        }
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(DiskError::new("rename", &path, error)),
         _ => Ok(()),
     }
 }
@@ -359,7 +352,7 @@ fn read_topic_ids(disk: &dyn Disk, dir: &Path) -> Result<BTreeMap<TopicPartition
     let bytes = match disk.read(&path, FILE_BYTES_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
-        Err(source) => return Err(DiskError { operation: "read", path, source: Arc::new(source) }.into()),
+        Err(source) => return Err(DiskError::of_read(&path, source).into()),
     };
     let text = String::from_utf8_lossy(&bytes);
     let mut lines = text.lines();
@@ -383,6 +376,5 @@ fn write_topic_ids(disk: &dyn Disk, dir: &Path, ids: &BTreeMap<TopicPartition, U
         let _ = writeln!(text, "{} {} {topic_id}", id.topic, id.partition);
     }
     let path = dir.join(TOPIC_IDS);
-    disk.replace(&path, text.as_bytes())
-        .map_err(|source| DiskError { operation: "replace", path, source: Arc::new(source) }.into())
+    disk.replace(&path, text.as_bytes()).map_err(|source| DiskError::new("replace", &path, source).into())
 }

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
@@ -217,7 +216,7 @@ impl LogDirs {
 pub(super) fn remove_run_marker(disk: &dyn Disk, dir: &Path) -> Result<(), LogError> {
     let path = dir.join(RUN_MARKER);
     remove_auxiliary(disk, &path)?;
-    Ok(disk.sync_dir(dir).map_err(|source| DiskError { operation: "remove", path, source: Arc::new(source) })?)
+    Ok(disk.sync_dir(dir).map_err(|source| DiskError::new("remove", &path, source))?)
 }
 
 /// The epoch in `{"version":0,"brokerEpoch":7}`; `None` for -1, which a broker writes that never registered.

@@ -115,7 +115,7 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DiskError {
-    move |source| DiskError { operation, path: path.to_owned(), source: source.into() }
+    move |source| DiskError::new(operation, path, source)
 }
 
 #[cfg(test)]
