@@ -1,6 +1,8 @@
 """The Helm chart, the plain manifests that are made from it, and the job that looks into a volume of Apache Kafka."""
 
+import shutil
 import subprocess
+from pathlib import Path
 
 import kubernetes_validate
 import pytest
@@ -17,9 +19,9 @@ SECURED = [
 ]  # fmt: skip
 
 
-def helm(*settings: str) -> subprocess.CompletedProcess[str]:
+def helm(*settings: str, chart: Path = DEPLOY / "helm/hanzo-stream") -> subprocess.CompletedProcess[str]:
     options = [word for setting in settings for word in ("--set", setting)]
-    return subprocess.run([HELM, "template", "orders", DEPLOY / "helm/hanzo-stream", *options], capture_output=True, text=True, timeout=60)
+    return subprocess.run([HELM, "template", "orders", chart, *options], capture_output=True, text=True, timeout=60)
 
 
 def objects(*settings: str) -> list[dict]:
@@ -185,13 +187,14 @@ def test_only_unknown_values_get_a_warning():
     assert "no effect: nodeSelectors, rack.name\n" in helm("nodeSelectors.a=b,rack.name=a").stdout
 
 
-def test_the_reused_values_of_an_older_release_get_the_defaults():
-    newer = """global serviceAccount minReadySeconds terminationGracePeriodSeconds podSecurityContext containerSecurityContext podLabels affinity
-        topologySpreadConstraints image.pullSecrets listeners.client.containerPort listeners.controller listeners.extra sasl.extraUsers
-        sasl.interbroker.passwordKey sasl.controller.passwordKey podManagementPolicy listeners.external externalAccess
-        networkPolicy.externalAccess"""
-    settings = [*SECURED[:-1], "replicaCount=3,clusterId=a"]
-    assert objects(*settings, *(f"{key}=null" for key in newer.split())) == objects(*settings)
+@pytest.mark.parametrize("settings", [[], [*SECURED[:-1], "replicaCount=3,clusterId=a"]], ids=["defaults", "secured cluster"])
+def test_the_reused_values_of_the_previous_release_give_the_same_objects(tmp_path, settings):
+    """`helm upgrade --reuse-values` puts the installed chart's defaults in the place of values.yaml."""
+    chart = shutil.copytree(DEPLOY / "helm/hanzo-stream", tmp_path / "chart")
+    shutil.copy(Path(__file__).with_name("values-0.9.0.yaml"), chart / "values.yaml")
+    made = helm(*settings, chart=chart)
+    assert made.returncode == 0, made.stderr
+    assert list(yaml.safe_load_all(made.stdout)) == objects(*settings)
 
 
 def test_the_plain_manifests_are_those_of_the_chart():

@@ -124,11 +124,11 @@
 - {name: KAFKA_INTER_BROKER_USER, value: {{ quote .Values.sasl.interbroker.user }}}
 - name: KAFKA_INTER_BROKER_PASSWORD
   valueFrom:
-    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: {{ .Values.sasl.interbroker.passwordKey | default "inter-broker-password" }}}
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: {{ .Values.sasl.interbroker.passwordKey }}}
 - {name: KAFKA_CONTROLLER_USER, value: {{ quote .Values.sasl.controller.user }}}
 - name: KAFKA_CONTROLLER_PASSWORD
   valueFrom:
-    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: {{ .Values.sasl.controller.passwordKey | default "controller-password" }}}
+    secretKeyRef: {name: {{ .Values.sasl.existingSecret }}, key: {{ .Values.sasl.controller.passwordKey }}}
 {{- end }}
 {{- end }}
 

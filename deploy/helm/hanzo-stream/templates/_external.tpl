@@ -1,10 +1,10 @@
-{{/* The listener for clients outside Kubernetes, as YAML; empty if it is off. An older release's reused values lack these defaults. */}}
+{{/* The listener for clients outside Kubernetes, as YAML; empty if it is off. */}}
 {{- define "hanzo-stream.external" -}}
 {{- if (.Values.externalAccess | default dict).enabled }}
-{{- $listener := .Values.listeners.external | default dict }}
+{{- $listener := .Values.listeners.external }}
 {{- $service := .Values.externalAccess.service | default dict }}
-{{- $type := $service.type | default "LoadBalancer" }}
-{{- $servicePort := ($service.ports | default dict).external | default 9096 | int }}
+{{- $type := $service.type }}
+{{- $servicePort := ($service.ports).external | required "externalAccess.service.ports.external must be a port from 1 to 65535" | int }}
 {{- $addresses := list }}
 {{- if eq $type "NodePort" }}
 {{- range $service.nodePorts | default list }}
@@ -23,7 +23,7 @@
 {{- end -}}
 protocol: {{ $listener.protocol | default "SASL_SSL" | quote }}
 clientAuth: {{ $listener.sslClientAuth | default "none" | quote }}
-port: {{ $listener.containerPort | default 9096 | int }}
+port: {{ $listener.containerPort | int }}
 type: {{ quote $type }}
 servicePort: {{ $servicePort }}
 addresses: {{ toJson $advertised }}
@@ -56,7 +56,7 @@ addresses: {{ toJson $advertised }}
 {{- if not (has .type (list "LoadBalancer" "NodePort")) }}
 {{- fail "externalAccess.service.type must be LoadBalancer or NodePort" }}
 {{- end }}
-{{- if not (has ($service.externalTrafficPolicy | default "Cluster") (list "Cluster" "Local")) }}
+{{- if not (has $service.externalTrafficPolicy (list "Cluster" "Local")) }}
 {{- fail "externalAccess.service.externalTrafficPolicy must be Cluster or Local" }}
 {{- end }}
 {{- $source := "nodePorts" }}

@@ -6,9 +6,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{/* The listeners, as YAML. Brokers connect to the first pair. They find each other's listener by its name, so a port keeps its name. */}}
 {{- define "hanzo-stream.listeners" -}}
 {{- $all := .Values.listeners }}
-{{- $pairs := list (list "" $all.client.protocol ($all.client.containerPort | default 9092) (($all.controller).containerPort | default 9094)) }}
-{{- with ($all.extra).protocol }}
-{{- $pairs = append $pairs (list "-2" . ($all.extra.clientPort | default 9093) ($all.extra.controllerPort | default 9095)) }}
+{{- $pairs := list (list "" $all.client.protocol $all.client.containerPort $all.controller.containerPort) }}
+{{- with $all.extra.protocol }}
+{{- $pairs = append $pairs (list "-2" . $all.extra.clientPort $all.extra.controllerPort) }}
 {{- end }}
 {{- range $pairs }}
 {{- $client := int (index . 2) }}
@@ -97,7 +97,7 @@ listeners.external.protocol: {{ quote .protocol }}
 {{- end }}
 {{- include "hanzo-stream.bitnami.validate" . }}
 {{- if lt (int .Values.replicaCount) 1 }}
-{{- fail "replicaCount must be at least 1; upgrade an older release with --reset-then-reuse-values, not --reuse-values" }}
+{{- fail "replicaCount must be at least 1" }}
 {{- end }}
 {{- if and (include "hanzo-stream.replicated" .) (not .Values.clusterId) }}
 {{- fail "several replicas need clusterId: any text for a new cluster, else the id that `hanzo-stream cluster status` prints" }}

@@ -1,4 +1,4 @@
-{{/* Parts of the pod. `helm upgrade --reuse-values` of an older release lacks the newer values, so their defaults are repeated here. */}}
+{{/* Parts of the pod. */}}
 
 {{- define "hanzo-stream.image" -}}
 {{- with (.Values.global).imageRegistry | default .Values.image.registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}
@@ -15,21 +15,9 @@
 {{- with $secrets }}{{ uniq . | toYaml }}{{ end }}
 {{- end }}
 
-{{/* Takes a security context of the values, and its default. */}}
+{{/* Takes a security context of the values. */}}
 {{- define "hanzo-stream.securityContext" -}}
-{{- $context := first . | default dict }}
-{{- if not (hasKey $context "enabled") }}{{ $context = mergeOverwrite (fromYaml (last .)) $context }}{{ end }}
-{{- dig "enabled" true $context | ternary (omit $context "enabled") dict | toYaml }}
-{{- end }}
-
-{{- define "hanzo-stream.podSecurityContext" -}}
-{{- $default := "{runAsNonRoot: true, runAsUser: 1001, runAsGroup: 0, fsGroup: 1001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}" }}
-{{- include "hanzo-stream.securityContext" (list .Values.podSecurityContext $default) }}
-{{- end }}
-
-{{- define "hanzo-stream.containerSecurityContext" -}}
-{{- $default := "{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}" }}
-{{- include "hanzo-stream.securityContext" (list .Values.containerSecurityContext $default) }}
+{{- dig "enabled" true . | ternary (omit . "enabled") dict | toYaml }}
 {{- end }}
 
 {{/* The fields that place the pod; empty if there are none. */}}

@@ -4,10 +4,10 @@ An empty value of another type, such as `tolerations: {}`, passes wherever the t
 */}}
 {{- define "hanzo-stream.types" -}}
 required: [image, rack, listeners, listeners.client, schemaRegistry, capture, rest, objectStore, diagnosticMode, persistence, networkPolicy,
-  metrics, metrics.serviceMonitor]
-section: [global, serviceAccount, pdb, listeners.controller, listeners.extra, mirror, resources, networkPolicy.namespaceSelector]
+  metrics, metrics.serviceMonitor, listeners.controller, listeners.extra, listeners.external, podSecurityContext, containerSecurityContext]
+section: [global, serviceAccount, pdb, mirror, resources, networkPolicy.namespaceSelector]
 map: [config, sasl, sasl.client, sasl.interbroker, sasl.controller, sasl.extraUsers, tls, podLabels, podAnnotations, nodeSelector, affinity,
-  podSecurityContext, containerSecurityContext, listeners.external, externalAccess, externalAccess.service, externalAccess.service.ports,
+  externalAccess, externalAccess.service, externalAccess.service.ports,
   externalAccess.service.annotations, networkPolicy.externalAccess, service, networkPolicy.namespaceSelector.matchLabels,
   metrics.serviceMonitor.labels, metrics.prometheusRule, metrics.prometheusRule.labels]
 maps: [tolerations, topologySpreadConstraints, extraEnvVars, extraVolumes, extraVolumeMounts, initContainers, sidecars,
@@ -51,12 +51,16 @@ single: [image.registry, image.repository, image.tag, image.digest, image.pullPo
 {{- $expected := "" }}
 {{- if eq $kind "invalid" }}
 {{- if eq $type "required" }}
-{{- fail (print $path " must be a map, not null: remove it from your values; upgrade an older release with --reset-then-reuse-values, not --reuse-values") }}
+{{- fail (print $path " must be a map, not null: remove it from your values, or upgrade with --reset-then-reuse-values") }}
+{{- else if and (eq $type "port") (hasPrefix "listeners." $path) }}
+{{- fail (print $path " must be a port, not null: remove it from your values") }}
 {{- end }}
 {{- else if has $type (list "required" "section") }}
 {{- if ne $kind "map" }}{{ $expected = "a map" }}{{ end }}
 {{- else if eq $type "boolean" }}
 {{- if ne $kind "bool" }}{{ $expected = "true or false, without quotes" }}{{ end }}
+{{- else if eq $type "port" }}
+{{- if not (and (regexMatch "^[1-9][0-9]*$" $text) (le (int $text) 65535)) }}{{ fail (print $path " must be a port from 1 to 65535") }}{{ end }}
 {{- else if empty $found.value }}
 {{- else if eq $type "map" }}
 {{- if ne $kind "map" }}{{ $expected = "a map" }}{{ end }}
@@ -73,8 +77,6 @@ single: [image.registry, image.repository, image.tag, image.digest, image.pullPo
 {{- else if eq $type "switch" }}
 {{- /* A template takes the text "false" as true. */}}
 {{- if not (has (lower $text) (list "true" "yes" "on" "1")) }}{{ $expected = "true or false, without quotes" }}{{ end }}
-{{- else if eq $type "port" }}
-{{- if not (and (regexMatch "^[1-9][0-9]*$" $text) (le (int $text) 65535)) }}{{ fail (print $path " must be a port from 1 to 65535") }}{{ end }}
 {{- else if eq $type "number" }}
 {{- if not (or (has $kind (list "int" "int64" "float64")) (regexMatch "^[0-9]+$" $text)) }}{{ $expected = "a number" }}{{ end }}
 {{- else if eq $type "text" }}

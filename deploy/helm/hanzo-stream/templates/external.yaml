@@ -14,7 +14,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ $external.type }}
-  externalTrafficPolicy: {{ $service.externalTrafficPolicy | default "Cluster" }}
+  externalTrafficPolicy: {{ $service.externalTrafficPolicy }}
   {{- with $service.loadBalancerClass }}
   loadBalancerClass: {{ quote . }}
   {{- end }}

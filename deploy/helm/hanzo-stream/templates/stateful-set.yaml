@@ -16,7 +16,7 @@ spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ int .Values.replicaCount }}
   podManagementPolicy: {{ include "hanzo-stream.podManagementPolicy" . }}
-  minReadySeconds: {{ hasKey .Values "minReadySeconds" | ternary .Values.minReadySeconds 30 }}
+  minReadySeconds: {{ required "minReadySeconds must be a number, not null: remove it from your values" .Values.minReadySeconds }}
   selector:
     matchLabels: {{- include "hanzo-stream.labels" . | nindent 6 }}
   template:
@@ -37,7 +37,7 @@ spec:
       {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext: {{- include "hanzo-stream.podSecurityContext" . | nindent 8 }}
+      securityContext: {{- include "hanzo-stream.securityContext" .Values.podSecurityContext | nindent 8 }}
       {{- with include "hanzo-stream.pullSecrets" . }}
       imagePullSecrets: {{- nindent 8 . }}
       {{- end }}
@@ -61,7 +61,7 @@ spec:
           env:
             {{- include "hanzo-stream.env" . | trim | nindent 12 }}
           resources: {{- include "hanzo-stream.resources" . | nindent 12 }}
-          securityContext: {{- include "hanzo-stream.containerSecurityContext" . | nindent 12 }}
+          securityContext: {{- include "hanzo-stream.securityContext" .Values.containerSecurityContext | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             {{- include "hanzo-stream.volumeMounts" . | trim | nindent 12 }}
@@ -120,7 +120,7 @@ spec:
               exec: {command: [sleep, "10"]}
           {{- end }}
           {{- end }}
-          securityContext: {{- include "hanzo-stream.containerSecurityContext" . | nindent 12 }}
+          securityContext: {{- include "hanzo-stream.securityContext" .Values.containerSecurityContext | nindent 12 }}
           volumeMounts:
             {{- include "hanzo-stream.volumeMounts" . | trim | nindent 12 }}
         {{- with .Values.sidecars }}
