@@ -24,15 +24,19 @@ def test_the_installations_own_cluster_yields_to_log_dirs_and_stays(service):
     service.output(f"{WRITE}; test -d /media/disk/kafka/orders-0 -a -d {STATE}/hanzo-metadata")
     service.down()
 
-    # The unit of 0.7.0.
-    assert "cannot be trusted" in service.refusal(f"hanzo-stream server --data-dir {STATE}")
     service.configure()
     assert "in /media/disk/kafka: mount that disk, or correct log.dirs" in service.failure()
 
     assert "in /media/disk/kafka: correct log.dirs" in service.refusal(f"hanzo-stream replay-journal --config {CONFIG}")
-    assert "cannot be trusted" in service.refusal(f"hanzo-stream server --data-dir {STATE}")
     service.output(f"rm {RECORD}; hanzo-stream replay-journal --config {CONFIG}")
     service.up()
+
+
+def test_a_node_of_a_cluster_does_not_start_in_the_state_directory_when_log_dirs_is_missing(service):
+    node = [THREE_VOTERS, "hanzo.cluster.id=orders", "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9094"]
+    service.output(f"printf '%s\\n' cluster.id=orders log.dirs=/media/disk/kafka >{RECORD}")
+    service.configure(*node)
+    assert f"{STATE} is empty, but this service has run cluster orders in /media/disk/kafka" in service.failure()
 
 
 def test_a_state_directory_in_use_wins_until_it_is_moved(service):

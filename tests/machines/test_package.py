@@ -15,7 +15,6 @@ pytestmark = pytest.mark.timeout(1800)
 CONFIG = "/etc/hanzo-stream/server.properties"
 STATE = "/var/lib/hanzo-stream"
 PRIVATE = "/var/lib/private/hanzo-stream"
-DROP_INS = "/etc/systemd/system/hanzo-stream.service.d"
 INSTALL = "dpkg -i /media/new.deb"
 INSTALL_OLD = "dpkg -i /media/old.deb"
 START, STOP, RESTART = (f"systemctl {verb} hanzo-stream" for verb in ("start", "stop", "restart"))
@@ -26,7 +25,7 @@ CLEAN = f"""
     umount --quiet --all-targets /dev/vdb || true
     dpkg --purge hanzo-stream
     userdel _hanzo-stream || true
-    rm -rf {STATE}* {PRIVATE} {DROP_INS} /etc/hanzo-stream /mnt/* /srv/*
+    rm -rf {STATE}* {PRIVATE} /etc/hanzo-stream /mnt/* /srv/*
     : >/etc/fstab; mke2fs -qFt ext4 /dev/vdb
     mountpoint -q /media || mount -r /dev/vdc /media
 """
@@ -66,19 +65,6 @@ def assert_kept(guest: Guest) -> None:
 
 def mount_at(place: str) -> str:
     return f"echo '/dev/vdb {place} ext4 nofail 0 0' >/etc/fstab; systemctl daemon-reload; mount --mkdir {place}"
-
-
-def roll_back_with_the_drop_in(guest: Guest, directory: str) -> None:
-    guest.run(INSTALL_OLD)
-    guest.refusal(f"{STOP}; {START}; hanzo-stream cluster status --wait 30s")
-
-    [drop_in] = re.findall(r"```ini\n(.*?)```", (REPOSITORY / "docs/upgrade.md").read_text(), re.DOTALL)
-    guest.output(f"{STOP}; mkdir {DROP_INS}; cat >{DROP_INS}/rollback.conf <<'END'\n{drop_in.replace('/mnt/data', directory)}END")
-    assert "0.7.0" in guest.output(f"systemctl daemon-reload; dpkg --configure --pending; {START}; dpkg-query --show hanzo-stream")
-    assert_kept(guest)
-
-    guest.output(f"rm -r {DROP_INS}; {INSTALL}")
-    assert_kept(guest)
 
 
 def test_the_service_comes_back_after_a_failed_start_a_hangup_and_a_reinstallation(guest):
@@ -129,7 +115,7 @@ def test_a_disk_at_the_state_directory_survives_a_hard_reset(guest):
 
 
 @pytest.mark.parametrize("layout", ["ignored log.dirs", "disk in private"])
-def test_an_upgrade_and_a_rollback_keep_the_data(guest, layout):
+def test_an_upgrade_keeps_the_data(guest, layout):
     if layout == "disk in private":
         guest.output(f"install -dm 700 /var/lib/private; {mount_at(PRIVATE)}")
     guest.output(f"{INSTALL_OLD}; {WRITE}")
@@ -140,13 +126,9 @@ def test_an_upgrade_and_a_rollback_keep_the_data(guest, layout):
     assert guest.output("ps -o user:20= -p $(systemctl show -P MainPID hanzo-stream)").strip() == "_hanzo-stream"
     assert_kept(guest)
 
-    guest.output(INSTALL_OLD)
-    assert_kept(guest)
-
 
 @pytest.mark.parametrize("directory", ["/mnt/data", STATE])
-def test_a_rollback_from_a_new_layout_needs_the_drop_in(guest, directory):
-    """The cluster is founded by 0.7.0, because a newer one has features that it lacks."""
+def test_the_data_of_the_dynamic_user_moves_to_a_disk(guest, directory):
     guest.output(f"{INSTALL_OLD}; {WRITE}; {INSTALL}")
     if directory == STATE:
         guest.output(f"{STOP}; rm {STATE}; {mount_at(STATE)}; cp -a {PRIVATE}/. {STATE}; rm -r {PRIVATE}; {START}")
@@ -155,8 +137,6 @@ def test_a_rollback_from_a_new_layout_needs_the_drop_in(guest, directory):
         guest.output(re.findall("to move it, run: (.*)", guest.journal())[-1])
     guest.output(f"test -d {directory}/orders-0")
     assert_kept(guest)
-
-    roll_back_with_the_drop_in(guest, directory)
 
 
 def test_the_image_runs_under_docker(guest):

@@ -40,7 +40,7 @@ def record_state_directory(service: Service, release: Path) -> None:
 
 
 def record_log_dirs(service: Service, release: Path) -> None:
-    """The installation's own cluster has yielded to `log.dirs`, so the state directory has the mark."""
+    """The installation's own cluster has yielded to `log.dirs`. Up to 0.9.0, the state directory then has a mark."""
     service.configure(*SETTINGS)
     service.up()
     service.down()

@@ -3,7 +3,6 @@
 //! An installed broker never comes back empty:
 //! - A state directory that is in use wins over `log.dirs`, which the unit of release 0.7.0 ignored.
 //! - The cluster in use is recorded outside its directories. If those are empty later, no new cluster is founded.
-//! - A state directory that has yielded is marked, so that release 0.7.0 does not start on it after a rollback.
 
 mod environment_file;
 mod offline;
@@ -102,14 +101,15 @@ impl Service {
 
         let record = Record::read(&self.own_dir)?;
         let found = record::cluster_id(&config.log_dirs);
-        let has_yielded = self.state.is_among(&config.log_dirs) && self.state.has_yielded();
-        let is_empty = has_yielded || data_dir::is_new(&*stream_broker::linux_host(), config);
+        let uses_state_dir = self.state.is_among(&config.log_dirs);
+        let is_empty =
+            (uses_state_dir && self.state.is_marked()) || data_dir::is_new(&*stream_broker::linux_host(), config);
 
         match (record, found) {
             (Some(record), _) if is_empty => {
                 let refusal = record.refusal(&self.own_dir, &config.log_dirs, "is empty");
                 // A node of a cluster copies from the others after its disk was replaced.
-                if config.is_sole_voter() || has_yielded {
+                if config.is_sole_voter() || (uses_state_dir && self.is_elsewhere(&record)) {
                     return Err(refusal);
                 }
                 config.founding_refusal = Some(refusal);
@@ -140,7 +140,7 @@ impl Service {
         ))
     }
 
-    /// Runs as root before each start: gives the directories to the service's user, and marks the state directory.
+    /// Runs as root before each start: gives the directories to the service's user.
     ///
     /// # Errors
     /// When a directory cannot be changed. What is wrong with the configuration is for the start to report.
@@ -161,20 +161,25 @@ impl Service {
     }
 
     fn prepare_log_dirs(&self, owner: Owner, config: &ServerConfig) -> Result<(), String> {
-        // Before any record is stored elsewhere.
         if self.state.is_among(&config.log_dirs) {
             self.reclaim_state_dir()?;
-        } else if !has_flag_for_dirs(config) {
-            self.state.mark_as_yielded(&joined(&config.log_dirs))?;
         }
         owner.take_log_dirs(&config.log_dirs)
     }
 
-    /// Removes the mark, unless the record says that the data is elsewhere: `log.dirs` may be missing by mistake.
+    /// Whether the recorded cluster has run outside the state directory, and has not been moved there since.
+    fn is_elsewhere(&self, record: &Record) -> bool {
+        let recorded: Vec<PathBuf> = record.log_dirs.split(',').map(PathBuf::from).collect();
+        let found = record::cluster_id(&[self.state.path().to_owned()]);
+        !self.state.is_among(&recorded) && found.as_ref() != Some(&record.cluster_id)
+    }
+
+    /// Fails if the data is elsewhere: `log.dirs` may be missing by mistake.
     fn reclaim_state_dir(&self) -> Result<(), String> {
-        if self.state.has_yielded()
-            && let Some(Record { cluster_id, log_dirs }) = Record::read(&self.own_dir)?
+        if let Some(record) = Record::read(&self.own_dir)?
+            && self.is_elsewhere(&record)
         {
+            let Record { cluster_id, log_dirs } = record;
             return Err(format!(
                 "this service has run cluster {cluster_id} in {log_dirs}: correct log.dirs; to use {} instead, \
                  delete {}",

@@ -63,8 +63,8 @@ pub(super) fn cluster_id(log_dirs: &[PathBuf]) -> Option<String> {
     log_dirs.iter().find_map(|dir| Some(log_dir::read_meta_properties(&FileDisk, dir).ok()??.cluster_id))
 }
 
-/// Replaces a file atomically and durably. It follows no link, because root writes into the service's directory.
-pub(super) fn replace(path: &Path, content: &str) -> Result<(), String> {
+/// Replaces a file atomically and durably. It follows no link.
+fn replace(path: &Path, content: &str) -> Result<(), String> {
     let temporary = path.with_extension("new");
     let _ = fs::remove_file(&temporary);
 

@@ -1,5 +1,5 @@
 //! The state directory, `/var/lib/hanzo-stream`. Release 0.7.0 made it a link to `/var/lib/private/hanzo-stream`,
-//! where a disk may be mounted. Neither is ever moved, so a rollback finds what it has left.
+//! where a disk may be mounted. Neither is ever moved.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,12 +9,12 @@ use stream_broker::offline::data_dir::METADATA_DIR;
 use stream_broker::{linux_host, read_metadata};
 use stream_metadata::MetadataImage;
 
-use super::{cannot, may_exist, record};
+use super::{cannot, may_exist};
 
 pub(super) const META_PROPERTIES: &str = "meta.properties";
 /// The `meta.properties` of an unused cluster, while the mark has its place.
 const UNUSED_META_PROPERTIES: &str = "meta.properties.unused";
-/// Every release refuses a `meta.properties` of another version than 1.
+/// Releases 0.8.0 and 0.9.0 write this `meta.properties` here when the data is in `log.dirs`.
 const MARK: &str = "version=moved\n";
 
 #[derive(Clone, Debug)]
@@ -25,8 +25,8 @@ pub(super) enum Content {
     Empty,
     /// The single node that the installation has founded, and nothing else.
     Unused,
-    /// One of those two, and the data is in `log.dirs`.
-    Yielded,
+    /// One of those two, below the [`MARK`].
+    Marked,
     /// Also whatever cannot be read.
     InUse,
 }
@@ -56,15 +56,15 @@ impl StateDir {
     }
 
     /// Cheaper than [`Self::content`], which may replay the metadata log.
-    pub(super) fn has_yielded(&self) -> bool {
+    pub(super) fn is_marked(&self) -> bool {
         fs::read_to_string(self.0.join(META_PROPERTIES)).is_ok_and(|text| text.starts_with(MARK))
     }
 
     pub(super) fn content(&self) -> Content {
         let meta = self.0.join(META_PROPERTIES);
         let metadata_log = self.0.join(METADATA_DIR);
-        if self.has_yielded() {
-            return Content::Yielded;
+        if self.is_marked() {
+            return Content::Marked;
         }
 
         // Partitions count even if the metadata has lost their topics.
@@ -82,24 +82,8 @@ impl StateDir {
         }
     }
 
-    /// Keeps release 0.7.0, whose unit ignores `log.dirs`, from starting here. An unused cluster stays.
-    pub(super) fn mark_as_yielded(&self, log_dirs: &str) -> Result<(), String> {
-        let meta = self.0.join(META_PROPERTIES);
-        let kept = self.0.join(UNUSED_META_PROPERTIES);
-        match self.content() {
-            Content::Yielded | Content::InUse => return Ok(()),
-            // A link, so that the directory has one of the two files after any crash.
-            Content::Unused if !kept.exists() => fs::hard_link(&meta, &kept).map_err(cannot("create", &kept))?,
-            Content::Unused => {}
-            Content::Empty => fs::create_dir_all(&self.0).map_err(cannot("create", &self.0))?,
-        }
-
-        let text = format!("{MARK}# The data is in {log_dirs}. Release 0.7.0 needs the drop-in of docs/upgrade.md.\n");
-        record::replace(&meta, &text)
-    }
-
     pub(super) fn unmark(&self) -> Result<(), String> {
-        if !self.has_yielded() {
+        if !self.is_marked() {
             return Ok(());
         }
 
