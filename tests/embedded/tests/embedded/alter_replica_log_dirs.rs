@@ -132,3 +132,26 @@ fn a_copy_whose_count_of_moves_is_damaged_is_not_deleted() {
         assert!(cluster.stored_anywhere(1, "-stray").contains(&(1, "after".to_owned())));
     });
 }
+
+#[test]
+fn the_order_of_the_log_directories_does_not_matter() {
+    on_virtual_host(async || {
+        for log_dirs in ["{dir}/a,{dir}/b", "{dir}/b,{dir}/a"] {
+            let cluster = stopped_with_old_copy().await;
+            cluster.change_settings(&format!("log.dirs={log_dirs} hanzo.journal.bytes=262144"));
+
+            cluster.start(&[1]).await;
+            let values = Vec::from_iter(cluster.read("orders", 0).await.into_values());
+            assert_eq!(values, ["before", "after"], "the newer copy is used");
+            wait_until_only_in(&cluster, SECOND).await;
+
+            // The metadata log, the checkpoints and the journals are found again, also after a crash.
+            cluster.produce("orders", 0, "last").await;
+            cluster.lose_power(1).await;
+            cluster.change_settings("log.dirs={dir}/a,{dir}/b");
+            cluster.start(&[1]).await;
+            assert_eq!(cluster.read("orders", 0).await.len(), 3);
+            cluster.wait_until_healthy().await;
+        }
+    });
+}

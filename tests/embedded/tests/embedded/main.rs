@@ -18,6 +18,7 @@ mod failed_open;
 mod full_disk;
 mod groups;
 mod idle_partitions;
+mod interruptions;
 mod kafka_parity;
 mod ledger;
 mod limited_retries;
