@@ -9,7 +9,6 @@ pub mod backup;
 pub mod broker;
 pub mod cluster;
 mod journal;
-pub mod mirror;
 pub mod random;
 pub mod regressions;
 pub mod scenario;

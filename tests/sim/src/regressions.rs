@@ -15,11 +15,6 @@ pub struct Regression {
 /// Every one.
 pub const REGRESSIONS: &[Regression] = &[
     Regression {
-        scenario: "mirror",
-        seed: 11,
-        found: "a mirror skipped to the high watermark of a new leader in the source, which was in the middle of a batch",
-    },
-    Regression {
         scenario: "elections",
         seed: 119,
         found: "an append of an earlier term that came late was called impossible: its entry had been replaced since",

@@ -36,7 +36,6 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
     Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: crate::archive::run },
-    Scenario { name: "mirror", seeds: 100, run: crate::mirror::run },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
     Scenario { name: "damaged-node", seeds: 2_000, run: crate::storage::single_node::run },

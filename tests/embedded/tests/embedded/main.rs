@@ -45,6 +45,7 @@ mod sole_replica;
 mod standby;
 mod standby_divergence;
 mod standby_losses;
+mod standby_replicas;
 mod standby_switch;
 mod step_aside;
 mod tiering;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{Acl, ConfigResource};
-use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, on_virtual_host, retry};
+use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, on_virtual_host, retry, script_finds};
 use stream_mirror::api::{Change, ChangeRequest, StartOptions, Status};
 use stream_security::acl::{Operation, Permission};
 
@@ -171,5 +171,25 @@ fn the_review_names_a_missing_backup_and_acls_that_apply_to_nobody() {
         assert!(status.differences[1].message.contains("hanzo.backup.continuous"), "{status:?}");
         b.change_mirrors(Change::Skip { items: kinds(&status), undo: false }).await;
         b.wait_for_mirrors("they are accepted", |it| it.differences.is_empty()).await;
+    });
+}
+
+#[test]
+fn no_producer_id_is_issued_by_both_clusters() {
+    script_finds(&[("a-source-producer-id-is-issued-again", "is issued again")], async || {
+        let scratch = Scratch::create();
+        let (mut a, mut b) = pair(&scratch, "", "").await;
+        let mut ids = std::collections::BTreeSet::new();
+
+        // In the third round, the broker still has the block of ids that it got in the first.
+        for value in ["a", "b", "c"] {
+            let producer = Producer::idempotent(&a).await;
+            assert!(ids.insert(producer.id), "producer id {} is issued again", producer.id);
+            producer.produce(0, value).await;
+
+            switch(&a, &b).await;
+            std::mem::swap(&mut a, &mut b);
+        }
+        assert_eq!(read(&a).await, "abc");
     });
 }

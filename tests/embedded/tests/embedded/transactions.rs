@@ -31,12 +31,12 @@ pub(crate) struct Producer<'a> {
     cluster: &'a Cluster,
     transactional_id: Option<Str>,
     versions: (i16, i16),
-    id: i64,
+    pub(crate) id: i64,
     epoch: i16,
 }
 
 impl Producer<'_> {
-    async fn idempotent(cluster: &Cluster) -> Producer<'_> {
+    pub(crate) async fn idempotent(cluster: &Cluster) -> Producer<'_> {
         Producer::init(cluster, None, KIP_890).await
     }
 

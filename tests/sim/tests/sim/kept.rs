@@ -118,11 +118,6 @@ fn tiered_records_are_never_lost() {
 }
 
 #[test]
-fn mirrors_keep_records_and_group_offsets() {
-    assert_reached(&run("mirror"), stream_sim::mirror::OUTCOMES.iter().copied());
-}
-
-#[test]
 fn every_small_workload_survives_a_power_loss_at_every_operation() {
     let mut points = 0;
     let (steps, points_min) = if is_full_run() { (3, 10_000) } else { (1, 100) };

@@ -141,7 +141,6 @@ pub const TABLE: &[(&str, &[&str])] = &[
             "schema",
             "catalog",
             "store-logic",
-            "mirror",
         ],
     ),
 ];

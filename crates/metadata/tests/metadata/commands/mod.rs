@@ -5,6 +5,7 @@
 //! against the image that the encoded records give, and against its own snapshot.
 //! `UPDATE_TESTDATA=1` writes what came instead; read the difference.
 
+mod mirrors;
 mod placement;
 mod random;
 mod recovery;
