@@ -5,7 +5,8 @@
 //! the variable `HANZO_STREAM_PLANTED` name one for a whole broker.
 //!
 //! They calibrate the checkers: `tests/planted` names those for the tests of the binary, `found.rs` in `tests/sim` those for the simulator,
-//! and `planted.rs` in `tests/embedded` those for the ledger. A few set a test's scene, such as a panic in a certain task.
+//! and `planted.rs` in `tests/embedded` those for the ledger. Its scripts name theirs in `script_finds`.
+//! A few set a test's scene, such as a panic in a certain task.
 //!
 //! Do not plant a bug for a regression test: see the test fail before its fix, or revert the fix once. Every reader of the code has to
 //! subtract each site, so `tests/tidy` holds their total.

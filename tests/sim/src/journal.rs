@@ -12,13 +12,12 @@ use stream_partition::{LogDirs, Replica};
 /// Values of `hanzo.journal.bytes`. The first turns the journal off.
 pub(crate) const SIZES: [u64; 4] = [0, 16 << 10, 28 << 10, 64 << 10];
 
-/// Checks the replay and turns the journals on. Returns whether records were replayed.
-pub(crate) fn start(dirs: &LogDirs, bytes_max: u64, id: u64, has_damaged_files: bool) -> bool {
+/// Checks the replay and turns the journals on.
+pub(crate) fn start(dirs: &LogDirs, bytes_max: u64, id: u64, has_damaged_files: bool) {
     for (dir, replayed) in dirs.replayed().filter(|_| !has_damaged_files) {
         assert_eq!(replayed.damage_message(dir), None);
     }
     dirs.enable_journals(JournalConfig { bytes_max, disk_reserve_bytes: 0, id });
-    dirs.replayed().any(|(_, replayed)| replayed.bytes > 0)
 }
 
 /// Whether two syncs wait for the same journal.

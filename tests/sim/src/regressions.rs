@@ -20,11 +20,6 @@ pub const REGRESSIONS: &[Regression] = &[
         found: "an append of an earlier term that came late was called impossible: its entry had been replaced since",
     },
     Regression {
-        scenario: "broker",
-        seed: 334,
-        found: "of two directories with a topic's name both were another's: the new log began among the files of the second one",
-    },
-    Regression {
         scenario: "tier",
         seed: 358,
         found: "DeleteRecords passed the end of an uncommitted upload, and the objects in between were never deleted",

@@ -4,7 +4,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use stream_types::planted;
 
-use crate::broker::{self, Broker};
 use crate::cluster::{self, Cluster};
 use crate::trace::Trace;
 use crate::violation::Checked;
@@ -34,7 +33,6 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "elections", seeds: 400, run: run_elections },
     Scenario { name: "addresses", seeds: 20, run: run_addresses },
     Scenario { name: "backup", seeds: 40, run: crate::backup::run },
-    Scenario { name: "broker", seeds: 400, run: run_broker },
     Scenario { name: "archive", seeds: 100, run: crate::archive::run },
     Scenario { name: "tier", seeds: 400, run: crate::tier::run },
     Scenario { name: "damaged-metadata", seeds: 2_000, run: crate::storage::metadata_log::run },
@@ -101,8 +99,4 @@ fn run_elections(seed: u64, trace: &mut Trace) -> Checked {
 fn run_addresses(seed: u64, trace: &mut Trace) -> Checked {
     let config = cluster::Config { storm_millis: 60_000, ..cluster::Config::of_seed(0) };
     Cluster::new(seed, config).with_reused_addresses(seed).run(trace)
-}
-
-fn run_broker(seed: u64, trace: &mut Trace) -> Checked {
-    Broker::new(seed, broker::Config::of_seed(seed)).run(trace)
 }

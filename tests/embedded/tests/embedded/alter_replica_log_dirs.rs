@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use stream_disk::Disk;
-use stream_embedded::{Cluster, Files, Operation, eventually, never, on_virtual_host, within};
+use stream_embedded::{Cluster, Files, Operation, eventually, never, on_virtual_host, retry, script_finds, within};
 
 use crate::repair::{one_node, write_segments};
 
@@ -30,7 +30,7 @@ async fn wait_until_only_in(cluster: &Cluster, dir: &str) {
     eventually("the partition is where it was last sent", async || described_dirs(cluster).await == [dir]).await;
 }
 
-async fn move_to(cluster: &Cluster, dir: &str) {
+pub(crate) async fn move_to(cluster: &Cluster, dir: &str) {
     request_move(cluster, dir).await;
     wait_until_only_in(cluster, dir).await;
 }
@@ -135,7 +135,7 @@ fn a_copy_whose_count_of_moves_is_damaged_is_not_deleted() {
 
 #[test]
 fn the_order_of_the_log_directories_does_not_matter() {
-    on_virtual_host(async || {
+    script_finds(&[("any-copy-is-the-partition", "the newer copy is used")], async || {
         for log_dirs in ["{dir}/a,{dir}/b", "{dir}/b,{dir}/a"] {
             let cluster = stopped_with_old_copy().await;
             cluster.change_settings(&format!("log.dirs={log_dirs} hanzo.journal.bytes=262144"));
@@ -153,5 +153,31 @@ fn the_order_of_the_log_directories_does_not_matter() {
             assert_eq!(cluster.read("orders", 0).await.len(), 3);
             cluster.wait_until_healthy().await;
         }
+    });
+}
+
+#[test]
+fn a_recreated_topic_begins_among_the_files_of_neither_copy_of_the_deleted_one() {
+    on_virtual_host(async || {
+        let cluster = Cluster::new(&[1, 2], &[2], "log.dirs={dir}/a,{dir}/b");
+        cluster.start_all().await;
+        cluster.create_topic("orders", &[&[2, 1]], "").await;
+        cluster.produce("orders", 0, "old").await;
+        cluster.stop(&[1]).await;
+
+        // As a move leaves them if the broker crashes before it has renamed the first.
+        let dir = cluster.partition_dir(1, "orders-0");
+        let other = Path::new(if dir.starts_with(FIRST) { SECOND } else { FIRST }).join("orders-0");
+        Files::read(&cluster.disk(1), &dir).write(&cluster.disk(1), &other);
+
+        retry("the topic is deleted", async || cluster.client.delete_topic("orders").await).await;
+        cluster.create_topic("orders", &[&[2, 1]], "").await;
+        cluster.produce("orders", 0, "new").await;
+        cluster.start(&[1]).await;
+
+        cluster.elect("orders", 0, 1).await;
+        let only_new = [(0, "new".to_owned())];
+        assert_eq!(cluster.read("orders", 0).await, only_new.clone().into());
+        eventually("both copies are removed", async || cluster.stored_anywhere(1, "orders-0") == only_new).await;
     });
 }

@@ -3,11 +3,14 @@
 use std::cell::Cell;
 
 use stream_client::ClientError;
+use stream_codec::batch::BatchBuilder;
 use stream_disk::memory::Loss;
-use stream_embedded::{Cluster, Operation, eventually, on_virtual_host, retry};
+use stream_embedded::{Cluster, Operation, eventually, on_virtual_host, retry, script_finds};
 use stream_types::ErrorCode;
 
+use crate::alter_replica_log_dirs::{FIRST, SECOND, move_to};
 use crate::deletion::delete_records;
+use crate::repair::{SEGMENT_STEP_MS, batch_at, one_node};
 use crate::standby::{ORDERS, read, write};
 
 /// The first is what kill -9 leaves.
@@ -104,4 +107,70 @@ async fn delete_orders(cluster: &Cluster) {
         cluster.client.delete_topic(ORDERS).await.err().is_none_or(|error| is_gone(&error))
     })
     .await;
+}
+
+#[test]
+fn a_partition_that_moves_between_disks_keeps_its_records_and_its_log_start() {
+    on_virtual_host(async || {
+        let cluster = with_two_disks().await;
+        cluster.create_topic(ORDERS, &[&[1]], "").await;
+        let mut values = "x".to_owned();
+        write(&cluster, "_x").await;
+        delete_records(&cluster, 1, ORDERS, 1).await;
+
+        for loss in LOSSES {
+            for sync in 1.. {
+                // This record may be durable only in the journal of the disk that the partition leaves.
+                write(&cluster, "y").await;
+                values.push('y');
+                let is_on_first = cluster.partition_dir(1, "orders-0").starts_with(FIRST);
+                let work = move_to(&cluster, if is_on_first { SECOND } else { FIRST });
+                let is_completed = crash_before(&cluster, sync, loss, work).await;
+
+                assert_eq!(read(&cluster).await, values);
+                if is_completed {
+                    break;
+                }
+            }
+        }
+        cluster.wait_until_healthy().await;
+    });
+}
+
+#[test]
+fn a_compaction_keeps_the_newest_value_of_each_key() {
+    script_finds(&[("compaction-drops-the-newest-value", "a newest value is lost")], async || {
+        let cluster = one_node("").await;
+        let config = "cleanup.policy=compact min.cleanable.dirty.ratio=0 segment.ms=1000";
+        cluster.create_topic(ORDERS, &[&[1]], config).await;
+        let mut timestamp = stream_client::wall_millis() - 1_000 * SEGMENT_STEP_MS;
+        let produce = async |timestamp: i64, key: &str| {
+            cluster.produce_batch(ORDERS, 0, &batch_at(BatchBuilder::new(), timestamp, key, key)).await
+        };
+
+        for loss in LOSSES {
+            for sync in 1.. {
+                // Each round has a segment, which the record `roll` closes.
+                let mut newest = Vec::new();
+                for key in ["a", "b"] {
+                    newest.push((produce(timestamp, key).await, key.to_owned()));
+                }
+                timestamp += SEGMENT_STEP_MS;
+                newest.push((produce(timestamp, "roll").await, "roll".to_owned()));
+
+                // The previous round's `roll` is in the closed segment, and its successor is not.
+                let first = newest[0].0 - 1;
+                let is_compacted = async || cluster.stored(1, "orders-0").keys().all(|offset| *offset >= first);
+                let is_completed = crash_before(&cluster, sync, loss, eventually("a compaction", is_compacted)).await;
+
+                eventually("a compaction", is_compacted).await;
+                let values = cluster.read(ORDERS, 0).await;
+                let found = Vec::from_iter(values.into_iter().filter(|(offset, _)| *offset > first));
+                assert_eq!(found, newest, "a newest value is lost");
+                if is_completed && first > 0 {
+                    break;
+                }
+            }
+        }
+    });
 }

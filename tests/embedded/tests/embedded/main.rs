@@ -11,6 +11,7 @@ mod decisions;
 mod deletion;
 mod derived_state;
 mod divergence;
+mod durability;
 mod elections;
 mod erasure;
 mod failed_fsync;

@@ -11,7 +11,11 @@ use stream_security::acl::{Operation, Permission, ResourceType};
 use crate::standby::{AUTHORIZER, ORDERS, SUPER_USER, allow, commit, committed, read, revoke, topic_acl, users, write};
 
 /// Both are started, and the source has the topic `orders` on all its brokers.
-pub(crate) async fn source_and_target(scratch: &Scratch, source: (&[i32], &str), target: (&[i32], &str)) -> (Cluster, Cluster) {
+pub(crate) async fn source_and_target(
+    scratch: &Scratch,
+    source: (&[i32], &str),
+    target: (&[i32], &str),
+) -> (Cluster, Cluster) {
     let source = Cluster::new(source.0, &[1], source.1);
     let target = Cluster::new(target.0, &[1], &format!("{} {}", scratch.source_file("target"), target.1));
     scratch.set_source("target", &source);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use stream_client::{ConfigResource, OffsetSpec};
-use stream_codec::batch::BatchBuilder;
+use stream_codec::batch::{BatchBuilder, BatchIter};
 use stream_embedded::{
     Cluster, Operation, PROMOTE, Pause, Scratch, eventually, fetch_request, never, on_virtual_host, retry, script_finds,
 };
@@ -99,7 +99,7 @@ fn a_failover_waits_for_the_followers_and_outlives_the_leader() {
 /// The standby's leader compares its last batch with the source after each election, and a marker may be the next.
 #[test]
 fn a_standby_follows_through_elections_and_power_losses_and_no_group_goes_back() {
-    script_finds(&[("a-mirror-misses-a-marker", "XXX")], async || {
+    script_finds(&[("a-mirror-misses-a-marker", "differs from the source")], async || {
         let scratch = Scratch::create();
         let (source, standby) = with_replicated_standby(&scratch).await;
         let mut producer = Producer::alone(&source).await;
@@ -116,6 +116,7 @@ fn a_standby_follows_through_elections_and_power_losses_and_no_group_goes_back()
                 } else {
                     producer.abort().await;
                 }
+                write(&source, "x").await;
                 commit(&source, GROUP, ORDERS, offset + 1).await;
                 standby.start(&[node]).await;
                 eventually("the offset is copied", async || committed(&standby, GROUP).await == Some(offset + 1)).await;
@@ -127,11 +128,19 @@ fn a_standby_follows_through_elections_and_power_losses_and_no_group_goes_back()
             () = Box::pin(watch_group(&standby)) => {}
         }
 
+        standby.catch_up().await;
+        let batches = async |cluster: &Cluster| {
+            let leader = cluster.wait_for_partition(ORDERS, 0, |_| true).await.leader;
+            let records = cluster.fetch_from(leader, &fetch_request(ORDERS, 0, 0)).await.records;
+            let batches = BatchIter::new(records.and_then(|records| records.to_bytes()).unwrap_or_default());
+            Vec::from_iter(batches.flatten().map(|batch| (batch.header().base_offset, batch.header().crc)))
+        };
+        assert_eq!(batches(&standby).await, batches(&source).await, "the standby differs from the source");
+
         source.change_mirrors(Change::Demote).await;
         standby.promote(PROMOTE).await;
         assert_eq!(committed(&standby, GROUP).await, committed(&source, GROUP).await);
-        assert_eq!(standby.read(ORDERS, 0).await, source.read(ORDERS, 0).await);
-        assert_on_every_replica(&standby, "ab21").await;
+        assert_on_every_replica(&standby, "ab2xx1x").await;
     });
 }
 

@@ -7,6 +7,7 @@ use stream_embedded::{Cluster, PROMOTE, Scratch, eventually, on_virtual_host, re
 use stream_mirror::api::{Change, ChangeRequest, StartOptions, Status};
 use stream_security::acl::{Operation, Permission};
 
+use crate::migration::source_and_target;
 use crate::standby::{ORDERS, commit, lose_disk_and_restore, pair, read, switch, topic_acl, write};
 use crate::transactions::Producer;
 
@@ -175,21 +176,40 @@ fn the_review_names_a_missing_backup_and_acls_that_apply_to_nobody() {
 }
 
 #[test]
-fn no_producer_id_is_issued_by_both_clusters() {
-    script_finds(&[("a-source-producer-id-is-issued-again", "is issued again")], async || {
+fn a_new_primary_issues_higher_producer_ids_than_the_last() {
+    on_virtual_host(async || {
         let scratch = Scratch::create();
         let (mut a, mut b) = pair(&scratch, "", "").await;
-        let mut ids = std::collections::BTreeSet::new();
+        let mut highest = -1;
 
         // In the third round, the broker still has the block of ids that it got in the first.
         for value in ["a", "b", "c"] {
             let producer = Producer::idempotent(&a).await;
-            assert!(ids.insert(producer.id), "producer id {} is issued again", producer.id);
+            assert!(producer.id > highest, "{} follows {highest}", producer.id);
+            highest = producer.id;
             producer.produce(0, value).await;
 
             switch(&a, &b).await;
             std::mem::swap(&mut a, &mut b);
         }
         assert_eq!(read(&a).await, "abc");
+    });
+}
+
+/// Blocks of ids begin at the time, which keeps the two clusters apart as long as no clock goes back.
+#[test]
+fn a_standby_whose_clock_goes_back_issues_no_producer_id_of_its_source() {
+    script_finds(&[("a-source-producer-id-is-issued-again", "the source may have issued")], async || {
+        let scratch = Scratch::create();
+        let (a, b) = source_and_target(&scratch, (&[1], ""), (&[1], "")).await;
+        a.skip_ahead(LULL);
+        b.skip_ahead(LULL);
+        let source_id = Producer::idempotent(&a).await.id;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        b.change_mirrors(Change::Start(StartOptions::default())).await;
+
+        b.set_clock_lead(1, Duration::ZERO);
+        let id = Producer::idempotent(&b).await.id;
+        assert!(id > source_id, "the source may have issued {id}, and is at {source_id}");
     });
 }

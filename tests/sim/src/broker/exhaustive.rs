@@ -2,13 +2,15 @@
 //! operation of the recovery.
 
 use bytes::Bytes;
+use stream_codec::batch::BatchBuilder;
 use stream_coordinator::{CommitOffsets, CommitPartition, CommitTopic, FetchOffsets, GroupCommand, GroupReply};
 use stream_disk::memory::{Fault, Loss, MemoryDisk};
-use stream_types::{ErrorCode, LeaderEpoch, Monotonic, Now, Offset, PartitionIndex, WallMillis};
+use stream_types::{
+    ErrorCode, LeaderEpoch, Monotonic, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, WallMillis,
+};
 
-use super::host::{Host, Metadata, formatted};
+use super::host::{Host, formatted};
 use super::oracle::Oracle;
-use super::producer::{Batch, encode};
 use super::{Down, Released};
 use crate::journal;
 use crate::violation::{Checked, Violation, promise};
@@ -78,6 +80,23 @@ struct Clients {
     offset: i64,
     token: u64,
     asked: Vec<(u64, Asked)>,
+}
+
+/// A batch of the idempotent producer.
+#[derive(Clone, Debug)]
+struct Batch {
+    sequence: i32,
+    values: Vec<Bytes>,
+}
+
+impl Batch {
+    fn encode(&self) -> Bytes {
+        let mut builder = BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), Sequence(self.sequence));
+        for value in &self.values {
+            builder.push(1000, Some(b"p1"), Some(value), &[]);
+        }
+        builder.build().expect("a few small records make a batch")
+    }
 }
 
 #[derive(Debug)]
@@ -173,7 +192,7 @@ impl Clients {
 
     fn start(&mut self, disk: &MemoryDisk) -> Result<Host, Stop> {
         self.life += 1;
-        Ok(Host::start(disk, &Metadata::default(), journal::SIZES[1], self.life, self.life, self.now())?)
+        Ok(Host::start(disk, journal::SIZES[1], self.life, self.life, self.now())?)
     }
 
     fn work(&mut self, disk: &MemoryDisk, workload: &[Operation]) -> Result<(), Stop> {
@@ -224,7 +243,7 @@ impl Clients {
     fn produce(&mut self, host: &mut Host, count: i32, bytes: usize) -> Result<(), Down> {
         let value = |number: i32| Bytes::from(format!("{}-{number}", "p".repeat(bytes)));
         let values: Vec<Bytes> = (self.next_sequence..self.next_sequence + count).map(value).collect();
-        let batch = Batch::new(self.next_sequence, values);
+        let batch = Batch { sequence: self.next_sequence, values };
         self.next_sequence += count;
         self.last = Some(batch.clone());
         self.send(host, batch)
@@ -235,7 +254,7 @@ impl Clients {
             self.oracle.sends(0, value.clone());
         }
         let token = self.ask(Asked::Produce(batch.values.clone()));
-        host.produce(0, encode(1, &batch), token);
+        host.produce(0, batch.encode(), token);
         host.write(self.now(), 0)
     }
 
@@ -243,8 +262,8 @@ impl Clients {
         for answer in released {
             let Some(position) = self.asked.iter().position(|(asked, _)| *asked == answer.token()) else { continue };
             match (self.asked.swap_remove(position).1, answer) {
-                (Asked::Produce(values), Released::Produce { result: Ok(first), .. }) => {
-                    self.oracle.acknowledged(0, first, &values)?;
+                (Asked::Produce(values), Released::Produce { first_offset, .. }) => {
+                    self.oracle.acknowledged(0, first_offset, &values)?;
                 }
                 (Asked::Commit(offset), Released::Group { reply: GroupReply::CommitOffsets(reply), .. }) => {
                     let result = reply.topics.first().and_then(|topic| topic.partitions.first());

@@ -8,7 +8,7 @@ use stream_coordinator::{
     Append, Effects, GroupCommand, GroupConfig, Groups, Leadership, LoadId, LogState, OpenLog, Shards,
 };
 use stream_log::{AppendOrigin, CheckedBatch, ReadBound};
-use stream_types::{Monotonic, Now, Offset};
+use stream_types::{Now, Offset};
 
 use super::partition::Partition;
 use super::{Down, Released};
@@ -64,7 +64,7 @@ impl Coordinator {
             self.queue.extend(appends);
             self.released.extend(replies.into_iter().map(|(token, reply)| match reply {
                 Ok(reply) => Released::Group { token, reply },
-                Err(error) => Released::Refused { token, error },
+                Err(_) => Released::Refused { token },
             }));
             if reads.is_empty() {
                 return;
@@ -76,28 +76,9 @@ impl Coordinator {
         }
     }
 
-    pub(crate) fn next_deadline(&self) -> Option<Monotonic> {
-        self.shards.next_deadline()
-    }
-
     pub(crate) fn handle(&mut self, partition: &Partition, now: Now, command: GroupCommand, token: u64) {
         self.shards.handle(now, SHARD, command, token);
         self.settle(partition, now);
-    }
-
-    pub(crate) fn tick(&mut self, partition: &Partition, now: Now) {
-        self.shards.tick(now);
-        self.settle(partition, now);
-    }
-
-    /// Whether commands are carried out.
-    pub(crate) fn answers(&self) -> bool {
-        self.shards.machines().next().is_some()
-    }
-
-    /// Whether there are records to append.
-    pub(crate) fn has_records(&self) -> bool {
-        !self.queue.is_empty()
     }
 
     /// Hands records to the log.
@@ -135,7 +116,7 @@ impl Coordinator {
     }
 }
 
-pub(crate) fn config() -> GroupConfig {
+fn config() -> GroupConfig {
     GroupConfig {
         session_timeout_min: Duration::from_millis(500),
         session_timeout_max: Duration::from_secs(60),

@@ -1,12 +1,10 @@
 //! One led partition: the broker's own replica, and the sync that is under way.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use stream_codec::batch::{Batch, TimestampType};
-use stream_log::delete::{Cause, Mark};
 use stream_log::{
     AppendError, AppendOrigin, Appended, CheckRules, CheckedBatch, Log, LogConfig, LogError, LogReader, ReadBound,
     SyncWork,
@@ -22,7 +20,7 @@ use crate::journal;
 /// The topic whose partition holds the groups.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// `retention.bytes` of the data partitions but the first.
-pub(crate) const RETENTION_BYTES: u64 = 6000;
+const RETENTION_BYTES: u64 = 6000;
 
 /// Who appended: a producer or a coordinator by its number, and where its batch was placed.
 #[derive(Clone, Debug)]
@@ -54,13 +52,6 @@ pub(crate) struct Found {
     pub(crate) offset: Offset,
     pub(crate) key: Option<Bytes>,
     pub(crate) value: Option<Bytes>,
-}
-
-impl Found {
-    /// Bytes of key and value.
-    pub(crate) fn size(&self) -> usize {
-        [&self.key, &self.value].into_iter().flatten().map(Bytes::len).sum()
-    }
 }
 
 impl Partition {
@@ -103,10 +94,6 @@ impl Partition {
         self.gathered.push(Append { batch, origin: AppendOrigin::Client, acks: Acks::All, leader_epoch, token });
     }
 
-    pub(crate) fn has_gathered(&self) -> bool {
-        !self.gathered.is_empty()
-    }
-
     /// Appends everything gathered, with one write.
     pub(crate) fn append(&mut self, now: Now, origin: AppendOrigin) {
         let appends: Vec<_> = self.gathered.drain(..).map(|append| Append { origin, ..append }).collect();
@@ -116,16 +103,8 @@ impl Partition {
         }
     }
 
-    /// The topic is deleted: gives the directory free; where it is now.
-    pub(crate) fn delete(&mut self) -> Result<Option<PathBuf>, LogError> {
-        let (log, effects) = self.replica.retire();
-        self.carry_out(effects);
-        let mark = Mark::Deleted(Cause::TopicDeleted { topic_id: self.replica.topic_id });
-        log.map(|log| log.retire(mark)).transpose()
-    }
-
     /// Does what follows of something that was done with the replica.
-    pub(crate) fn carry_out(&mut self, effects: Effects<Token>) {
+    fn carry_out(&mut self, effects: Effects<Token>) {
         assert!(effects.synced_meanwhile.is_none(), "nobody writes while a sync ends");
         self.ended.extend(effects.replies.into_iter().map(|(token, outcome)| (token.number, outcome)));
         if effects.sync.is_some() {
@@ -162,7 +141,7 @@ impl Partition {
         self.sync.is_some()
     }
 
-    /// Finishes the sync of one partition, and those in the same round of a journal. A sync that is no longer needed may fail.
+    /// Finishes the sync of one partition, and those in the same round of a journal.
     ///
     /// # Errors
     /// When it fails: the process ends.
@@ -180,9 +159,7 @@ impl Partition {
     }
 
     fn sync_ended(&mut self, work: &SyncWork, result: io::Result<()>) -> Result<(), Down> {
-        // Of a partition that has moved to another log directory, it is about files that are not its own any more.
-        let matters = self.replica.reader().is_some_and(|reader| work.is_where(reader));
-        let failed = result.as_ref().err().filter(|_| matters).map(Down::new);
+        let failed = result.as_ref().err().map(Down::new);
         let effects = self.replica.sync_ended(work, result);
         self.carry_out(effects);
         failed.map_or(Ok(()), Err)

@@ -15,14 +15,6 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("entries-of-the-metadata-log-are-not-synced", "cluster", 40),
     ("metadata-is-answered-before-its-commit", "cluster", 20),
     ("any-node-is-the-expected-one", "addresses", 20),
-    ("groups-are-answered-before-the-commit", "broker", 60),
-    ("what-is-written-counts-as-synced", "broker", 60),
-    ("written-during-a-sync", "broker", 60),
-    ("a-torn-tail-is-believed", "broker", 60),
-    ("recovery-forgets-producers", "broker", 60),
-    ("closed-segments-are-not-synced", "broker", 60),
-    ("any-copy-is-the-partition", "broker", 400),
-    ("compaction-drops-the-newest-value", "broker", 60),
     ("checkpoints-have-no-checksum", "damaged-node", 2_000),
     ("every-bad-batch-is-a-torn-tail", "damaged-node", 2_000),
     ("a-manifest-does-not-wait-for-its-objects", "backup", 40),
@@ -43,8 +35,6 @@ const BUGS: &[(&str, &str, u64)] = &[
     ("a-diverged-manifest-is-kept", "tier", 60),
     ("garbage-is-deleted-under-a-backup", "tier", 60),
     ("tiered-retention-ignores-the-archive", "tier", 400),
-    ("journal-reused-before-segment-sync", "broker", 60),
-    ("acknowledged-before-journal-sync", "broker", 60),
 ];
 
 #[test]

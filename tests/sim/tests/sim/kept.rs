@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use stream_sim::broker::{self, every_workload, run_workload};
+use stream_sim::broker::{every_workload, run_workload};
 use stream_sim::cluster::{sessions, workload};
 use stream_sim::regressions::REGRESSIONS;
 use stream_sim::scenario::{SCENARIOS, Scenario};
@@ -84,11 +84,6 @@ fn a_quorum_that_only_elects_keeps_its_promises() {
 #[test]
 fn a_quorum_heals_when_addresses_are_reused() {
     assert_reached(&run("addresses"), ["address/reached-itself", "address/reached-another-node", "quorum/elected"]);
-}
-
-#[test]
-fn a_broker_keeps_its_promises() {
-    assert_reached(&run("broker"), broker::OUTCOMES.iter().copied());
 }
 
 #[test]
