@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import socket
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -182,6 +183,28 @@ def test_wrong_addresses_are_one_line(broker, tmp_path):
         assert part in schemas.refused(*words, status=status, stdin="{}")
 
 
+def test_only_an_unreachable_address_is_skipped(broker, tmp_path):
+    schemas = Schemas(None, tmp_path)
+    schemas.run("list", "--registry", f"http://127.0.0.1:{free_port()},{broker.registry}")
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        silent = f"127.0.0.1:{listener.getsockname()[1]}"
+        schemas.environment |= {"HTTP_PROXY": f"http://{silent}", "NO_PROXY": "", "no_proxy": ""}
+        schemas.run("list", "--registry", broker.registry)
+        # A handshake that never ends has sent no request.
+        schemas.run("list", "--registry", f"https://{silent},{broker.registry}", "--timeout", "3s")
+        assert silent in schemas.refused("list", "--registry", f"http://{silent},{broker.registry}", "--timeout", "1s", status=3)
+
+
+def test_a_subject_of_dots_is_not_a_step_in_the_path(broker, tmp_path):
+    schemas = Schemas(broker.registry, tmp_path)
+    schemas.write("order.avsc", ORDER_AVRO)
+    for subject in (".", ".."):
+        schemas.run("register", subject, "order.avsc")
+        assert schemas.json("get", subject)["subject"] == subject
+        schemas.run("delete", subject, "--permanent", "--yes")
+
+
 def test_deleting_asks_at_a_terminal(schemas):
     schemas.run("register", "asked", "order.json")
     assert schemas.json("delete", "asked", "--permanent", "--dry-run")["versions"] == [1]
@@ -245,6 +268,12 @@ def test_redirects_are_not_followed(tmp_path):
         url = f"http://127.0.0.1:{server.server_port}/registry"
         assert "redirects are not followed" in schemas.refused("list", "--registry", url, "--command-config", "login.properties")
         assert asked == [("/registry/schemas?deleted=false&offset=0&limit=200", "Basic YWRhOmxvdmVsYWNl")]
+
+        # Both lead to the same server, but only the name is known to be loopback.
+        login = ("--command-config", "login.properties")
+        assert "302 Found" in schemas.refused("list", "--registry", url.replace("127.0.0.1", "localhost"), *login)
+        assert "not encrypted" in schemas.refused("list", "--registry", url.replace("127.0.0.1", "0.0.0.0"), *login, status=2)
+        assert len(asked) == 2
     finally:
         server.shutdown()
         server.server_close()
