@@ -50,7 +50,7 @@ def containers(engine):
         pytest.param(f"{PYTHON} kraft", id="python-kraft"),
         *(pytest.param(f"{JAVA} {name}", id=f"java-{name}", marks=pytest.mark.long) for name in ("apache", "confluent", "deprecated")),
         pytest.param(f"{OTHERS}/go-module {IMAGE}", id="go", marks=pytest.mark.long),
-        pytest.param(f"{OTHERS}/node/bin/node {OTHERS}/module.js {IMAGE}", id="node", marks=pytest.mark.long),
+        pytest.param(f"node {OTHERS}/module.js {IMAGE}", id="node", marks=pytest.mark.long),
     ],
 )
 def test_a_stock_module_produces_and_consumes(containers, program):

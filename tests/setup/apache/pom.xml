@@ -1,5 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Apache Kafka's published tests, and what they need beside the jars of setup/kafka. Every jar is named: none is resolved transitively. -->
+<!-- Apache Kafka's published tests, and what they need beside the jars of setup/kafka. Every jar is named: none is resolved transitively.
+     The test libraries stay at the versions that go with these tests: they were compiled against JUnit 5. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
