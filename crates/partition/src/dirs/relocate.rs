@@ -98,9 +98,13 @@ impl LogDirs {
             places.moves += 1;
         }
         drop(notes);
-        if is_durable {
-            self.remove_old(&old, *id);
+
+        // The new directory has failed. A power loss may bring the old log back, which has not synced the waiting appends.
+        if !is_durable {
+            return Ok(Some(replica.fail_pending_appends()));
         }
+
+        self.remove_old(&old, *id);
         let end = reader.log_end();
         Ok(Some(replica.with_state(|state| state.synced(end))))
     }

@@ -7,13 +7,16 @@ use stream_codec::batch::BatchBuilder;
 use stream_disk::memory::{Fault, Loss, MemoryDisk};
 use stream_log::delete::{Cause, Mark};
 use stream_log::offset_checkpoint::{self, Checkpoint, LOG_START, RECOVERY_POINT};
-use stream_log::{AppendOrigin, CheckedBatch, Log, LogConfig, log_dir};
-use stream_types::{LeaderEpoch, Now, PartitionIndex, WallMillis};
+use stream_log::{AppendOrigin, Appended, CheckedBatch, Log, LogConfig, log_dir};
+use stream_replication::FlushPolicy;
+use stream_types::{LeaderEpoch, NodeId, Now, PartitionIndex, WallMillis};
 
 use super::checkpoints::Update;
 use super::close::close_all;
 use super::notes::Noted;
 use super::*;
+use crate::role::ReplicaConfig;
+use crate::{Acks, Append, Appender, Assignment};
 
 const DELETED: Mark = Mark::Deleted(Cause::Accepted);
 
@@ -379,4 +382,49 @@ fn a_replica_that_is_removed_and_added_again_inherits_no_checkpoints() {
     assert_eq!(dirs.place(&id("t"), OLD).expect("nothing is missing").dir, old.dir);
     let after_crash = load(&disk).expect("loads").place(&id("t"), OLD).expect("nothing is missing");
     assert_eq!(after_crash.recovery.recovery_point, Offset::ZERO);
+}
+
+#[derive(Debug)]
+struct Producer;
+
+impl Appender for Producer {
+    fn placed(&self, _: &Appended) {}
+}
+
+/// A sole replica with one record, whose acknowledgement waits for a sync.
+fn leader_with_waiting_append(disk: &Arc<dyn Disk>, dirs: &LogDirs) -> Replica<Producer> {
+    let (node, now) = (NodeId(1), Now::default());
+    let log = open(disk, dirs, OLD).expect("opens");
+    let replica = Replica::new(id("t"), OLD, Assignment::alone(node, LeaderEpoch(0)));
+    let replica_config = ReplicaConfig { node, flush_policy: FlushPolicy::Auto, flush_messages: i64::MAX };
+    replica.activate(now.monotonic, log, replica_config, Offset::ZERO);
+
+    let (batch, origin) = (records(1), AppendOrigin::Client);
+    let append = Append { batch, origin, acks: Acks::All, leader_epoch: None, token: Producer };
+    assert!(replica.writer().append(now, [append]).replies.is_empty());
+    replica
+}
+
+#[test]
+fn a_move_acknowledges_only_what_survives_a_power_loss() {
+    for failing_operation in 0.. {
+        let (memory, disk) = new_disk();
+        let dirs = load(&disk).expect("loads");
+        let replica = leader_with_waiting_append(&disk, &dirs);
+        let mut relocation = dirs.begin_relocation(&id("t"), "/b".as_ref(), NEW, Arc::default()).expect("begins");
+
+        let fault_at = memory.operations() + failing_operation;
+        memory.inject(fault_at, Fault::Io);
+        let effects = dirs.finish_relocation(&replica, &mut relocation).ok().flatten();
+        let is_acknowledged = effects.is_some_and(|effects| matches!(effects.replies[..], [(_, Ok(_))]));
+        if memory.operations() <= fault_at {
+            assert!(is_acknowledged, "a move without a fault has synced the record");
+            break;
+        }
+
+        memory.crash(Loss::Everything);
+        let log = open(&disk, &load(&disk).expect("loads"), OLD).expect("opens");
+        let is_stored = log.reader().log_end() == Offset(1);
+        assert!(is_stored || !is_acknowledged, "lost after a fault at operation {failing_operation}");
+    }
 }
