@@ -69,8 +69,9 @@ fn a_follower_keeps_no_transaction_open_whose_marker_was_deleted_where_it_had_di
                 cluster.append(2, "orders", &record(None, Some("never replicated"))).await;
             }
             cluster.kill(&[2]).await;
-            cluster.heal_network();
             cluster.wait_for_partition("orders", 0, |partition| partition.leader == 1).await;
+            // Not earlier: the cut holds a Fetch response back, which a follower would still append.
+            cluster.heal_network();
 
             producer.end(false, 1).await;
             cluster.produce("orders", 0, "kept").await;

@@ -152,6 +152,7 @@ fn a_former_leader_that_has_lost_the_segment_of_its_uncommitted_records_follows_
         assert_eq!(cluster.append(1, "orders", &batch(3, "orphan")).await, 16);
         assert_eq!(cluster.append(1, "orders", &batch(4, "orphan in the next segment")).await, 17);
         cluster.kill(&[1]).await;
+        cluster.wait_for_partition("orders", 0, |partition| partition.leader == 2).await;
         cluster.heal_network();
         assert!(cluster.remove_segment(1, LOG, 16));
 
